@@ -19,13 +19,13 @@ const ITEM_BYTES: usize = 320 << 10;
 
 /// Repeats a call of the DynamoDB API until it succeeds, and returns its response.
 fn call(nodes: &Nodes, operation: &str, request: &Value) -> Value {
-    let mut response = String::new();
+    let mut response = http::Response::default();
     nodes.until(operation, || {
         response = call_at(&nodes.dynamodb_address("node-1"), operation, request);
-        assert!(!response.starts_with("HTTP/1.1 4"), "{operation}: {response}");
-        response.starts_with("HTTP/1.1 200")
+        assert!(!(400..500).contains(&response.status), "{operation}: {response:?}");
+        response.status == 200
     });
-    response.split_once("\r\n\r\n").unwrap().1.parse().unwrap()
+    response.body.parse().unwrap()
 }
 
 /// An item whose text can't be compressed.
@@ -143,7 +143,8 @@ fn replicas_take_turns_under_tls_to_give_back_the_space_of_a_deleted_bucket() {
     let nodes = Nodes::start_for(3, &settings, Some(pki.caller("boss")));
     let run = |line: &str| nodes.until(line, || nodes.run(&line.split(' ').collect::<Vec<_>>()).status.success());
     run("bucket create large --mode last-write-wins");
-    run("bench --bucket large --keys 200 --value-size 320000 --concurrency 2 --warmup 0s --duration 1s");
+    let records = crate::large_values::file_of(200);
+    run(&format!("load {} --key-field id --bucket large --concurrency 2", records.path().display()));
     until_in_files(&nodes, &ALL);
     run("bucket delete large --yes");
     until_compacted(&nodes, &ALL);

@@ -2,17 +2,14 @@
 //! `commands`.
 
 mod args;
-mod bench;
 mod bulk;
 mod change;
 mod commands;
 mod confirm;
 mod console;
 mod consumers;
-mod local;
 mod moment;
 mod output;
-mod records;
 mod replicator;
 mod tables;
 mod timeout;

@@ -1,8 +1,9 @@
-//! Draws SVG plots: throughput and latency, latency by quantile, and latency over time with the failed requests below.
+//! Draws SVG plots: throughput and latency, latency by quantile, and latency over time.
 
 use std::{fs, ops::Range, path::Path};
 
 use anyhow::{Context, Result, anyhow};
+use dynamo_load_generator::quantile_ms;
 use hdrhistogram::Histogram;
 use plotters::{
     coord::{
@@ -14,7 +15,7 @@ use plotters::{
     prelude::*,
 };
 
-use crate::{medians::medians, rows::Row, workload::tally::quantile_ms};
+use crate::{medians::medians, rows::Row};
 
 const SIZE: (u32, u32) = (900, 560);
 /// The size of one plot among several.
@@ -151,24 +152,6 @@ pub fn linear(
     draw(path, frame, (axis, up), curves, (name, |number| format!("{number}")))
 }
 
-/// Draws two plots, one below the other. The vertical axis of the upper one is logarithmic. That of the lower one is
-/// linear, and begins at 0. The horizontal axis goes from 0 to `across`.
-///
-/// # Errors
-/// The file can't be written.
-pub fn stacked(path: &Path, across: f64, upper: (Frame<'_>, &[Curve]), lower: (Frame<'_>, &[Curve])) -> Result<()> {
-    let axis = || -> RangedCoordf64 { (0.0..across).into() };
-    let logarithmic = latencies_of(upper.1);
-    let most = lower.1.iter().flat_map(|curve| &curve.points).map(|point| point.1).fold(1.0, f64::max);
-    let linear: RangedCoordf64 = (0.0..most).into();
-    let number = |number: f64| format!("{number}");
-    save(path, upper.0.title, (SIZE.0, SIZE.1 * 3 / 2), |area| {
-        let (above, below) = area.split_vertically(SIZE.1);
-        chart(&above, upper.0.clone(), (axis(), logarithmic), upper.1, (number, number))?;
-        chart(&below, lower.0, (axis(), linear), lower.1, (number, number))
-    })
-}
-
 /// The highest horizontal value of all curves.
 pub fn furthest(curves: &[Curve]) -> f64 {
     curves.iter().flat_map(|curve| &curve.points).map(|point| point.0).fold(1.0, f64::max)
@@ -291,8 +274,10 @@ where
 
 #[cfg(test)]
 mod tests {
+    use dynamo_load_generator::latencies;
+
     use super::*;
-    use crate::{medians::tests::rows, workload::tally::latencies};
+    use crate::medians::tests::rows;
 
     #[test]
     fn plots_are_drawn_and_name_what_is_in_them() {

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use dynamo_client::{Client, Routing};
 use dynamo_dynamodb_client::DynamoDb;
+use dynamo_local_cluster::{control, layout::Layout};
 use dynamo_process::signals::Stop;
 
 use crate::{
     args,
     console::{self, Source},
     failure::Failure,
-    local::{control, layout::Layout},
     tables::find::{self, ApiEndpoint},
 };
 

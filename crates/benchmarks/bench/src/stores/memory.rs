@@ -5,13 +5,17 @@
 use std::{
     fs::{self, read_to_string},
     path::{Path, PathBuf},
+    process::Command,
     sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
 };
 
 use anyhow::{Context, Result};
-use tokio::process::Command;
+use backon::{BlockingRetryable, ConstantBuilder};
 
-use crate::trouble::disk::remove_group;
+/// A group may be busy for a moment after its process has left.
+const REMOVAL_RETRIES: ConstantBuilder =
+    ConstantBuilder::new().with_delay(Duration::from_millis(20)).with_max_times(50);
 
 /// One control group for each node of a store. Dropping it removes the groups, so the nodes must end first.
 #[derive(Debug)]
@@ -76,7 +80,11 @@ impl MemoryLimit {
 
 impl Drop for MemoryLimit {
     fn drop(&mut self) {
-        self.groups.iter().for_each(|group| remove_group(group));
+        for group in &self.groups {
+            if (|| fs::remove_dir(group)).retry(REMOVAL_RETRIES).sleep(std::thread::sleep).call().is_err() {
+                dynamo_output::errln!("{} is left: remove it with rmdir", group.display());
+            }
+        }
     }
 }
 
@@ -131,15 +139,15 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn a_node_starts_in_a_limited_group_that_is_removed_afterwards() {
+    #[test]
+    fn a_node_starts_in_a_limited_group_that_is_removed_afterwards() {
         for (version, file) in [(Version::V1, "memory.limit_in_bytes"), (Version::V2, "memory.max")] {
             let parent = tempfile::tempdir().unwrap();
             let limit = MemoryLimit::below(parent.path(), version, 2, 3).unwrap();
             let names: Vec<String> = limit.variables().map(|(name, _)| name).collect();
             assert_eq!(names, ["CGROUP_1", "CGROUP_2", "MEMORY_MIB"]);
             for (node, group) in limit.groups.iter().enumerate() {
-                let pid = limit.command(node, Path::new("sh")).args(["-c", "echo $$"]).output().await.unwrap().stdout;
+                let pid = limit.command(node, Path::new("sh")).args(["-c", "echo $$"]).output().unwrap().stdout;
                 for (file, content) in [("cgroup.procs", &pid[..]), (file, b"3145728")] {
                     assert_eq!(fs::read(group.join(file)).unwrap(), content);
                     // The files of a real group do not hinder its removal.

@@ -4,7 +4,7 @@
 //! - [`peers`]: other stores, through their own scripts
 //! - [`check`]: whether acknowledged writes have survived a crash
 //! - [`memory`]: a limit for each node's memory
-//! - [`victim`]: faults of a single node
+//! - [`paused`]: stops a store's processes between its slices
 //!
 //! Only one store gets requests at a time. Between two of its slices, a store is paused. Between two runs, our nodes
 //! are stopped. A peer is only paused, because its JVM would have to warm up again after each start.
@@ -12,14 +12,15 @@
 pub mod check;
 pub mod memory;
 pub mod ours;
+mod paused;
 pub mod peers;
-mod victim;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use dynamo_client::Routing;
+use dynamo_history::ledger::Ledger;
 
 use self::{check::Checked, memory::MemoryLimit, ours::Durability, peers::Peer};
 use crate::{
@@ -28,7 +29,7 @@ use crate::{
         Connected, Interface,
         ours::{Bucket, Contexts},
     },
-    workload::{Load, SharedLoad, draw::Values, ledger::Ledger, preload::preload},
+    workload::{Load, SharedLoad, draw::Values},
 };
 
 /// A store's name and promise, as in the rows.
@@ -149,15 +150,15 @@ impl Store {
     pub async fn load(&mut self, load: Load, done: impl Fn() + Clone + Send + 'static) -> Result<Duration> {
         let heat = self.start_empty(load).await?;
         let _compilers = CompilersFirst::of(&self.pids());
-        preload(self.asking(load).await?, done).await?;
+        self.connect(load).await?.preload(done).await?;
         Ok(heat)
     }
 
-    /// Like [`Store::load`], but the caller writes the keys.
+    /// Starts the store without keys. Returns how long it has to warm up.
     ///
     /// # Errors
     /// The store can't be started.
-    pub async fn start_empty(&mut self, load: Load) -> Result<Duration> {
+    async fn start_empty(&mut self, load: Load) -> Result<Duration> {
         let ledger = Arc::new(Ledger::new(load.keys));
         self.driver = None;
         let size = load.value_bytes;
@@ -172,8 +173,8 @@ impl Store {
             }
             Kind::Peer(cluster) => cluster.renew().await?,
         };
-        let asking = self.asking(load).await?;
-        check::with_retries(|| asking.driver.create()).await?;
+        let shared = self.connect(load).await?;
+        check::with_retries(|| shared.driver.create()).await?;
         Ok(heat)
     }
 
@@ -181,7 +182,7 @@ impl Store {
     ///
     /// # Errors
     /// The store can't be started.
-    pub async fn asking(&mut self, load: Load) -> Result<Arc<SharedLoad<Connected>>> {
+    pub async fn connect(&mut self, load: Load) -> Result<Arc<SharedLoad<Connected>>> {
         let loaded = self.loaded.as_ref().expect("it is loaded before it is asked");
         match &mut self.kind {
             Kind::Ours { cluster, .. } => cluster.iter_mut().for_each(|cluster| cluster.wake()),
@@ -213,10 +214,10 @@ impl Store {
     ///
     /// # Errors
     /// A key can't be read.
-    pub async fn warm(&mut self, asking: &SharedLoad<Connected>) -> Result<()> {
-        match &asking.driver {
+    pub async fn warm(&mut self, shared: &SharedLoad<Connected>) -> Result<()> {
+        match &shared.driver {
             Connected::Ours(driver) if std::mem::take(&mut self.is_cold) => {
-                check::have_all_read(driver, asking.load.keys).await
+                check::have_all_read(driver, shared.load.keys).await
             }
             _ => Ok(()),
         }
@@ -230,9 +231,9 @@ impl Store {
     pub async fn crash(&mut self, load: Load, sample: u64) -> Result<Option<Checked>> {
         let Kind::Ours { cluster: Some(cluster), .. } = &mut self.kind else { return Ok(None) };
         ensure!(cluster.is_running(), "{} has ended by itself", self.label);
-        cluster.kill().await?;
-        let asking = self.asking(load).await?;
-        let checked = check::check(&asking.driver, &asking.ledger, sample).await?;
+        cluster.kill().await;
+        let shared = self.connect(load).await?;
+        let checked = check::check(&shared.driver, &shared.ledger, sample).await?;
         self.loaded = None;
         Ok(Some(checked))
     }
@@ -258,11 +259,14 @@ impl Store {
     /// Ends the store's turn. Our nodes are stopped and keep their data. A peer is paused.
     ///
     /// # Errors
-    /// A node can't be stopped.
+    /// A peer's process has ended.
     pub async fn rest(&mut self) -> Result<()> {
         self.driver = None;
         match &mut self.kind {
-            Kind::Ours { cluster: Some(cluster), .. } => cluster.stop().await,
+            Kind::Ours { cluster: Some(cluster), .. } => {
+                cluster.stop().await;
+                Ok(())
+            }
             Kind::Ours { cluster: None, .. } => Ok(()),
             Kind::Peer(cluster) => cluster.rest(),
         }

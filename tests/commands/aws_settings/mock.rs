@@ -1,4 +1,4 @@
-//! An HTTP server on loopback that records the heads of its requests.
+//! An HTTP server on loopback that records the heads of its requests. A form counts as a part of the head.
 
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
@@ -33,12 +33,12 @@ impl Mock {
         Self::listen(None, Arc::new(rule))
     }
 
-    pub fn start_with_tls(authority: &Authority, response: String) -> Self {
+    pub fn start_with_tls(authority: &Authority, rule: impl Fn(&str) -> (u16, String) + Send + Sync + 'static) -> Self {
         let (certificate, key) = authority.sign_server();
         let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()];
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
         let config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
-        Self::listen(Some(Arc::new(config)), Arc::new(move |_| (200, response.clone())))
+        Self::listen(Some(Arc::new(config)), Arc::new(rule))
     }
 
     fn listen(tls: Option<Arc<ServerConfig>>, rule: Arc<Rule>) -> Self {
@@ -67,7 +67,11 @@ impl Mock {
             }
         }
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-        stream.read_exact(&mut vec![0; length.unwrap_or(0)])?;
+        let mut body = vec![0; length.unwrap_or(0)];
+        stream.read_exact(&mut body)?;
+        if head.contains("application/x-www-form-urlencoded") {
+            head += &String::from_utf8_lossy(&body);
+        }
         let (status, body) = (self.rule)(&head);
         self.heads.lock().push(head);
         let response = format!("HTTP/1.1 {status} Mock\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());

@@ -7,6 +7,8 @@ use std::{
     time::Duration,
 };
 
+use object_store::client::HttpError;
+
 use super::{
     cloud,
     transport::{ErrorResponse, Failed, How},
@@ -93,8 +95,13 @@ impl Error {
         Self::new(Kind::Refused, message, "")
     }
 
+    /// The message without its advice.
+    pub(super) fn what(&self) -> &str {
+        &self.what
+    }
+
     /// Replaces the advice, for a server other than S3.
-    pub(super) fn with_advice(self, advice: &'static str) -> Self {
+    fn with_advice(self, advice: &'static str) -> Self {
         Self { advice, ..self }
     }
 
@@ -123,7 +130,7 @@ impl Error {
                 (How::Answered(response), Some(cloud)) => return cloud.of_response(server, response),
                 (How::Answered(response), None) => return of_response(server, response, keys.unwrap_or("the command")),
                 (How::Connection(error), _) => of_connection(server, &root_cause(error)),
-                (How::Silent(limit), _) => of_connection(server, &format!("it was silent for {} s", limit.as_secs())),
+                (How::Silent(limit), _) => of_silence(server, *limit),
             };
             return if cloud.is_some() { lost.with_advice(cloud::CHECK_NETWORK) } else { lost };
         }
@@ -141,6 +148,22 @@ impl Error {
         }
     }
 
+    /// For a request to a server that issues AWS credentials. The caller adds the advice.
+    pub(super) fn of_issuer(error: &HttpError) -> Self {
+        let Some(Failed { server, how, .. }) = causes(error).find_map(|cause| cause.downcast_ref::<Failed>()) else {
+            return Self::new(Kind::Broken, root_cause(error), "");
+        };
+        match how {
+            How::Connection(error) => of_connection(server, &root_cause(error)),
+            How::Silent(limit) => of_silence(server, *limit),
+            How::Answered(response) => {
+                let is_overloaded = matches!(response.status.as_u16(), 408 | 429 | 500..);
+                let kind = if is_overloaded || is_passing(&response.code) { Kind::Passing } else { Kind::Denied };
+                Self::new(kind, format!("{server} answers {response}"), "")
+            }
+        }
+    }
+
     pub(super) fn of_file(error: &io::Error) -> Self {
         let check_rights = "Check the folder's owner and rights, or use another location";
         let (kind, advice) = match error.kind() {
@@ -155,12 +178,21 @@ impl Error {
     }
 }
 
-fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
+/// An error and its sources, the outermost first.
+pub fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
     iter::successors(Some(error), |&error| error.source())
 }
 
 pub fn root_cause(error: &(dyn StdError + 'static)) -> String {
     causes(error).last().unwrap_or(error).to_string()
+}
+
+fn is_passing(code: &str) -> bool {
+    PASSING.contains(&code) || code.contains("Throttl")
+}
+
+fn of_silence(server: &str, limit: Duration) -> Error {
+    of_connection(server, &format!("it was silent for {} s", limit.as_secs()))
 }
 
 fn of_connection(server: &str, cause: &str) -> Error {
@@ -221,7 +253,7 @@ fn of_response(server: &str, response: &ErrorResponse, keys: &str) -> Error {
             "Bring it back, and remove the lifecycle rule for this path",
         ),
         (status, _) if status == 507 || code.contains("QuotaExceeded") => error(Kind::Refused, "is full", MAKE_ROOM),
-        _ if PASSING.contains(&code.as_str()) || code.contains("Throttl") => passing(),
+        _ if is_passing(code) => passing(),
         (400 | 403 | 404 | 501, _) if ["kms", "encryption"].iter().any(|its| words.contains(its)) => {
             error(Kind::Refused, "refuses the request because of its encryption", CHECK_KMS)
         }

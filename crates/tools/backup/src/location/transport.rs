@@ -28,6 +28,8 @@ use super::cloud::Cloud;
 use crate::tasks::compute;
 
 const TOKEN_HEADER: &str = "x-amz-security-token";
+/// The fields in which AWS, Azure and Google take an identity.
+const TOKEN_FIELDS: [&str; 3] = ["WebIdentityToken", "client_assertion", "subject_token"];
 /// A longer message of a server is cut. One of AWS that names a role and a key has about 400.
 const MESSAGE_CHARS: usize = 600;
 /// An upload shows no progress, so it gets the time that it needs at this speed.
@@ -198,19 +200,19 @@ fn shows_versions(headers: &HeaderMap, is_read: bool) -> bool {
     has_version && (is_read || headers.get("x-amz-delete-marker").is_some_and(|marker| marker == "true"))
 }
 
-/// The session token, a bearer token, or the identity that a request wants to exchange for one.
+/// The secret that a request sends: a session token, an authorization, or an identity to exchange for a token.
 fn token_of(request: &HttpRequest) -> Option<String> {
     let header = |name| request.headers().get(name)?.to_str().ok();
-    let in_header = header(TOKEN_HEADER).or_else(|| header("authorization")?.strip_prefix("Bearer "));
-    let in_query = || request.uri().query()?.split('&').find_map(|pair| pair.strip_prefix("WebIdentityToken="));
-    // A token from a file may end with an escaped line feed.
-    let in_query = || in_query()?.split('%').next();
-    let in_form = || {
-        let is_form = header("content-type") == Some("application/x-www-form-urlencoded");
-        let mut pairs = form_urlencoded::parse(request.body().as_bytes().filter(|_| is_form)?);
-        pairs.find(|(name, _)| name == "client_assertion" || name == "subject_token").map(|(_, token)| token.into())
+    let token = match [TOKEN_HEADER, "x-amz-sso_bearer_token", "authorization"].into_iter().find_map(header) {
+        Some(value) => value.trim_start_matches("Bearer ").to_owned(),
+        None if header("content-type") == Some("application/x-www-form-urlencoded") => {
+            let mut fields = form_urlencoded::parse(request.body().as_bytes()?);
+            let (_, token) = fields.find(|(name, _)| TOKEN_FIELDS.contains(&name.as_ref()))?;
+            token.into_owned()
+        }
+        None => return None,
     };
-    in_header.or_else(in_query).map(str::to_owned).or_else(in_form).filter(|token| !token.is_empty())
+    if token.is_empty() { None } else { Some(token) }
 }
 
 /// The server's own words as one line: its `Message`, or all of a plain text. Servers repeat tokens in their responses.

@@ -72,7 +72,7 @@ fn a_file_of_which_nothing_can_be_loaded_is_refused_in_one_sentence() {
         assert!(code == 1 && said.contains(says) && said.lines().count() == 1, "{said}");
     }
     let gzip = cluster.run_with(&["load", "-", "--key-field", "id"], Some(b"\x1F\x8B\x08\0\0\0\0\0"));
-    assert!(!gzip.status.success() && text(&gzip.stderr).contains("gzip -dc"), "{}", text(&gzip.stderr));
+    assert!(!gzip.status.success() && text(&gzip.stderr).contains("not UTF-8"), "{}", text(&gzip.stderr));
     assert_eq!(cluster.json(&["status"])["nodes"][0]["keys"], 0);
 }
 

@@ -69,12 +69,12 @@ pub fn check_links(region: &str, links: &[(String, String)]) -> Result<(), Failu
     if links.len() < REGIONS_MAX { Ok(()) } else { refuse(format!("a region has at most {} links", REGIONS_MAX - 1)) }
 }
 
-/// The certificates in a file, without any key. `None` if it has none.
-pub fn certificates_in(file: &Path) -> Option<String> {
-    let bytes = std::fs::read(file).ok()?;
-    // Comments in a PEM file may have any encoding.
-    let text = dynamo_text::decode(bytes.clone()).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
-    Some(dynamo_tls::only_certificates(&text)).filter(|pem| !pem.is_empty())
+/// The certificates in a file, without any key. The error says why there are none, and follows the file's name.
+pub fn certificates_in(file: &Path) -> Result<String, String> {
+    let none = || "has no certificate yet".to_owned();
+    let bytes = std::fs::read(file).map_err(|_| none())?;
+    let text = dynamo_text::decode(bytes).map_err(|error| format!("can't be read ({error})"))?;
+    Some(dynamo_tls::only_certificates(&text)).filter(|pem| !pem.is_empty()).ok_or_else(none)
 }
 
 struct Connections<'a> {
@@ -139,7 +139,7 @@ impl Surroundings for Connections<'_> {
     }
 
     fn certificates(&self) -> Option<String> {
-        certificates_in(self.announced?)
+        certificates_in(self.announced?).ok()
     }
 
     fn on_certificates(&self, region: &str, pem: &str) {

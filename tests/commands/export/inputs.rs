@@ -12,7 +12,7 @@ fn an_export_is_the_same_however_it_was_saved() {
     let windows = format!("\u{feff}{}", plain.replace('\n', "\r\n"));
     let pretty = plain.lines().map(|line| format!("{:#}\n", line.parse::<serde_json::Value>().unwrap()));
     let saved: [(&str, Vec<u8>); 4] = [
-        ("joined", windows.repeat(2).into()),
+        ("joined", format!("{windows}{plain}").into()),
         ("powershell", windows.encode_utf16().flat_map(u16::to_le_bytes).collect()),
         ("pretty", String::from_iter(pretty).into()),
         ("array", format!("[{}]", plain.trim_end().replace('\n', ",")).into()),
@@ -22,6 +22,8 @@ fn an_export_is_the_same_however_it_was_saved() {
         shell.ok(&format!("dynamo import {name} --bucket {name} && gzip < {name} | dynamo import --bucket {name}"));
         assert_eq!(shell.records(name), records(&plain), "{name}");
     }
+    shell.write("two-marks", windows.repeat(2));
+    shell.fails("dynamo import two-marks", 2, "line 5: ");
     shell.ok("dynamo export | grep '^{\"key' | grep -v Zoë | dynamo import");
     shell.fails("(dynamo export; dynamo export --bucket array) > two; dynamo import two", 2, "line 5: it belongs to");
 }

@@ -79,8 +79,10 @@ impl Command {
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         dynamo_output::in_background();
         let tell = |sentence: &str| dynamo_output::errln!("{:.0} {sentence}", Timestamp::now());
-        if let Some(file) = self.announce.as_ref().filter(|file| replicator::certificates_in(file).is_none()) {
-            tell(&format!("{} has no certificate yet, so the other regions can't renew their links.", file.display()));
+        if let Some(file) = &self.announce
+            && let Err(why) = replicator::certificates_in(file)
+        {
+            tell(&format!("{} {why}, so the other regions can't renew their links.", file.display()));
         }
         let work = replicator::run(own, self.region, links, self.announce.as_deref(), self.standby, tell);
         tokio::select! {

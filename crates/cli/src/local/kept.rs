@@ -52,7 +52,7 @@ impl KeptFlags {
         };
         let kept: Self = match fs::read(&path) {
             Ok(bytes) => {
-                let text = dynamo_text::decode(bytes).map_err(|error| unreadable(error.to_string()))?;
+                let text = String::from_utf8(bytes).map_err(|error| unreadable(error.to_string()))?;
                 serde_yaml::from_str(&text).map_err(|error| unreadable(error.to_string()))?
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -111,7 +111,7 @@ impl Settings {
                         path.display()
                     ))
                 };
-                let text = dynamo_text::decode(bytes).map_err(|error| unreadable(error.to_string()))?;
+                let text = String::from_utf8(bytes).map_err(|error| unreadable(error.to_string()))?;
                 let found: Self = serde_yaml::from_str(&text).map_err(|error| unreadable(error.to_string()))?;
                 let found = if found.is_copy(layout) { found.renamed(asked)? } else { found };
                 found.same_as(asked, layout.given())?;

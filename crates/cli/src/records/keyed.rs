@@ -136,7 +136,6 @@ mod tests {
 
     #[test]
     fn what_is_no_text_is_named() {
-        let ended = super::read(Input::new(&b"\x1F\x8B\x08\0"[..], None), "id", |_| ControlFlow::Continue(()));
-        assert!(ended.unwrap_err().to_string().contains("gzip"));
+        assert!(bad_lines(&read(b"\x1F\x8B\x08\0"))[0].1.contains("Save the file as UTF-8"));
     }
 }

@@ -80,7 +80,7 @@ pub async fn run<W: Future<Output = ()> + Send + 'static>(
         ended.expect("workers do not panic");
     }
     read.map_err(|error| match error.get_ref().is_some_and(|why| why.is::<NotText>()) {
-        true => Failure::usage(format!("the input can't be used: {error}. Nothing was read from it")),
+        true => Failure::usage(format!("the input can't be read to its end: {error}")),
         false => Failure::file("can't read the input to its end", &error),
     })
 }

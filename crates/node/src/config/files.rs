@@ -1,4 +1,4 @@
-//! Reads the configuration file in common encodings, and expands `~` in its paths.
+//! Reads the configuration file, and expands `~` in its paths.
 
 use std::{
     fs,
@@ -7,7 +7,7 @@ use std::{
 
 use super::Config;
 
-/// The text of a configuration file: UTF-8 or UTF-16, with or without a byte order mark.
+/// The text of a configuration file: UTF-8, or UTF-16 with a byte order mark.
 ///
 /// # Errors
 /// The file can't be read or is not text. The error names the file.
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tilde_is_the_replica_folder_unless_a_folder_is_named_so() {
+    fn a_tilde_is_the_home_folder_unless_a_folder_is_named_so() {
         let home = tempfile::tempdir().unwrap();
         let mut config = Config::default();
         assert!(config.expand_home(Some(home.path())).is_empty());
@@ -69,8 +69,8 @@ mod tests {
         config.tls.key_file = Some("a/~/b".into());
         assert!(config.expand_home(None)[0].contains("no home folder is known"));
         assert_eq!(config.node.data_dir, Path::new("~/data"));
-        let said = config.expand_home(Some(home.path()));
-        assert!(said.len() == 2 && said[0].starts_with("node.data_dir: ~/data is taken for"), "{said:?}");
+        let notes = config.expand_home(Some(home.path()));
+        assert!(notes.len() == 2 && notes[0].starts_with("node.data_dir: ~/data is taken for"), "{notes:?}");
         assert_eq!(config.node.data_dir, home.path().join("data"));
         assert_eq!(config.tls.trust_file, Some(home.path().join("ca.pem")));
         assert_eq!(config.tls.key_file, Some("a/~/b".into()));
@@ -88,6 +88,6 @@ mod tests {
         }
         fs::write(&file, b"\x1F\x8B\x08\0").unwrap();
         let error = read(&file).unwrap_err();
-        assert!(error.contains("node.yaml can't be read") && error.contains("gzip"), "{error}");
+        assert!(error.contains("node.yaml can't be read") && error.contains("line 1 is not valid UTF-8"), "{error}");
     }
 }

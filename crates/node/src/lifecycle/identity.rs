@@ -278,7 +278,7 @@ fn parse(dir: &Path, bytes: Vec<u8>, damaged: impl Fn(String) -> IdentityError) 
     struct Format {
         format: u32,
     }
-    let text = dynamo_text::decode(bytes).map_err(|error| damaged(error.to_string()))?;
+    let text = String::from_utf8(bytes).map_err(|error| damaged(error.to_string()))?;
     let Format { format } = config::from_yaml(&text).map_err(&damaged)?;
     match format {
         FORMAT => config::from_yaml(&text).map_err(damaged),

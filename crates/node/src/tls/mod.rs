@@ -290,7 +290,8 @@ fn read_tokens(settings: &TlsConfig) -> Result<Held, String> {
             continue;
         }
         let right = callers::right_of_file(&name).ok_or_else(|| failed(&path, &NO_RIGHT))?;
-        let text = fs::read_to_string(&path).map_err(|error| failed(&path, &error))?;
+        let bytes = fs::read(&path).map_err(|error| failed(&path, &error))?;
+        let text = dynamo_text::decode(bytes).map_err(|error| failed(&path, &error))?;
         let tokens = Tokens::parse(&text).map_err(|error| failed(&path, &error))?;
         files.push(TokenFile { name, right, tokens });
     }

@@ -181,7 +181,7 @@ impl Signer {
     fn listed_hosts(&self) -> Vec<String> {
         let text = fs::read_to_string(self.url_trust.with_file_name(HOSTS_FILE)).unwrap_or_default();
         let text = text.replace("{pod}", &self.name.name).replace("{zone}", &self.zone);
-        text.trim_start_matches('\u{feff}').split_whitespace().map(str::to_owned).collect()
+        text.split_whitespace().map(str::to_owned).collect()
     }
 
     fn is_mine(&self, material: &Material) -> bool {

@@ -54,7 +54,6 @@ impl Changes {
     /// # Errors
     /// What is wrong with it.
     pub fn parse(json: &[u8], names_max: usize) -> Result<Self, String> {
-        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
         if !json.trim_ascii_start().starts_with(b"{") {
             return Err("it is no JSON object in UTF-8".to_owned());
         }

@@ -20,27 +20,42 @@ pub enum LeadingSign {
     Value,
 }
 
-/// The lines that are not empty, with their numbers.
-pub fn lines(text: &str, sign: LeadingSign) -> impl Iterator<Item = (usize, Line<'_>)> {
-    let lines = text.lines().flat_map(|line| line.split('\r')).map(move |line| content(line, sign));
-    (1..).zip(lines).filter(|(_, line)| !line.is_empty()).map(move |(number, line)| {
-        let section = line.strip_prefix('[').and_then(|line| line.split_once(']'));
-        let setting = || line.split_once(['=', ':']).map(|(name, value)| Line::Setting(name.trim(), value.trim()));
-        match section {
-            Some((name, rest)) if rest.is_empty() || sign == LeadingSign::Value => (number, Line::Section(name.trim())),
-            _ => (number, setting().unwrap_or(Line::Other)),
-        }
-    })
+/// All lines as they are. LF, CRLF and CR each end one.
+pub fn raw_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().flat_map(|line| line.split('\r'))
 }
 
-/// A comment begins the line, or follows a blank. Files that were joined may have a byte order mark on any line.
-fn content(line: &str, sign: LeadingSign) -> &str {
-    let line = line.trim_start_matches('\u{feff}');
-    let begins_value = |before: &str| {
-        sign == LeadingSign::Value && before.split_once('=').is_some_and(|(_, value)| value.trim().is_empty())
-    };
-    let ends = |before: &&str| before.is_empty() || (before.ends_with(char::is_whitespace) && !begins_value(before));
-    line.match_indices(['#', ';']).map(|(at, _)| &line[..at]).find(ends).unwrap_or(line).trim()
+/// The lines that are not empty, with their numbers from 1.
+pub fn lines(text: &str, sign: LeadingSign) -> impl Iterator<Item = (usize, Line<'_>)> {
+    let contents = raw_lines(text).map(move |line| without_comment(line, sign));
+    let numbered = (1..).zip(contents).filter(|(_, content)| !content.is_empty());
+    numbered.map(move |(number, content)| (number, classify(content, sign)))
+}
+
+fn classify(content: &str, sign: LeadingSign) -> Line<'_> {
+    // In files of other programs, any text may follow a header.
+    if let Some((name, rest)) = content.strip_prefix('[').and_then(|header| header.split_once(']'))
+        && (rest.is_empty() || sign == LeadingSign::Value)
+    {
+        return Line::Section(name.trim());
+    }
+    match content.split_once(['=', ':']) {
+        Some((name, value)) => Line::Setting(name.trim(), value.trim()),
+        None => Line::Other,
+    }
+}
+
+/// A comment begins the line, or follows a blank.
+fn without_comment(line: &str, sign: LeadingSign) -> &str {
+    for (at, _) in line.match_indices(['#', ';']) {
+        let before = &line[..at];
+        let begins_value =
+            sign == LeadingSign::Value && before.split_once('=').is_some_and(|(_, value)| value.trim().is_empty());
+        if before.is_empty() || (before.ends_with(char::is_whitespace) && !begins_value) {
+            return before.trim();
+        }
+    }
+    line.trim()
 }
 
 /// A value without the quotes around it.

@@ -222,8 +222,8 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, LoadError> {
         return Err(LoadError::Bad { file: file.to_owned(), what });
     }
     let bytes = fs::read(file).map_err(failed)?;
-    // Comments in a PEM file may have any encoding.
-    Ok(dynamo_text::decode(bytes.clone()).map_or(bytes, String::into_bytes))
+    let text = dynamo_text::decode(bytes);
+    text.map(String::into_bytes).map_err(|error| LoadError::Bad { file: file.to_owned(), what: error.to_string() })
 }
 
 pub(crate) fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, LoadError> {

@@ -145,7 +145,6 @@ fn read_lines(text: impl Read, bytes_max: usize, mut each: impl FnMut(u64, Text)
             Ok(line) if line.trim_ascii().is_empty() => continue,
             Ok(line) => Ok(line.into()),
             Err(error @ LineError::TooLong(_)) => Err(error.to_string()),
-            Err(LineError::NotText(error)) => return Err(io::Error::other(error)),
             Err(LineError::Io(error)) => return Err(error),
         };
         if each(number, next).is_break() {

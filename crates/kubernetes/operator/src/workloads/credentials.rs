@@ -120,7 +120,8 @@ async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, ReportedErr
         data.extend(entries(context, cluster, name, &["tls.crt", "tls.key"]).await?);
     } else if let Some(name) = &tls.tokens_secret_name {
         let tokens = entries(context, cluster, name, &[role]).await?;
-        let mut lines = tokens[role].trim_start_matches('\u{feff}').lines().map(str::trim);
+        let text = dynamo_text::decode(tokens[role].clone().into_bytes()).expect("a string is valid UTF-8");
+        let mut lines = text.lines().map(str::trim);
         let token = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
         let missing =
             || reported_error("SecretIncomplete", format!("the key {role} of Secret {name} has no token: add one"));

@@ -207,7 +207,7 @@ mod tests {
             assert!(key.caller.rights.read == ["a", "b*"] && key.caller.rights.write.is_empty(), "{text}");
             assert_eq!(key.caller.units, [None, Some(70)], "{text}");
         }
-        assert_eq!(parse(&format!("{FILE}\u{feff}{FILE}")).unwrap().len(), 2);
+        assert!(parse(&format!("{FILE}\u{feff}{FILE}")).is_err(), "only a file begins with a byte order mark");
         let named =
             parse(&format!("{FILE}#! name = shop\n#! read_units = 5\n#! write = a\n")).unwrap().remove(0).caller;
         assert_eq!((&**named.name(), named.units, named.rights.write.len()), ("key:shop", [Some(5), Some(70)], 0));

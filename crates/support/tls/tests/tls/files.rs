@@ -73,6 +73,9 @@ fn what_is_missing_or_rubbish_is_told_with_its_file_and_no_key_is_repeated() {
         assert!(!error.contains("hunter2"), "{error}");
         fs::write(path, whole).unwrap();
     }
+    fs::write(&files.key, [b"# Zo\xEB\n", key.as_bytes()].concat()).unwrap();
+    let error = Material::load(&files).unwrap_err().to_string();
+    assert!(error.starts_with(&format!("{}: line 1 is not valid UTF-8", files.key.display())), "{error}");
     fs::remove_file(&files.key).unwrap();
     assert!(matches!(Material::load(&files), Err(LoadError::Io { file, .. }) if file == files.key));
 }

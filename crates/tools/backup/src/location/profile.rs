@@ -164,19 +164,19 @@ pub fn sections(text: &str) -> Sections {
         indent: usize,
     }
 
-    let indents =
-        Vec::from_iter(text.lines().flat_map(|line| line.split('\r')).map(|line| line.len() - line.trim_start().len()));
+    let raw_lines = Vec::from_iter(ini::raw_lines(text));
     let mut sections = Sections::new();
     let mut section = "";
     let mut parent = None::<Parent>;
     for (number, line) in ini::lines(text, LeadingSign::Value) {
+        let raw_line = raw_lines[number - 1];
         match line {
             Line::Section(name) => {
                 section = unquoted(name.trim_start_matches("profile ").trim());
                 parent = None;
             }
             Line::Setting(name, value) => {
-                let indent = indents[number - 1];
+                let indent = raw_line.len() - raw_line.trim_start().len();
                 let mut name = name.trim_start_matches("export ").trim().to_ascii_uppercase();
                 parent.take_if(|parent| indent <= parent.indent);
                 if let Some(parent) = &parent {
@@ -189,6 +189,8 @@ pub fn sections(text: &str) -> Sections {
                 let value = if name == "CREDENTIAL_PROCESS" { value } else { unquoted(value) };
                 sections.entry(section.to_owned()).or_default().insert(name, value.to_owned());
             }
+            // The keys below a damaged header must not replace those of the profile above it.
+            Line::Other if raw_line.contains('[') => section = raw_line,
             Line::Other => {}
         }
     }
@@ -209,6 +211,12 @@ mod tests {
         let profile = profile("[profile work]\r\ns3 =\r\n  use_dualstack_endpoint = true\r\nuse_fips_endpoint = True");
         assert!(profile.is_on("USE_FIPS_ENDPOINT"));
         assert!(!profile.is_on("USE_DUALSTACK_ENDPOINT"));
+    }
+
+    #[test]
+    fn a_damaged_header_ends_the_profile_above_it() {
+        let profile = profile("[work]\nregion = ours\n\u{feff}[other]\nregion = theirs\n");
+        assert_eq!(profile.get("REGION").unwrap(), "ours");
     }
 
     #[test]

@@ -169,8 +169,6 @@ impl<'a> Decoder<'a> {
 
     /// Returns an item as [`Line::Key`] if the target can take it.
     fn read(&self, text: &[u8]) -> Result<Line, String> {
-        // Files that were joined with `cat` have byte order marks in the middle.
-        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         let line_of = |record| Line::Key { record, bucket: None, data_type: None };
         match self.target.format.as_ref().map(|format| format.from_json(text)) {
             Some(Ok((dynamo_item::Key { partition_key: key, sort_key }, item))) => {

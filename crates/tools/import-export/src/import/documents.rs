@@ -86,9 +86,7 @@ struct BatchWrite {
 impl Document {
     /// Plain JSON counts as an item only if it has the key of the `declared` table.
     pub fn of(text: Text, declared: Option<&Declared>) -> Self {
-        // Files that were joined with `cat` have byte order marks in the middle.
         let json = text.as_deref().unwrap_or_default();
-        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
         if !json.trim_ascii_start().starts_with(b"{") {
             return Self::Line(text);
         }

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use dynamo_crd::names;
+use hyper::{Request, StatusCode, client::conn::http1, header::HOST};
+use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::ListParams};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional},
+    io::{AsyncRead, AsyncWrite, copy_bidirectional},
     net::{TcpListener, TcpStream},
     signal::unix::{SignalKind, signal},
     task::{JoinHandle, JoinSet},
@@ -137,12 +139,12 @@ async fn port(pods: &Api<Pod>, pod: &str, port: u16) -> anyhow::Result<impl Asyn
     Ok(forwarder.take_stream(port).expect("it was asked for"))
 }
 
-async fn says_ready(mut http: impl AsyncRead + AsyncWrite + Unpin) -> anyhow::Result<()> {
-    const READY: &[u8] = b"HTTP/1.1 200";
-    http.write_all(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await?;
-    let mut answer = [0; READY.len()];
-    ensure!(http.read_exact(&mut answer).await.is_ok(), "its node does not run");
-    ensure!(answer == READY, "its node is starting or stopping");
+async fn says_ready(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> anyhow::Result<()> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    let request = Request::get("/readyz").header(HOST, "localhost").body(String::new())?;
+    let response = sender.send_request(request).await.map_err(|_| anyhow!("its node does not run"))?;
+    ensure!(response.status() == StatusCode::OK, "its node is starting or stopping");
     Ok(())
 }
 
@@ -165,20 +167,24 @@ fn is_ready(pod: &Pod) -> bool {
 mod tests {
     use std::future::pending;
 
-    use tokio::io::duplex;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     use super::*;
 
     /// A pod whose name says how it behaves.
     async fn open(pod: String) -> anyhow::Result<String> {
         let (near, mut far) = duplex(1024);
-        match pod.as_str() {
+        let response = match pod.as_str() {
             "cut off" => pending().await,
-            "dead" => far.shutdown().await?,
-            "frozen" => {}
-            "stopping" => far.write_all(b"HTTP/1.1 503 Service Unavailable\r\n").await?,
-            _ => far.write_all(b"HTTP/1.1 200 OK\r\n").await?,
-        }
+            "frozen" => return says_ready(near).await.map(|()| pod),
+            "dead" => "",
+            "stopping" => "HTTP/1.1 503 Service Unavailable\r\n\r\n",
+            _ => "HTTP/1.1 200 OK\r\n\r\n",
+        };
+        tokio::spawn(async move {
+            far.read_u8().await?;
+            far.write_all(response.as_bytes()).await
+        });
         says_ready(near).await.map(|()| pod)
     }
 

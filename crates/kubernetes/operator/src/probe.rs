@@ -4,10 +4,10 @@
 use std::{process::ExitCode, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use axum::body::{Body, to_bytes};
+use hyper::{Request, StatusCode, client::conn::http1, header::HOST};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
 
 /// How long to try in all. A container that has just started may have no network yet.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
@@ -15,7 +15,7 @@ const EVERY: Duration = Duration::from_secs(1);
 /// The timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest response that is read. The operator's own are much shorter.
-const RESPONSE_BYTES: u64 = 64 << 10;
+const RESPONSE_BYTES: usize = 64 << 10;
 
 /// Prints the response, or why there was none.
 pub fn main_with(url: &str) -> ExitCode {
@@ -62,16 +62,15 @@ async fn probe_for(url: &str, timeout: Duration) -> Result<String> {
 }
 
 async fn ask(authority: &str, path: &str) -> Result<String> {
-    let mut stream = TcpStream::connect(authority).await.context("connecting")?;
-    let request = format!("GET /{path} HTTP/1.1\r\nHost: {authority}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.context("asking")?;
-    let mut response = Vec::new();
-    stream.take(RESPONSE_BYTES).read_to_end(&mut response).await.context("reading the answer")?;
-    let reply = String::from_utf8_lossy(&response);
-    let (head, body) = reply.split_once("\r\n\r\n").context("the answer is not HTTP")?;
-    let status = head.lines().next().unwrap_or_default();
-    ensure!(status.split(' ').nth(1) == Some("200"), "it answers {status:?}: {}", body.trim());
-    Ok(body.trim().to_owned())
+    let stream = TcpStream::connect(authority).await.context("connecting")?;
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.context("connecting")?;
+    tokio::spawn(connection);
+    let request = Request::get(format!("/{path}")).header(HOST, authority).body(String::new())?;
+    let (head, body) = sender.send_request(request).await.context("asking")?.into_parts();
+    let body = to_bytes(Body::new(body), RESPONSE_BYTES).await.context("reading the answer")?;
+    let text = String::from_utf8_lossy(&body).trim().to_owned();
+    ensure!(head.status == StatusCode::OK, "it answers {}: {text}", head.status);
+    Ok(text)
 }
 
 #[cfg(test)]

@@ -2,10 +2,16 @@
 //! it has no other program that could ask.
 
 use std::{
-    io::{self, Read, Write},
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs},
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs},
     time::Duration,
 };
+
+use http::{Request, StatusCode, header::HOST};
+use http_body_util::BodyExt;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio::{net::TcpStream, runtime, time::timeout};
 
 /// The time limit for connecting to a port of this machine.
 const CONNECT: Duration = Duration::from_secs(2);
@@ -17,10 +23,11 @@ const MORE: Duration = Duration::from_secs(5);
 /// # Errors
 /// No node is there, or it does not answer in time.
 pub fn ask(http_listen: &str, seconds: u64) -> io::Result<String> {
+    let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     let mut last = io::Error::new(io::ErrorKind::NotFound, "no address");
     for address in http_listen.to_socket_addrs()?.flat_map(to_connect) {
-        match ask_at(address, seconds) {
-            Ok(said) => return Ok(said),
+        match runtime.block_on(ask_at(address, seconds)) {
+            Ok(response) => return Ok(response),
             Err(error) => last = error,
         }
     }
@@ -37,25 +44,28 @@ fn to_connect(address: SocketAddr) -> Vec<SocketAddr> {
     ips.into_iter().map(|ip| SocketAddr::new(ip, address.port())).collect()
 }
 
-fn ask_at(address: SocketAddr, seconds: u64) -> io::Result<String> {
-    let mut stream = TcpStream::connect_timeout(&address, CONNECT)?;
-    stream.set_read_timeout(Some(Duration::from_secs(seconds) + MORE))?;
-    let request = format!(
-        "POST /prestop?seconds={seconds} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
-    );
-    stream.write_all(request.as_bytes())?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
-    if head.starts_with("HTTP/1.1 200 ") {
-        return Ok(body.to_owned());
+async fn ask_at(address: SocketAddr, seconds: u64) -> io::Result<String> {
+    let stream = timeout(CONNECT, TcpStream::connect(address)).await??;
+    let (status, body) =
+        timeout(Duration::from_secs(seconds) + MORE, post(stream, seconds)).await?.map_err(io::Error::other)?;
+    if status != StatusCode::OK {
+        return Err(io::Error::other(format!("{address} answered {status}: {}", body.trim_end())));
     }
-    let what = head.lines().next().unwrap_or("nothing");
-    Err(io::Error::other(format!("{address} answered {what:?}: {}", body.trim_end())))
+    Ok(body)
+}
+
+async fn post(stream: TcpStream, seconds: u64) -> hyper::Result<(StatusCode, String)> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    let request = Request::post(format!("/prestop?seconds={seconds}")).header(HOST, "localhost").body(String::new());
+    let (head, body) = sender.send_request(request.expect("the request is valid")).await?.into_parts();
+    Ok((head.status, String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned()))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read, Write};
+
     use super::*;
 
     #[test]

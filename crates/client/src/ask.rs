@@ -7,6 +7,7 @@ use std::{
 };
 
 use arc_swap::{ArcSwap, Guard};
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use dynamo_ring::Partition;
 use dynamo_wire::v1::{session_request::Request, session_response::Response};
 use parking_lot::Mutex;
@@ -93,7 +94,7 @@ impl Shared {
     ) -> Result<Response, Error> {
         let kind = Kind::of(&request);
         let mut tries = Tries::default();
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         if self.map().is_old() {
             self.refresh_soon();
         }
@@ -119,12 +120,11 @@ impl Shared {
                 }
                 asked.push(address);
             }
-            pause = jittered(pause);
+            let pause = backoff.next_pause();
             if !self.is_time_for_another(kind, Instant::now() + pause, until) {
                 return Err(tries.error());
             }
             sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 
@@ -312,9 +312,19 @@ impl Tries {
     }
 }
 
-/// Between half the pause and all of it, so that requests that failed together do not return together.
-pub(crate) fn jittered(pause: Duration) -> Duration {
-    pause / 2 + pause * (chance() % 512) as u32 / 1024
+/// Pauses that double up to a limit. Each is shortened at random by up to half, so that clients do not retry together.
+pub(crate) struct Backoff(ExponentialBackoff);
+
+impl Backoff {
+    pub(crate) fn new(first: Duration, longest: Duration) -> Self {
+        // The library's jitter adds up to the whole delay.
+        let delays = ExponentialBuilder::new().with_min_delay(first / 2).with_max_delay(longest / 2);
+        Self(delays.with_jitter().without_max_times().build())
+    }
+
+    pub(crate) fn next_pause(&mut self) -> Duration {
+        self.0.next().expect("the pauses have no end")
+    }
 }
 
 /// Each `RandomState` has new keys. That is random enough here, without a dependency.
@@ -332,7 +342,8 @@ mod tests {
 
     #[test]
     fn a_pause_is_never_longer_than_asked_and_not_always_the_same() {
-        let pauses: Vec<Duration> = (0..64).map(|_| jittered(PAUSE_MAX)).collect();
+        let mut backoff = Backoff::new(PAUSE_MAX, PAUSE_MAX);
+        let pauses: Vec<Duration> = (0..64).map(|_| backoff.next_pause()).collect();
         assert!(pauses.iter().all(|pause| (PAUSE_MAX / 2..=PAUSE_MAX).contains(pause)));
         assert!(pauses.windows(2).any(|pair| pair[0] != pair[1]));
     }

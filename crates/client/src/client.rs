@@ -9,7 +9,7 @@ use futures_util::{Stream, StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    ask::{Shared, chance, jittered},
+    ask::{Backoff, Shared, chance},
     attempt::Kind,
     config::Config,
     error::{Code, Error},
@@ -23,8 +23,9 @@ use crate::{
 const MANY: usize = 512;
 /// How often an update starts again if its write is refused because of what it had read.
 const UPDATE_ROUNDS: u32 = 3;
-/// The pause after another client has changed the item of an update. It doubles with each of the first six rounds.
-const CONFLICT_PAUSE: Duration = Duration::from_millis(2);
+/// The first and the longest pause after another client has changed the item of an update.
+const CONFLICT_PAUSE_MIN: Duration = Duration::from_millis(4);
+const CONFLICT_PAUSE_MAX: Duration = Duration::from_millis(128);
 
 /// A client of one cluster. Cheap to clone; all clones share connections.
 #[derive(Clone)]
@@ -161,13 +162,14 @@ impl Client {
         let key = key.into();
         let until = self.shared.deadline();
         let mut round = 1;
+        let mut backoff = Backoff::new(CONFLICT_PAUSE_MIN, CONFLICT_PAUSE_MAX);
         loop {
             let Found { values, context } = self.get_until(bucket, key.clone(), None, until).await?;
             let in_table = dynamo_wire::is_table_context(&context);
             let put = Put { bucket: bucket.to_owned(), key: key.clone(), value: merge(values), context, w: None };
             match self.put_until(put, until).await {
                 Err(error) if in_table && error.code == Code::BadContext => {
-                    let pause = jittered(CONFLICT_PAUSE * (1 << round.min(6)));
+                    let pause = backoff.next_pause();
                     if !self.shared.is_time_for_another(Kind::Put, Instant::now() + pause, until) {
                         return Err(error);
                     }

@@ -9,7 +9,7 @@ use tonic::{Response, Status};
 
 use super::Records;
 use crate::{
-    ask::jittered,
+    ask::Backoff,
     channel::NodeChannel,
     connect::unreachable,
     error::{Code, Error},
@@ -39,7 +39,7 @@ pub(crate) struct Attempts {
     /// What the nodes of this round have refused with. That says more than a node that can't be reached.
     refusals: Vec<Error>,
     failing_since: Option<Instant>,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 impl Attempts {
@@ -52,7 +52,7 @@ impl Attempts {
             address: Arc::default(),
             refusals: Vec::new(),
             failing_since: None,
-            pause: PAUSE_MIN,
+            backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
         }
     }
 
@@ -114,7 +114,7 @@ impl Attempts {
     /// Renews the patience.
     pub(super) fn progressed(&mut self) {
         self.failing_since = None;
-        self.pause = PAUSE_MIN;
+        self.backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         self.refusals.clear();
     }
 
@@ -145,8 +145,7 @@ impl Attempts {
         if failing >= NOTICEABLE {
             (self.records.on_wait)(&error);
         }
-        sleep(jittered(self.pause).min(self.records.timeout - failing)).await;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        sleep(self.backoff.next_pause().min(self.records.timeout - failing)).await;
         Ok(())
     }
 

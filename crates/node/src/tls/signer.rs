@@ -17,7 +17,7 @@ use std::{
 };
 
 use anyhow::{Context, anyhow};
-use backon::{ExponentialBuilder, Retryable};
+use backon::{BackoffBuilder, ExponentialBuilder, Retryable};
 use bytes::Bytes;
 use dynamo_tls::{Connector, Dial, Files, Material, Name, Role, Trust, client};
 use http::{
@@ -44,8 +44,11 @@ const NEW_FILE: &str = "node.pem.new";
 const HOSTS_FILE: &str = "signer.hosts";
 /// The time limit for one request to the signer.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(300);
+/// The pauses between requests.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(1))
+    .with_max_delay(Duration::from_secs(300))
+    .without_max_times();
 /// How often the clock is checked. It may be set in the meantime.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// No chain of certificates is nearly as large.
@@ -117,21 +120,21 @@ impl Signer {
             tracing::info!(signer = %self.url, "asking for a certificate: {why}");
             self.renew().await
         };
-        let pauses = ExponentialBuilder::new().with_min_delay(RETRY_MIN).with_max_delay(RETRY_MAX).without_max_times();
         let log = |error: &anyhow::Error, _| {
             tracing::error!(signer = %self.url, "there is no certificate yet, and this node waits for it: {error:#}");
         };
-        attempt.retry(pauses).notify(log).await
+        attempt.retry(PAUSES).notify(log).await
     }
 
     /// Renews the certificate when it is time, until `stop` turns true. A new one is loaded at once.
     pub async fn run(self, tls: Arc<NodeTls>, mut stop: watch::Receiver<bool>) {
         describe_counter!("dynamo_tls_renewals_total", "Certificate requests, by outcome");
         let mut lot = rand::random();
+        let mut pauses = PAUSES.with_jitter().build();
         let mut pause = Duration::ZERO;
         loop {
             let wait = match self.due_in_s(&tls, lot) {
-                0 => pause + pause.mul_f64(f64::from(lot) / f64::from(u16::MAX)),
+                0 => pause,
                 seconds => POLL_INTERVAL.min(Duration::from_secs(seconds)),
             };
             tokio::select! {
@@ -160,8 +163,12 @@ impl Signer {
             lot = rand::random();
             // Even a new certificate may be due for renewal: the signer has not switched to the first authority in the
             // bundle yet.
-            let is_due = self.due_in_s(&tls, lot) == 0;
-            pause = if is_due { (pause * 2).clamp(RETRY_MIN, RETRY_MAX) } else { Duration::ZERO };
+            if self.due_in_s(&tls, lot) == 0 {
+                pause = pauses.next().expect("the pauses have no end");
+            } else {
+                pauses = PAUSES.with_jitter().build();
+                pause = Duration::ZERO;
+            }
         }
     }
 

@@ -29,6 +29,7 @@ use std::{
     time::Duration,
 };
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use jiff::Timestamp;
@@ -45,8 +46,12 @@ pub use self::{
     profile::{AwsProfile, ConfiguredEndpoint},
 };
 
-/// The first and the longest pause between two attempts.
-const PAUSES: Range<Duration> = Duration::from_millis(50)..Duration::from_secs(5);
+/// The pauses between attempts. The jitter adds up to the whole delay, so the longest pause is 5 s.
+const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(25))
+    .with_max_delay(Duration::from_millis(2500))
+    .with_jitter()
+    .without_max_times();
 /// How long to try an endpoint that has never answered. It is more likely misspelt than down.
 const FIRST_CONTACT: Duration = Duration::from_secs(3);
 
@@ -286,7 +291,7 @@ impl Location {
         F: Future<Output = object_store::Result<T>>,
     {
         let mut first_failure = None;
-        let mut pause = PAUSES.start;
+        let mut pauses = PAUSES.build();
         loop {
             let mut error = match self.attempt(&call).await {
                 Ok(result) => return Ok(result),
@@ -300,8 +305,7 @@ impl Location {
             if let Some(on_wait) = self.on_wait.as_ref().filter(|_| self.proven || error.kind == Kind::Passing) {
                 on_wait(&error);
             }
-            sleep(pause.mul_f64(rand::random_range(0.5..1.0)).min(left)).await;
-            pause = PAUSES.end.min(pause * 2);
+            sleep(pauses.next().expect("the pauses have no end").min(left)).await;
         }
     }
 

@@ -18,8 +18,8 @@ RUN [ "$TRAIN" != yes ] || { rustup component add llvm-tools && cargo install --
 WORKDIR /src
 COPY . .
 RUN mkdir -p /out /notices/node /notices/operator \
- && .ci/licences notices dynamo-node dynamo-cli >/notices/node/THIRD-PARTY-NOTICES \
- && .ci/licences notices dynamo-operator dynamo-kubectl >/notices/operator/THIRD-PARTY-NOTICES \
+ && .ci/notices dynamo-node dynamo-cli >/notices/node/THIRD-PARTY-NOTICES \
+ && .ci/notices dynamo-operator dynamo-kubectl >/notices/operator/THIRD-PARTY-NOTICES \
  && cp LICENSE /notices/node && cp LICENSE /notices/operator
 RUN if [ "$TRAIN" = yes ]; then built=$(e2e/images/train); \
     else cargo build --profile dist --locked -p dynamo-node -p dynamo-cli && built=target/dist; fi \

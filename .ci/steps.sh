@@ -40,10 +40,7 @@ scripts() {
 
 docs() { RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked; }
 
-dependencies() {
-  .ci/licences --prove
-  .ci/licences
-}
+dependencies() { .ci/licences; }
 
 # Suites
 

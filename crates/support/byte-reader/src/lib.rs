@@ -11,11 +11,11 @@ use std::marker::PhantomData;
 /// Why bytes can't be read. Each format turns it into an error of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unreadable {
-    /// They end too early.
+    /// The bytes end too early.
     Truncated,
-    /// They go on after their end.
+    /// More bytes follow the end of the value.
     TrailingBytes,
-    /// No writer makes them like this.
+    /// No writer encodes a value like this. The text says what is wrong.
     NotCanonical(&'static str),
 }
 
@@ -31,38 +31,41 @@ impl Unreadable {
 }
 
 /// The bytes that are still to be read. `E` is the format's error.
-pub struct Reader<'a, E>(&'a [u8], PhantomData<fn() -> E>);
+pub struct Reader<'a, E> {
+    rest: &'a [u8],
+    error: PhantomData<fn() -> E>,
+}
 
 #[allow(clippy::missing_errors_doc, reason = "each fails as `Unreadable` says")]
 impl<'a, E: From<Unreadable>> Reader<'a, E> {
     /// Begins at the first byte.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes, PhantomData)
+        Self { rest: bytes, error: PhantomData }
     }
 
     /// What has not been read.
     pub fn rest(&self) -> &'a [u8] {
-        self.0
+        self.rest
     }
 
     /// Checks that all was read.
     pub fn end(&self) -> Result<(), E> {
-        if self.0.is_empty() { Ok(()) } else { Err(Unreadable::TrailingBytes.into()) }
+        if self.rest.is_empty() { Ok(()) } else { Err(Unreadable::TrailingBytes.into()) }
     }
 
-    /// So many bytes.
+    /// The next `length` bytes.
     #[inline]
     pub fn take(&mut self, length: usize) -> Result<&'a [u8], E> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(Unreadable::Truncated)?;
-        self.0 = rest;
+        let (taken, rest) = self.rest.split_at_checked(length).ok_or(Unreadable::Truncated)?;
+        self.rest = rest;
         Ok(taken)
     }
 
     /// The same for a fixed length.
     #[inline]
     pub fn array<const LENGTH: usize>(&mut self) -> Result<[u8; LENGTH], E> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(Unreadable::Truncated)?;
-        self.0 = rest;
+        let (taken, rest) = self.rest.split_first_chunk().ok_or(Unreadable::Truncated)?;
+        self.rest = rest;
         Ok(*taken)
     }
 
@@ -97,8 +100,9 @@ impl<'a, E: From<Unreadable>> Reader<'a, E> {
     /// A varint.
     #[inline]
     pub fn varint(&mut self) -> Result<u64, E> {
-        let [byte @ ..0x80, rest @ ..] = self.0 else { return self.long_varint() };
-        self.0 = rest;
+        // Most numbers fit into one byte.
+        let [byte @ ..0x80, rest @ ..] = self.rest else { return self.long_varint() };
+        self.rest = rest;
         Ok(u64::from(*byte))
     }
 
@@ -106,12 +110,14 @@ impl<'a, E: From<Unreadable>> Reader<'a, E> {
         let mut value = 0;
         for shift in (0..u64::BITS).step_by(7) {
             let byte = self.u8()?;
+            // The tenth byte has room for only one bit.
             if shift == 63 && byte > 1 {
                 break;
             }
             value |= u64::from(byte & 0x7f) << shift;
             match byte {
                 0 => return Err(Unreadable::NotCanonical("a number with leading zeroes").into()),
+                // The highest bit is set if another byte follows.
                 1..0x80 => return Ok(value),
                 _ => {}
             }
@@ -128,13 +134,14 @@ impl<'a, E: From<Unreadable>> Reader<'a, E> {
     #[inline]
     pub fn count(&mut self, item_bytes_min: usize) -> Result<usize, E> {
         let count = self.varint()?;
-        if count > (self.0.len() / item_bytes_min) as u64 {
+        // The caller may allocate room for this many items.
+        if count > (self.rest.len() / item_bytes_min) as u64 {
             return Err(Unreadable::Truncated.into());
         }
         Ok(count as usize)
     }
 
-    /// A varint, and as many bytes.
+    /// A varint with a length, and the bytes of that length.
     #[inline(always)]
     pub fn bytes(&mut self) -> Result<&'a [u8], E> {
         let length = usize::try_from(self.varint()?).map_err(|_| Unreadable::Truncated)?;

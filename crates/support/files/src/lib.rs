@@ -16,7 +16,7 @@ pub enum Readers {
     All = 0o666,
 }
 
-/// Where the new content stands until it is whole. A crash may leave this file behind.
+/// The file that holds the new content until that is complete. A crash may leave this file behind.
 pub fn temporary(path: &Path) -> PathBuf {
     path.with_added_extension("new")
 }
@@ -31,6 +31,8 @@ pub fn write_atomically(path: &Path, content: &[u8], readers: Readers) -> io::Re
     let _ = fs::remove_file(&new);
     let mut file = File::options().write(true).create_new(true).mode(readers as u32).open(&new)?;
     file.write_all(content)?;
+
+    // Without this sync, a power cut could leave the new name with no content.
     file.sync_all()?;
     fs::rename(&new, path)?;
     sync_name(path)
@@ -41,5 +43,8 @@ pub fn write_atomically(path: &Path, content: &[u8], readers: Readers) -> io::Re
 /// # Errors
 /// The folder above it can't be synced.
 pub fn sync_name(path: &Path) -> io::Result<()> {
-    std::path::absolute(path)?.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    match std::path::absolute(path)?.parent() {
+        Some(folder) => File::open(folder)?.sync_all(),
+        None => Ok(()),
+    }
 }

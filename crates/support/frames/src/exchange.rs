@@ -17,17 +17,17 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    buffer::{Found, KEPT, PING, PONG, Received, decode, put},
-    opening::{Opened, broke},
+    buffer::{Frame, LARGE_MESSAGE_BYTES, PING, PONG, ReceiveBuffer, decode, put},
+    opening::{Opened, connection_error},
 };
 
 /// At most about this many bytes are encoded for one write. Other messages stay in the queue.
-const WRITE: usize = 256 << 10;
+const WRITE_BYTES_MAX: usize = 256 << 10;
 /// At most this many messages are received before the replies to them are sent.
-const TAKEN: usize = 128;
+const RECEIVE_BATCH_MAX: usize = 128;
 /// After this side has closed its half, it waits at most this long for the other side to close. No request takes
 /// longer.
-const PARTING: Duration = Duration::from_secs(60);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Receives the messages of a connection.
 pub trait Incoming: Unpin {
@@ -73,38 +73,41 @@ pub struct Limits {
 pub struct Exchange<T, I, O: Stream> {
     io: T,
     message_bytes: usize,
-    received: Received,
-    to_send: BytesMut,
-    /// A large message whose copy is in `to_send`. It stays until that is sent, so its sender can count both.
-    large: Option<Box<O::Item>>,
+    received: ReceiveBuffer,
+    send_buffer: BytesMut,
+    /// A large message whose copy is in `send_buffer`. It stays until that is sent, so its sender can count both.
+    large_message: Option<Box<O::Item>>,
     incoming: I,
     outgoing: O,
     reading: Reading,
     writing: Writing,
     /// Written bytes may still be buffered in the connection, as in TLS.
-    to_flush: bool,
-    look: Interval,
+    needs_flush: bool,
+    /// Ticks for each check that the other side is alive.
+    keepalive: Interval,
     /// Something was received since the last check.
-    heard: bool,
+    has_received: bool,
     /// Something was written since the last check.
-    written: bool,
-    /// A ping was sent and is not answered yet.
-    pinged: bool,
+    has_written: bool,
+    /// The last check found no sign of life, and has sent a ping if it could.
+    is_suspect: bool,
 }
 
+/// The state of the receiving half.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reading {
-    On,
+    Open,
     /// `incoming` can't take another message, so nothing is read. Silence of the other side means nothing then.
-    Held,
+    Paused,
     Ended,
 }
 
+/// The state of the sending half.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Writing {
-    On,
+    Open,
     /// `outgoing` has ended. The rest of the buffer is still to be sent.
-    Last,
+    Draining,
     Closed,
 }
 
@@ -119,23 +122,23 @@ where
     /// `incoming`.
     pub fn new(opened: Opened<T>, limits: Limits, incoming: I, outgoing: O) -> Self {
         let Opened { io, received } = opened;
-        let mut look = interval_at(Instant::now() + limits.silence, limits.silence);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut keepalive = interval_at(Instant::now() + limits.silence, limits.silence);
+        keepalive.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
             io,
             message_bytes: limits.message_bytes,
             received,
-            to_send: BytesMut::new(),
-            large: None,
+            send_buffer: BytesMut::new(),
+            large_message: None,
             incoming,
             outgoing,
-            reading: Reading::On,
-            writing: Writing::On,
-            to_flush: false,
-            look,
-            heard: true,
-            written: false,
-            pinged: false,
+            reading: Reading::Open,
+            writing: Writing::Open,
+            needs_flush: false,
+            keepalive,
+            has_received: true,
+            has_written: false,
+            is_suspect: false,
         }
     }
 
@@ -144,35 +147,37 @@ where
         &mut self.incoming
     }
 
-    /// Takes the messages in the buffer, and reads if there is none. Returns whether there may be more.
-    fn take(&mut self, cx: &mut Context<'_>) -> Result<bool, Status> {
-        for _ in 0..TAKEN {
+    /// Passes the buffered messages to `incoming`, and reads if there is none. Returns whether there may be more.
+    fn receive(&mut self, cx: &mut Context<'_>) -> Result<bool, Status> {
+        for _ in 0..RECEIVE_BATCH_MAX {
             if self.reading == Reading::Ended {
                 return Ok(false);
             }
-            let announced = self.received.announced().filter(|bytes| *bytes <= self.message_bytes);
+            // No memory is requested for a message above the limit: the buffer refuses it below.
+            let next_bytes = self.received.next_message_bytes().filter(|bytes| *bytes <= self.message_bytes);
             if self.incoming.poll_ready(cx).is_pending()
-                || announced.is_some_and(|bytes| self.incoming.poll_room(cx, bytes).is_pending())
+                || next_bytes.is_some_and(|bytes| self.incoming.poll_room(cx, bytes).is_pending())
             {
-                self.reading = Reading::Held;
+                self.reading = Reading::Paused;
                 return Ok(false);
             }
-            self.reading = Reading::On;
+            self.reading = Reading::Open;
             match self.received.next(self.message_bytes)? {
-                Some(Found::Message(message)) => self.incoming.take(decode(message)?),
+                Some(Frame::Message(message)) => self.incoming.take(decode(message)?),
                 // After this side has finished sending, it answers no pings either.
-                Some(Found::Ping) if self.writing == Writing::On => self.to_send.put_u32_le(PONG),
-                Some(Found::Ping | Found::Pong) => {}
+                Some(Frame::Ping) if self.writing == Writing::Open => self.send_buffer.put_u32_le(PONG),
+                Some(Frame::Ping | Frame::Pong) => {}
                 None => return self.read(cx),
             }
         }
         Ok(true)
     }
 
+    /// Reads once. Returns whether the read has completed, with bytes or with the end of the stream.
     fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, Status> {
-        let Poll::Ready(read) = pin!(self.io.read_buf(self.received.room())).poll(cx) else { return Ok(false) };
-        self.heard = true;
-        if read.map_err(broke)? == 0 {
+        let Poll::Ready(read) = pin!(self.io.read_buf(self.received.with_room())).poll(cx) else { return Ok(false) };
+        self.has_received = true;
+        if read.map_err(connection_error)? == 0 {
             self.reading = Reading::Ended;
             self.incoming.ended()?;
         } else {
@@ -182,20 +187,20 @@ where
     }
 
     /// Encodes messages that are to be sent, up to a limit. Returns whether there may be more.
-    fn fill(&mut self, cx: &mut Context<'_>) -> bool {
-        while self.writing == Writing::On {
-            let before = self.to_send.len();
-            if before >= WRITE || self.large.is_some() {
+    fn encode_outgoing(&mut self, cx: &mut Context<'_>) -> bool {
+        while self.writing == Writing::Open {
+            let before = self.send_buffer.len();
+            if before >= WRITE_BYTES_MAX || self.large_message.is_some() {
                 return true;
             }
             match Pin::new(&mut self.outgoing).poll_next(cx) {
                 Poll::Ready(Some(message)) => {
-                    put(&message, &mut self.to_send);
-                    if self.to_send.len() - before > KEPT {
-                        self.large = Some(Box::new(message));
+                    put(&message, &mut self.send_buffer);
+                    if self.send_buffer.len() - before > LARGE_MESSAGE_BYTES {
+                        self.large_message = Some(Box::new(message));
                     }
                 }
-                Poll::Ready(None) => self.writing = Writing::Last,
+                Poll::Ready(None) => self.writing = Writing::Draining,
                 Poll::Pending => return false,
             }
         }
@@ -205,53 +210,56 @@ where
     /// Writes what is encoded. Returns whether any bytes were written.
     fn send(&mut self, cx: &mut Context<'_>) -> Result<bool, Status> {
         let mut sent = false;
-        while !self.to_send.is_empty() {
-            match Pin::new(&mut self.io).poll_write(cx, &self.to_send) {
-                Poll::Ready(Ok(0)) => return Err(broke(std::io::ErrorKind::WriteZero.into())),
-                Poll::Ready(written) => self.to_send.advance(written.map_err(broke)?),
+        while !self.send_buffer.is_empty() {
+            match Pin::new(&mut self.io).poll_write(cx, &self.send_buffer) {
+                Poll::Ready(Ok(0)) => return Err(connection_error(std::io::ErrorKind::WriteZero.into())),
+                Poll::Ready(written) => self.send_buffer.advance(written.map_err(connection_error)?),
                 Poll::Pending => return Ok(sent),
             }
             sent = true;
-            self.written = true;
-            self.to_flush = true;
+            self.has_written = true;
+            self.needs_flush = true;
         }
-        if self.large.take().is_some() {
-            self.to_send = BytesMut::new();
+
+        // The buffer has grown for a large message. The connection must not keep that memory.
+        if self.large_message.take().is_some() {
+            self.send_buffer = BytesMut::new();
         }
-        if self.to_flush {
-            self.to_flush = Pin::new(&mut self.io).poll_flush(cx).map_err(broke)?.is_pending();
+        if self.needs_flush {
+            self.needs_flush = Pin::new(&mut self.io).poll_flush(cx).map_err(connection_error)?.is_pending();
         }
-        if self.writing == Writing::Last
-            && !self.to_flush
-            && Pin::new(&mut self.io).poll_shutdown(cx).map_err(broke)?.is_ready()
+        if self.writing == Writing::Draining
+            && !self.needs_flush
+            && Pin::new(&mut self.io).poll_shutdown(cx).map_err(connection_error)?.is_ready()
         {
             self.writing = Writing::Closed;
-            self.look.reset_after(PARTING);
+            self.keepalive.reset_after(CLOSE_TIMEOUT);
         }
         Ok(sent)
     }
 
-    /// Detects a dead connection that reports no error. Returns whether there is something to send.
-    fn look(&mut self, cx: &mut Context<'_>) -> Result<bool, Status> {
-        if self.look.poll_tick(cx).is_pending() {
+    /// Detects a dead connection that reports no error. Returns whether a check was due, and so may have queued a ping.
+    fn check_liveness(&mut self, cx: &mut Context<'_>) -> Result<bool, Status> {
+        if self.keepalive.poll_tick(cx).is_pending() {
             return Ok(false);
         }
-        let heard = std::mem::take(&mut self.heard);
-        let written = std::mem::take(&mut self.written);
+        let has_received = std::mem::take(&mut self.has_received);
+        let has_written = std::mem::take(&mut self.has_written);
         if self.writing == Writing::Closed {
             return Err(Status::unavailable("the other side has not closed the connection in time"));
         }
         // If this side can't ping or can't read the response, the other side is alive as long as it takes the bytes
         // that are sent.
-        let can_ask = self.reading == Reading::On && self.writing == Writing::On;
-        if heard || !can_ask && (written || self.to_send.is_empty()) {
-            self.pinged = false;
-        } else if self.pinged {
+        let can_ping = self.reading == Reading::Open && self.writing == Writing::Open;
+        let is_alive = has_received || (!can_ping && (has_written || self.send_buffer.is_empty()));
+        if is_alive {
+            self.is_suspect = false;
+        } else if self.is_suspect {
             return Err(Status::unavailable("the other side has been silent for too long"));
         } else {
-            self.pinged = true;
-            if can_ask {
-                self.to_send.put_u32_le(PING);
+            self.is_suspect = true;
+            if can_ping {
+                self.send_buffer.put_u32_le(PING);
             }
         }
         Ok(true)
@@ -270,16 +278,18 @@ where
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
         loop {
-            let mut again = this.take(cx)?;
-            let more = this.fill(cx);
-            // The write has made room: for more messages to send, or for the responses to messages that wait to be
-            // received.
-            again |= this.send(cx)? && (more || this.reading == Reading::Held);
+            let may_receive_more = this.receive(cx)?;
+            let may_encode_more = this.encode_outgoing(cx);
+            let has_sent = this.send(cx)?;
             if this.reading == Reading::Ended && this.writing == Writing::Closed {
                 return Poll::Ready(Ok(()));
             }
+
+            // A write makes room: for more messages to send, or for the responses to messages that wait to be
+            // received.
+            let is_unblocked = has_sent && (may_encode_more || this.reading == Reading::Paused);
             // Each part that is pending has registered its waker.
-            if !again && !this.look(cx)? {
+            if !may_receive_more && !is_unblocked && !this.check_liveness(cx)? {
                 return Poll::Pending;
             }
         }

@@ -12,8 +12,8 @@
 //! frame is one message. A 0 instead of a length is a ping, and `u32::MAX` is the response to it, a pong. A side that
 //! has nothing more to send closes its half of the connection.
 //!
-//! This crate knows none of the project's messages. It does not decide who may open a connection: the caller does
-//! (`gate` in `node`), as for a gRPC call.
+//! This crate knows none of the project's messages. It does not decide who may open a connection: the caller does,
+//! as for a gRPC call.
 
 mod buffer;
 mod exchange;

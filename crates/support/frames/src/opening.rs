@@ -9,12 +9,12 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tonic::{Code, Status, metadata::MetadataMap};
 
-use crate::buffer::{Found, Received, decode, put};
+use crate::buffer::{Frame, ReceiveBuffer, decode, put};
 
 /// The first bytes of each connection. The last two are the version of the format. HTTP starts with other bytes.
 const PREFACE: [u8; 8] = *b"DYNAMO\0\x01";
 /// The first frame holds names and a token, and is no larger than this.
-const OPENING_BYTES: usize = 64 << 10;
+const OPENING_BYTES_MAX: usize = 64 << 10;
 
 /// The request to open a connection.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +25,7 @@ pub struct Call {
     pub headers: HeaderMap,
 }
 
+/// The first frame of the caller.
 #[derive(Clone, PartialEq, Message)]
 struct Opening {
     #[prost(string, tag = "1")]
@@ -33,6 +34,7 @@ struct Opening {
     headers: Vec<Header>,
 }
 
+/// The first frame of the other side.
 #[derive(Clone, PartialEq, Message)]
 struct OpeningResponse {
     /// A gRPC status code plus one, because protocol buffers do not encode a 0.
@@ -50,6 +52,11 @@ struct Header {
     name: String,
     #[prost(bytes = "bytes", tag = "2")]
     value: Bytes,
+}
+
+/// See [`OpeningResponse::code`].
+fn wire_code(code: Code) -> u32 {
+    (code as i32).cast_unsigned() + 1
 }
 
 fn to_wire(headers: &HeaderMap) -> Vec<Header> {
@@ -94,7 +101,7 @@ pub async fn is_ours(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(bool, Byt
 /// An open connection, accepted by both sides.
 pub struct Opened<T> {
     pub(crate) io: T,
-    pub(crate) received: Received,
+    pub(crate) received: ReceiveBuffer,
 }
 
 /// Opens a new connection. Returns it with the headers of the other side's response.
@@ -104,10 +111,11 @@ pub struct Opened<T> {
 pub async fn open<T: AsyncRead + AsyncWrite + Unpin>(mut io: T, call: &Call) -> Result<(Opened<T>, HeaderMap), Status> {
     let mut first = BytesMut::from(&PREFACE[..]);
     put(&Opening { path: call.path.clone(), headers: to_wire(&call.headers) }, &mut first);
-    io.write_all(&first).await.map_err(broke)?;
-    io.flush().await.map_err(broke)?;
-    let mut received = Received::default();
-    let OpeningResponse { code, message, headers } = next(&mut io, &mut received).await?;
+    io.write_all(&first).await.map_err(connection_error)?;
+    io.flush().await.map_err(connection_error)?;
+
+    let mut received = ReceiveBuffer::default();
+    let OpeningResponse { code, message, headers } = read_message(&mut io, &mut received).await?;
     let headers = from_wire(headers)?;
     match Code::from(code.wrapping_sub(1).cast_signed()) {
         Code::Ok => Ok((Opened { io, received }, headers)),
@@ -118,7 +126,7 @@ pub async fn open<T: AsyncRead + AsyncWrite + Unpin>(mut io: T, call: &Call) -> 
 /// A connection whose caller waits for a response.
 pub struct Pending<T> {
     io: T,
-    received: Received,
+    received: ReceiveBuffer,
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
@@ -127,8 +135,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
     /// # Errors
     /// The connection broke, or the request can't be decoded.
     pub async fn read(mut io: T) -> Result<(Call, Self), Status> {
-        let mut received = Received::default();
-        let Opening { path, headers } = next(&mut io, &mut received).await?;
+        let mut received = ReceiveBuffer::default();
+        let Opening { path, headers } = read_message(&mut io, &mut received).await?;
         Ok((Call { path, headers: from_wire(headers)? }, Self { io, received }))
     }
 
@@ -137,7 +145,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
     /// # Errors
     /// The connection broke.
     pub async fn consent(mut self, headers: &HeaderMap) -> Result<Opened<T>, Status> {
-        self.answer(OpeningResponse { code: 1, message: String::new(), headers: to_wire(headers) }).await?;
+        self.respond(OpeningResponse { code: wire_code(Code::Ok), message: String::new(), headers: to_wire(headers) })
+            .await?;
         Ok(Opened { io: self.io, received: self.received })
     }
 
@@ -146,35 +155,39 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
     /// # Errors
     /// The connection broke.
     pub async fn refuse(mut self, why: &Status) -> Result<(), Status> {
-        let code = (why.code() as i32).cast_unsigned() + 1;
+        let code = wire_code(why.code());
         let headers = to_wire(&why.metadata().clone().into_headers());
-        self.answer(OpeningResponse { code, message: why.message().to_owned(), headers }).await?;
-        self.io.shutdown().await.map_err(broke)
+        self.respond(OpeningResponse { code, message: why.message().to_owned(), headers }).await?;
+        self.io.shutdown().await.map_err(connection_error)
     }
 
-    async fn answer(&mut self, response: OpeningResponse) -> Result<(), Status> {
+    async fn respond(&mut self, response: OpeningResponse) -> Result<(), Status> {
         let mut bytes = BytesMut::new();
         put(&response, &mut bytes);
-        self.io.write_all_buf(&mut bytes).await.map_err(broke)?;
-        self.io.flush().await.map_err(broke)
+        self.io.write_all_buf(&mut bytes).await.map_err(connection_error)?;
+        self.io.flush().await.map_err(connection_error)
     }
 }
 
-async fn next<M: Message + Default>(io: &mut (impl AsyncRead + Unpin), received: &mut Received) -> Result<M, Status> {
+/// Reads the first message of the other side. Bytes behind it stay in `received`.
+async fn read_message<M: Message + Default>(
+    io: &mut (impl AsyncRead + Unpin),
+    received: &mut ReceiveBuffer,
+) -> Result<M, Status> {
     loop {
-        match received.next(OPENING_BYTES)? {
-            Some(Found::Message(message)) => return decode(message),
-            Some(_) => {}
+        match received.next(OPENING_BYTES_MAX)? {
+            Some(Frame::Message(message)) => return decode(message),
+            Some(Frame::Ping | Frame::Pong) => {}
             None => {
-                if io.read_buf(received.room()).await.map_err(broke)? == 0 {
-                    return Err(broke(io::ErrorKind::UnexpectedEof.into()));
+                if io.read_buf(received.with_room()).await.map_err(connection_error)? == 0 {
+                    return Err(connection_error(io::ErrorKind::UnexpectedEof.into()));
                 }
             }
         }
     }
 }
 
-pub(crate) fn broke(error: io::Error) -> Status {
+pub(crate) fn connection_error(error: io::Error) -> Status {
     let mut status = Status::unavailable(format!("the connection broke: {error}"));
     status.set_source(std::sync::Arc::new(error));
     status

@@ -10,19 +10,19 @@ use futures_util::Stream;
 use tokio::sync::mpsc;
 
 /// Messages taken from the queue at once. They no longer count towards its bound.
-const AT_ONCE: usize = 64;
+const BATCH_MAX: usize = 64;
 
 /// The messages of a queue, in order. The stream ends when all senders are dropped.
 pub struct Queue<T> {
     queue: mpsc::Receiver<T>,
     /// Messages already taken from the queue, in reverse order.
-    taken: Vec<T>,
+    batch: Vec<T>,
 }
 
 impl<T> Queue<T> {
     /// The stream of the messages in `queue`.
     pub fn new(queue: mpsc::Receiver<T>) -> Self {
-        Self { queue, taken: Vec::new() }
+        Self { queue, batch: Vec::new() }
     }
 }
 
@@ -31,12 +31,12 @@ impl<T: Unpin> Stream for Queue<T> {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<T>> {
         let this = &mut *self;
-        if this.taken.is_empty() {
-            if this.queue.poll_recv_many(cx, &mut this.taken, AT_ONCE).is_pending() {
+        if this.batch.is_empty() {
+            if this.queue.poll_recv_many(cx, &mut this.batch, BATCH_MAX).is_pending() {
                 return Poll::Pending;
             }
-            this.taken.reverse();
+            this.batch.reverse();
         }
-        Poll::Ready(this.taken.pop())
+        Poll::Ready(this.batch.pop())
     }
 }

@@ -24,16 +24,16 @@ pub fn bytes_to_json(bytes: &[u8]) -> Value {
 /// Reads base64 with and without padding, and also in the URL-safe alphabet.
 ///
 /// # Errors
-/// It is none of these.
+/// The text is no base64.
 pub fn from_base64(text: &[u8]) -> Result<Bytes, DecodeError> {
     let padding = GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
-    let plain = |byte: &u8| match byte {
+    let to_standard = |byte: &u8| match byte {
         b'-' => b'+',
         b'_' => b'/',
         other => *other,
     };
-    let given: Vec<u8> = text.trim_ascii().iter().map(plain).collect();
-    GeneralPurpose::new(&alphabet::STANDARD, padding).decode(given).map(Bytes::from)
+    let standard: Vec<u8> = text.trim_ascii().iter().map(to_standard).collect();
+    GeneralPurpose::new(&alphabet::STANDARD, padding).decode(standard).map(Bytes::from)
 }
 
 /// A key or a value: the opposite of [`bytes_to_json`]. A whole number stands for its digits.
@@ -71,11 +71,12 @@ impl<'de> Visitor<'de> for DataVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut input: A) -> Result<Bytes, A::Error> {
-        let other = || A::Error::custom("a JSON object has to be written as a string (in jq: tojson)");
-        input.next_key::<String>()?.filter(|name| name == "base64").ok_or_else(other)?;
+        // The only valid object is `{"base64": "..."}`.
+        let other_object = || A::Error::custom("a JSON object has to be written as a string (in jq: tojson)");
+        input.next_key::<String>()?.filter(|name| name == "base64").ok_or_else(other_object)?;
         let text: String = input.next_value()?;
         if input.next_key::<IgnoredAny>()?.is_some() {
-            return Err(other());
+            return Err(other_object());
         }
         from_base64(text.as_bytes()).map_err(|_| Error::custom("invalid base64"))
     }

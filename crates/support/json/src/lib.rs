@@ -10,6 +10,8 @@ mod data;
 mod pieces;
 mod types;
 
+use std::num::NonZero;
+
 use bytes::Bytes;
 use dynamo_version::text;
 use dynamo_wire::v1::Bucket;
@@ -23,16 +25,18 @@ pub use self::{
 
 /// A bucket's settings. An R or W of `null` stands for a majority of N.
 pub fn bucket(bucket: &Bucket) -> Value {
-    let [r, w] = [bucket.r, bucket.w].map(|replicas| (replicas > 0).then_some(replicas));
+    let r = NonZero::new(bucket.r);
+    let w = NonZero::new(bucket.w);
     json!({ "name": bucket.name, "mode": bucket.mode_name(), "r": r, "w": w, "strict": bucket.strict })
 }
 
 /// What a get has found.
 pub fn found(key: &[u8], bucket: &str, values: &[Bytes], context: &[u8]) -> Value {
-    read(key, bucket, ("values", values.iter().map(|value| bytes_to_json(value)).collect()), context)
+    read_result(key, bucket, ("values", values.iter().map(|value| bytes_to_json(value)).collect()), context)
 }
 
-fn read(key: &[u8], bucket: &str, content: (&str, Value), context: &[u8]) -> Value {
+/// The object that all reads return. `content` is its member with the data.
+fn read_result(key: &[u8], bucket: &str, content: (&str, Value), context: &[u8]) -> Value {
     let context = text::encode(context).into();
     Value::from_iter([("key", bytes_to_json(key)), ("bucket", bucket.into()), content, ("context", context)])
 }

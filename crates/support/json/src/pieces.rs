@@ -16,48 +16,57 @@ pub fn found_in_pieces(
     values: Vec<Bytes>,
     context: &[u8],
 ) -> (usize, impl Iterator<Item = Bytes> + Send + use<>) {
-    let empty = format!("{}\n", crate::found(key, bucket, &[], context));
+    let without_values = format!("{}\n", crate::found(key, bucket, &[], context));
+    let commas = values.len().saturating_sub(1);
+    let length = without_values.len() + commas + values.iter().map(|value| json_length(value)).sum::<usize>();
+
     // Only the context follows the values, and its alphabet has no bracket.
-    let length = empty.len();
-    let end = empty.rfind(']').expect("the values are a list");
-    let mut head = Bytes::from(empty);
-    let tail = head.split_off(end);
-    let length = length + values.iter().map(|value| length_of(value)).sum::<usize>() + values.len().saturating_sub(1);
-    let values = values.into_iter().enumerate().flat_map(|(at, value)| pieces_of(value, at > 0));
+    let end_of_list = without_values.rfind(']').expect("the values are a list");
+    let mut head = Bytes::from(without_values);
+    let tail = head.split_off(end_of_list);
+    let values = values.into_iter().enumerate().flat_map(|(index, value)| pieces_of(value, index == 0));
     (length, once(head).chain(values).chain(once(tail)))
 }
 
-fn length_of(value: &[u8]) -> usize {
+/// The length of a value as JSON, which is computed without making the text.
+fn json_length(value: &[u8]) -> usize {
     if str::from_utf8(value).is_err() {
         return r#"{"base64":""}"#.len() + value.len().div_ceil(3) * 4;
     }
-    let escape = |byte: &u8| match byte {
-        b'"' | b'\\' | 8..=10 | 12 | 13 => 1,
+    let added_by_escape = |byte: &u8| match byte {
+        // These have an escape of two characters, such as `\n`.
+        b'"' | b'\\' | b'\x08' | b'\t' | b'\n' | b'\x0c' | b'\r' => 1,
+        // The other control characters become `\u00XX`.
         ..b' ' => 5,
         _ => 0,
     };
-    2 + value.len() + value.iter().map(escape).sum::<usize>()
+    r#""""#.len() + value.len() + value.iter().map(added_by_escape).sum::<usize>()
 }
 
-fn pieces_of(mut value: Bytes, follows: bool) -> impl Iterator<Item = Bytes> {
+/// The pieces of one value of the list, with the comma before it.
+fn pieces_of(mut value: Bytes, is_first: bool) -> impl Iterator<Item = Bytes> {
     let is_text = str::from_utf8(&value).is_ok();
-    let (begin, end) = if is_text { (",\"", "\"") } else { (r#",{"base64":""#, "\"}") };
-    let middle = from_fn(move || {
-        let mut length = value.len().min(PIECE_BYTES);
-        // A piece of text ends between two characters.
-        while is_text && value.get(length).is_some_and(|byte| byte & 0xc0 == 0x80) {
-            length -= 1;
-        }
-        let piece = (length > 0).then(|| value.split_to(length))?;
-        Some(match str::from_utf8(&piece).ok().filter(|_| is_text) {
-            Some(text) => {
-                let quoted = Bytes::from(serde_json::to_vec(text).expect("a vector takes any string"));
-                quoted.slice(1..quoted.len() - 1)
-            }
-            None => STANDARD.encode(piece).into(),
-        })
+    let (opening, closing) = if is_text { (",\"", "\"") } else { (r#",{"base64":""#, "\"}") };
+    let opening = if is_first { opening.trim_start_matches(',') } else { opening };
+    let content = from_fn(move || match value.len() {
+        0 => None,
+        _ if is_text => Some(next_text_piece(&mut value)),
+        length => Some(STANDARD.encode(value.split_to(length.min(PIECE_BYTES))).into()),
     });
-    once(Bytes::from(&begin[usize::from(!follows)..])).chain(middle).chain(once(Bytes::from(end)))
+    once(Bytes::from(opening)).chain(content).chain(once(Bytes::from(closing)))
+}
+
+/// Takes a piece from the front of valid UTF-8, and returns it escaped and without quotes.
+fn next_text_piece(text: &mut Bytes) -> Bytes {
+    let is_inside_character = |byte: &u8| byte & 0xc0 == 0x80;
+    let mut length = text.len().min(PIECE_BYTES);
+    while text.get(length).is_some_and(is_inside_character) {
+        length -= 1;
+    }
+    let piece = text.split_to(length);
+    let piece = str::from_utf8(&piece).expect("the piece ends between two characters");
+    let quoted = Bytes::from(serde_json::to_vec(piece).expect("a vector takes any string"));
+    quoted.slice(1..quoted.len() - 1)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use dynamo_wire::{Fetched, Typed, v1::UpdateRequest};
 use serde::{Deserialize, Deserializer, de::Error};
 use serde_json::Value;
 
-use crate::{Data, bytes_to_json, read};
+use crate::{Data, bytes_to_json, read_result};
 
 /// A value as a member of an object. Its name is the mode.
 pub fn typed(value: &Typed) -> (&'static str, Value) {
@@ -20,7 +20,7 @@ pub fn typed(value: &Typed) -> (&'static str, Value) {
 
 /// What a fetch has found.
 pub fn fetched(key: &[u8], bucket: &str, fetched: &Fetched) -> Value {
-    read(key, bucket, typed(&fetched.value), &fetched.context)
+    read_result(key, bucket, typed(&fetched.value), &fetched.context)
 }
 
 /// A whole number, with or without quotes.
@@ -57,7 +57,8 @@ impl Changes {
         if !json.trim_ascii_start().starts_with(b"{") {
             return Err("it is no JSON object in UTF-8".to_owned());
         }
-        if json.len() > names_max && commas(json) > names_max {
+        // A short text can't have too many names, so most updates skip the count.
+        if json.len() > names_max && count_commas(json) > names_max {
             return Err("it has far more names than limits.entries_max".to_owned());
         }
         serde_json::from_slice(json).map_err(|error| format!("{:.300}", error.to_string()))
@@ -65,16 +66,21 @@ impl Changes {
 
     /// The request, without the context.
     pub fn into_request(self, bucket: String, key: Bytes) -> UpdateRequest {
-        let [add, remove] = [self.add, self.remove].map(|names| names.into_iter().map(|name| name.0).collect());
-        let put = self.put.into_iter().map(|(name, value)| (name, value.0)).collect();
-        let increment = self.increment.map(|amount| amount.0);
-        let clear = self.clear;
-        UpdateRequest { bucket, key, add, put, remove, increment, clear, ..UpdateRequest::default() }
+        UpdateRequest {
+            bucket,
+            key,
+            add: self.add.into_iter().map(|Data(member)| member).collect(),
+            put: self.put.into_iter().map(|(name, Data(value))| (name, value)).collect(),
+            remove: self.remove.into_iter().map(|Data(name)| name).collect(),
+            increment: self.increment.map(|Whole(amount)| amount),
+            clear: self.clear,
+            ..UpdateRequest::default()
+        }
     }
 }
 
-/// Counts those outside of strings.
-fn commas(json: &[u8]) -> usize {
+/// Counts the commas outside of strings.
+fn count_commas(json: &[u8]) -> usize {
     let mut bytes = json.iter();
     let mut is_quoted = false;
     let mut commas = 0;

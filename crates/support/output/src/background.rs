@@ -11,29 +11,32 @@ use std::{
     time::Duration,
 };
 
-use crate::{note, stream::write_whole};
+use crate::{
+    record_lost_output,
+    stream::{PartialWrite, write_whole},
+};
 
 /// The queue holds this much text while the reader does not read. Further text is dropped.
-const ROOM_BYTES: usize = 1 << 20;
+const QUEUE_BYTES_MAX: usize = 1 << 20;
 /// How long the end of a process waits for the reader.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Makes the line that reports how many lines are missing. `None`: no such line is written.
 pub type Notice = Option<Box<dyn Fn(u64) -> String + Send>>;
 
 /// The text that is to be written.
 #[derive(Default)]
-struct Waiting {
+struct Pending {
     text: Vec<u8>,
     /// Lines that came after `text` and found no room.
     dropped: u64,
     /// The thread is writing the text that was in the queue before.
-    writing: bool,
+    is_writing: bool,
 }
 
 #[derive(Default)]
 struct Shared {
-    waiting: Mutex<Waiting>,
+    pending: Mutex<Pending>,
     changed: Condvar,
     /// All lines that were dropped or could not be written.
     dropped: AtomicU64,
@@ -41,8 +44,8 @@ struct Shared {
 
 impl Shared {
     /// Ignores poisoning: a panic of another thread leaves no half-done change here.
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Pending> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -51,31 +54,32 @@ pub struct Queue(Arc<Shared>);
 
 impl Queue {
     /// Starts the thread.
-    pub fn start(to: impl Write + Send + 'static, notice: Notice) -> io::Result<Self> {
+    pub fn start(stream: impl Write + Send + 'static, notice: Notice) -> io::Result<Self> {
         let shared = Arc::new(Shared::default());
-        let writer = Writer { shared: shared.clone(), to, notice, missing: 0, torn: false };
+        let writer = Writer { shared: shared.clone(), stream, notice, missing: 0, has_torn_line: false };
         thread::Builder::new().name("output".to_owned()).spawn(move || writer.run())?;
         Ok(Self(shared))
     }
 
     /// Queues text. Never waits for the reader: if there is no room, the text is dropped.
     pub fn push(&self, text: &[u8]) {
-        let mut waiting = self.0.lock();
-        let room = waiting.text.is_empty() || waiting.text.len() + text.len() <= ROOM_BYTES;
+        let mut pending = self.0.lock();
+        // An empty queue takes text of any size.
+        let has_room = pending.text.is_empty() || pending.text.len() + text.len() <= QUEUE_BYTES_MAX;
         // Once text was dropped, shorter text that would still fit is dropped too. Otherwise the gap would not be
         // visible.
-        if room && waiting.dropped == 0 {
-            waiting.text.extend_from_slice(text);
+        if has_room && pending.dropped == 0 {
+            pending.text.extend_from_slice(text);
         } else {
-            waiting.dropped += lines(text);
-            self.0.dropped.fetch_add(lines(text), Ordering::Relaxed);
+            pending.dropped += count_lines(text);
+            self.0.dropped.fetch_add(count_lines(text), Ordering::Relaxed);
         }
         self.0.changed.notify_all();
     }
 
     /// Whether at least half of the room is free.
-    pub fn is_roomy(&self) -> bool {
-        self.0.lock().text.len() <= ROOM_BYTES / 2
+    pub fn is_half_empty(&self) -> bool {
+        self.0.lock().text.len() <= QUEUE_BYTES_MAX / 2
     }
 
     /// Lines that were dropped or could not be written.
@@ -85,48 +89,52 @@ impl Queue {
 
     /// Waits until everything is written, but not long if the reader does not read.
     pub fn flush(&self) {
-        let is_busy = |waiting: &mut Waiting| waiting.writing || !waiting.text.is_empty();
-        drop(self.0.changed.wait_timeout_while(self.0.lock(), TIMEOUT, is_busy));
+        let is_busy = |pending: &mut Pending| pending.is_writing || !pending.text.is_empty();
+        let _pending = self.0.changed.wait_timeout_while(self.0.lock(), FLUSH_TIMEOUT, is_busy);
     }
 }
 
 /// The state of the thread.
 struct Writer<W> {
     shared: Arc<Shared>,
-    to: W,
+    stream: W,
     notice: Notice,
     /// Lines that are missing, and that were not reported yet.
     missing: u64,
     /// The last line was written only in part.
-    torn: bool,
+    has_torn_line: bool,
 }
 
 impl<W: Write> Writer<W> {
     fn run(mut self) {
         loop {
             let (text, dropped) = self.next();
-            self.tell();
+            // The notice stands where the lines are missing: before this text if earlier writes have failed, and behind
+            // it if the queue has overflowed.
+            self.report_missing();
             self.missing += self.write(&text);
             self.missing += dropped;
-            self.tell();
-            self.shared.lock().writing = false;
+            self.report_missing();
+            self.shared.lock().is_writing = false;
             self.shared.changed.notify_all();
         }
     }
 
     /// Waits for text. Returns it with the number of lines that are missing after it.
     fn next(&self) -> (Vec<u8>, u64) {
-        let waiting = self.shared.changed.wait_while(self.shared.lock(), |waiting| waiting.text.is_empty());
-        let mut waiting = waiting.unwrap_or_else(PoisonError::into_inner);
-        waiting.writing = true;
-        (take(&mut waiting.text), take(&mut waiting.dropped))
+        let pending = self.shared.changed.wait_while(self.shared.lock(), |pending| pending.text.is_empty());
+        let mut pending = pending.unwrap_or_else(PoisonError::into_inner);
+        pending.is_writing = true;
+        (take(&mut pending.text), take(&mut pending.dropped))
     }
 
     /// Reports how many lines are missing, if any are.
-    fn tell(&mut self) {
-        if let (Some(notice), 1..) = (&self.notice, self.missing) {
+    fn report_missing(&mut self) {
+        if self.missing > 0
+            && let Some(notice) = &self.notice
+        {
             let text = notice(self.missing);
-            if self.write_or_fail(text.as_bytes()).1.is_ok() {
+            if self.write_after_line_break(text.as_bytes()).is_ok() {
                 self.missing = 0;
             }
         }
@@ -134,29 +142,31 @@ impl<W: Write> Writer<W> {
 
     /// Writes text. Returns how many lines of it could not be written.
     fn write(&mut self, text: &[u8]) -> u64 {
-        let (written, outcome) = self.write_or_fail(text);
-        let lost = lines(&text[written..]);
+        let Err(PartialWrite { written, error }) = self.write_after_line_break(text) else { return 0 };
+        let lost = count_lines(&text[written..]);
         self.shared.dropped.fetch_add(lost, Ordering::Relaxed);
-        if let (None, Err(error)) = (&self.notice, outcome) {
-            note(&error);
+        // Only standard output has no notice. Its loss changes the exit code instead.
+        if self.notice.is_none() {
+            record_lost_output(&error);
         }
         lost
     }
 
-    fn write_or_fail(&mut self, text: &[u8]) -> (usize, io::Result<()>) {
-        if take(&mut self.torn)
-            && let (_, Err(error)) = write_whole(&mut self.to, b"\n")
-        {
-            self.torn = true;
-            return (0, Err(error));
+    /// Writes text, and first ends a line that an earlier failure has torn.
+    fn write_after_line_break(&mut self, text: &[u8]) -> Result<(), PartialWrite> {
+        if self.has_torn_line {
+            write_whole(&mut self.stream, b"\n")?;
+            self.has_torn_line = false;
         }
-        let (written, outcome) = write_whole(&mut self.to, text);
-        self.torn = outcome.is_err() && written > 0 && text[written - 1] != b'\n';
-        (written, outcome.and_then(|()| self.to.flush()))
+        if let Err(partial) = write_whole(&mut self.stream, text) {
+            self.has_torn_line = text[..partial.written].last().is_some_and(|last| *last != b'\n');
+            return Err(partial);
+        }
+        self.stream.flush().map_err(|error| PartialWrite { written: text.len(), error })
     }
 }
 
-fn lines(text: &[u8]) -> u64 {
+fn count_lines(text: &[u8]) -> u64 {
     text.iter().filter(|byte| **byte == b'\n').count() as u64
 }
 
@@ -198,13 +208,13 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_room_is_dropped_and_told_where_it_is_missing() {
+    fn what_finds_no_room_is_dropped_and_reported_where_it_is_missing() {
         let (queue, takes, text) = queue();
         queue.push(b"first\n");
-        while !queue.0.lock().writing {
+        while !queue.0.lock().is_writing {
             thread::yield_now();
         }
-        let long = "x".repeat(ROOM_BYTES - 2) + "\n";
+        let long = "x".repeat(QUEUE_BYTES_MAX - 2) + "\n";
         queue.push(long.as_bytes());
         queue.push(b"no room\nfor two\n");
         queue.push(b"\n");
@@ -220,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_written_is_counted_and_told_once_writing_succeeds() {
+    fn what_can_not_be_written_is_counted_and_reported_once_writing_succeeds() {
         let (queue, takes, text) = queue();
         queue.push(b"one\ntwo\nthree\n");
         // The pipe takes "one" and half of "two". Then the disk is full, also for the note about missing lines.
@@ -235,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_flushes_waits_until_all_is_written() {
+    fn a_flush_waits_until_all_is_written() {
         let (queue, takes, text) = queue();
         drop(takes);
         (0..100).for_each(|number| queue.push(format!("{number}\n").as_bytes()));

@@ -9,7 +9,9 @@ pub fn template(groups: &Groups, about: impl Fn(&str) -> String) -> String {
     let mut text = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (heading, names) in groups {
         text += &format!("\n{heading}:\n");
-        text.extend(names.iter().map(|name| format!("  {name:width$}  {}\n", about(name))));
+        for name in *names {
+            text += &format!("  {name:width$}  {}\n", about(name));
+        }
     }
     text + "\nOptions:\n{options}{after-help}"
 }

@@ -24,8 +24,8 @@ use background::{Notice, Queue};
 use stream::{Stream, write_whole};
 
 /// Whether a result could not be written.
-static LOST: AtomicBool = AtomicBool::new(false);
-/// The queues of a process that serves. While they are empty, each thread writes its text itself.
+static IS_OUTPUT_LOST: AtomicBool = AtomicBool::new(false);
+/// The queues of a process that serves. Until they are set, each thread writes its text itself.
 static OUTPUT: OnceLock<Queue> = OnceLock::new();
 static ERRORS: OnceLock<Queue> = OnceLock::new();
 
@@ -68,7 +68,9 @@ pub fn in_background() {
 pub fn in_background_with(notice: impl Fn(u64) -> String + Send + 'static) {
     let start = |queue: &OnceLock<Queue>, stream, notice: Notice| {
         // If no thread can be started, each thread keeps writing its text itself.
-        if let (None, Ok(started)) = (queue.get(), Queue::start(stream, notice)) {
+        if queue.get().is_none()
+            && let Ok(started) = Queue::start(stream, notice)
+        {
             let _ = queue.set(started);
         }
     };
@@ -84,17 +86,18 @@ pub fn result(text: Arguments<'_>) {
         return queue.push(text.as_bytes());
     }
     let mut out = io::stdout().lock();
-    if let Err(error) = write_whole(&mut out, text.as_bytes()).1.and_then(|()| out.flush()) {
-        note(&error);
+    let written = write_whole(&mut out, text.as_bytes()).map_err(|partial| partial.error);
+    if let Err(error) = written.and_then(|()| out.flush()) {
+        record_lost_output(&error);
     }
 }
 
 /// What [`errln!`] calls. The text is written at once, so that lines of several processes do not mix.
 pub fn message(text: Arguments<'_>) {
-    say(text.to_string().as_bytes());
+    write_to_stderr(text.to_string().as_bytes());
 }
 
-fn say(text: &[u8]) {
+fn write_to_stderr(text: &[u8]) {
     match ERRORS.get() {
         Some(queue) => queue.push(text),
         None => _ = write_whole(&mut io::stderr().lock(), text),
@@ -107,7 +110,7 @@ pub struct Log;
 
 impl Write for Log {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
-        say(text);
+        write_to_stderr(text);
         Ok(text.len())
     }
 
@@ -119,7 +122,7 @@ impl Write for Log {
 /// Whether the reader of standard error keeps up. If not, leave out the lines that matter less than others.
 #[must_use]
 pub fn has_room() -> bool {
-    ERRORS.get().is_none_or(Queue::is_roomy)
+    ERRORS.get().is_none_or(Queue::is_half_empty)
 }
 
 /// How many lines of standard error were dropped since the start: nothing read them, or they could not be written.
@@ -130,12 +133,14 @@ pub fn lines_dropped() -> u64 {
 
 /// Waits until everything is written, for a second or two at most. It does not wait for a reader that does not read.
 pub fn flush() {
-    [&OUTPUT, &ERRORS].into_iter().filter_map(OnceLock::get).for_each(Queue::flush);
+    for queue in [OUTPUT.get(), ERRORS.get()].into_iter().flatten() {
+        queue.flush();
+    }
 }
 
-/// Notes that a result was not written. A reader that has closed the pipe has seen enough: that is no failure.
-fn note(error: &io::Error) {
-    if error.kind() != ErrorKind::BrokenPipe && !LOST.swap(true, Ordering::Relaxed) {
+/// Records that a result was not written. A reader that has closed the pipe has seen enough: that is no failure.
+fn record_lost_output(error: &io::Error) {
+    if error.kind() != ErrorKind::BrokenPipe && !IS_OUTPUT_LOST.swap(true, Ordering::Relaxed) {
         message(format_args!("error: the output can't be written: {error}\n"));
     }
 }
@@ -144,5 +149,5 @@ fn note(error: &io::Error) {
 #[must_use]
 pub fn finish(code: ExitCode) -> ExitCode {
     flush();
-    if LOST.load(Ordering::Relaxed) { ExitCode::FAILURE } else { code }
+    if IS_OUTPUT_LOST.load(Ordering::Relaxed) { ExitCode::FAILURE } else { code }
 }

@@ -9,14 +9,15 @@ use std::{
 };
 
 /// Pause before the next attempt to write to a full non-blocking pipe.
-const TRY_AGAIN: Duration = Duration::from_millis(5);
+const FULL_PIPE_PAUSE: Duration = Duration::from_millis(5);
 
 /// Standard output or standard error, without the lock of the standard library, for which other threads would wait.
 pub enum Stream {
     /// A descriptor of its own.
     Own(File),
-    /// There was no free descriptor.
+    /// The library's standard output, if there was no free descriptor.
     Output,
+    /// The same for standard error.
     Errors,
 }
 
@@ -47,18 +48,24 @@ impl Write for Stream {
     }
 }
 
-/// Writes the whole text, and returns how much was written. Another process may have made a shared pipe non-blocking,
-/// so a full pipe is no reason to lose text.
-pub fn write_whole(to: &mut impl Write, text: &[u8]) -> (usize, io::Result<()>) {
+/// A write has failed after some bytes, which may be none.
+pub struct PartialWrite {
+    pub written: usize,
+    pub error: io::Error,
+}
+
+/// Writes the whole text, and waits while a pipe is full.
+pub fn write_whole(stream: &mut impl Write, text: &[u8]) -> Result<(), PartialWrite> {
     let mut written = 0;
     while written < text.len() {
-        match to.write(&text[written..]) {
-            Ok(0) => return (written, Err(ErrorKind::WriteZero.into())),
+        match stream.write(&text[written..]) {
+            Ok(0) => return Err(PartialWrite { written, error: ErrorKind::WriteZero.into() }),
             Ok(more) => written += more,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) if error.kind() == ErrorKind::WouldBlock => sleep(TRY_AGAIN),
-            Err(error) => return (written, Err(error)),
+            // Another process may have made a shared pipe non-blocking. That is no reason to lose text.
+            Err(error) if error.kind() == ErrorKind::WouldBlock => sleep(FULL_PIPE_PAUSE),
+            Err(error) => return Err(PartialWrite { written, error }),
         }
     }
-    (written, Ok(()))
+    Ok(())
 }

@@ -32,7 +32,7 @@ pub fn init(format: Format, filter: EnvFilter, panicked: fn(&PanicHookInfo<'_>, 
     if FORMAT.set(format).is_err() {
         return;
     }
-    dynamo_output::in_background_with(move |lines| missing(format, lines));
+    dynamo_output::in_background_with(move |lines| missing_lines_notice(format, lines));
     let _ = tracing::subscriber::set_global_default(subscriber(format, filter, || dynamo_output::Log));
     // The storage engine tells only this way why one of its threads has ended. Lower levels are of no use to operators.
     let _ = LogTracer::init_with_filter(log::LevelFilter::Error);
@@ -52,32 +52,32 @@ pub fn last_words(log: impl Fn()) {
     dynamo_output::flush();
 }
 
-/// Logs something whatever the filter is.
+/// Logs a warning or an error, whatever the filter is.
 pub fn always(log: impl Fn()) {
     let format = FORMAT.get().copied().unwrap_or_default();
-    with_default(subscriber(format, everything(), || dynamo_output::Log), log);
+    with_default(subscriber(format, warnings_and_errors(), || dynamo_output::Log), log);
 }
 
 /// The line that reports how many lines are missing, in the log's own format.
-fn missing(format: Format, lines: u64) -> String {
+fn missing_lines_notice(format: Format, lines: u64) -> String {
     let line = Line::default();
-    let into = line.clone();
-    with_default(subscriber(format, everything(), move || into.clone()), || {
+    let writer = line.clone();
+    with_default(subscriber(format, warnings_and_errors(), move || writer.clone()), || {
         tracing::warn!(lines, "lines of this log are missing here: they could not be written in time");
     });
     let text = line.0.lock().unwrap_or_else(PoisonError::into_inner);
     String::from_utf8_lossy(&text).into_owned()
 }
 
-fn everything() -> EnvFilter {
+fn warnings_and_errors() -> EnvFilter {
     EnvFilter::default().add_directive(LevelFilter::WARN.into())
 }
 
-fn subscriber<W>(format: Format, filter: EnvFilter, to: W) -> Box<dyn Subscriber + Send + Sync>
+fn subscriber<W>(format: Format, filter: EnvFilter, writer: W) -> Box<dyn Subscriber + Send + Sync>
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let builder = fmt().with_env_filter(filter).with_writer(to).with_ansi(false);
+    let builder = fmt().with_env_filter(filter).with_writer(writer).with_ansi(false);
     match format {
         Format::Text => Box::new(builder.finish()),
         Format::Json => Box::new(builder.json().finish()),
@@ -105,33 +105,36 @@ impl Write for Line {
 /// The text is no filter. The message shows what one looks like.
 pub fn filter(level: &str) -> Result<EnvFilter, String> {
     let parts: Vec<&str> = level.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
-    let wrong = |why: &str| {
+    let invalid = |why: &str| {
         format!(
             "{level:?} {why}; expected error, warn, info, debug, trace or off, or a filter like info,dynamo_node=debug"
         )
     };
     if parts.is_empty() {
-        return Err(wrong("names no level"));
+        return Err(invalid("names no level"));
     }
     // `EnvFilter` reads a single word as the name of a module. So a misspelt level would silence all other modules.
     let is_word = |part: &str| !part.contains(['=', '[', ':']);
     if let Some(word) = parts.iter().find(|part| is_word(part) && part.parse::<LevelFilter>().is_err()) {
-        return Err(wrong(&format!("has the unknown level {word:?}")));
+        return Err(invalid(&format!("has the unknown level {word:?}")));
     }
     // Joined without spaces, because the parser of `EnvFilter` would read a leading space as a part of the name.
-    EnvFilter::try_new(parts.join(",")).map_err(|error| wrong(&format!("is no filter ({error})")))
+    EnvFilter::try_new(parts.join(",")).map_err(|error| invalid(&format!("is no filter ({error})")))
 }
 
 /// A warning about a valid filter that may hide more than its author wants.
 pub fn doubt(level: &str) -> Option<String> {
     let targets = level.split(',').map(|part| part.split(['=', '[']).next().unwrap_or_default().trim());
-    let mut doubts = targets.filter(|target| !target.is_empty() && target.parse::<LevelFilter>().is_err());
-    let doubt = |target: &str| match target.contains('-') {
-        true => Some(format!("no module is called {target:?}: names of modules have _ in place of -")),
-        false if !level.contains('=') => Some(format!("{target:?} is no level, and is taken for a module")),
-        false => None,
-    };
-    doubts.find_map(doubt)
+    let modules = targets.filter(|target| !target.is_empty() && target.parse::<LevelFilter>().is_err());
+    for module in modules {
+        if module.contains('-') {
+            return Some(format!("no module is called {module:?}: names of modules have _ in place of -"));
+        }
+        if !level.contains('=') {
+            return Some(format!("{module:?} is no level, and is taken for a module"));
+        }
+    }
+    None
 }
 
 #[cfg(test)]
@@ -161,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_that_silence_nearly_all_are_doubted() {
+    fn filters_that_silence_nearly_all_get_a_warning() {
         for good in ["info", "off", "warn,dynamo_node=debug", "dynamo_node::link=trace", "[span]=debug", ""] {
             assert_eq!(doubt(good), None, "{good}");
         }
@@ -171,9 +174,9 @@ mod tests {
 
     #[test]
     fn the_line_about_missing_lines_has_the_logs_format() {
-        let text = missing(Format::Text, 17);
+        let text = missing_lines_notice(Format::Text, 17);
         assert!(text.contains(" WARN ") && text.trim_end().ends_with("lines=17") && text.ends_with('\n'), "{text}");
-        let json = missing(Format::Json, 17);
+        let json = missing_lines_notice(Format::Json, 17);
         assert!(json.starts_with('{') && json.contains(r#""lines":17"#) && json.ends_with("}\n"), "{json}");
     }
 }

@@ -26,7 +26,7 @@ impl Metrics {
 
     /// As text for Prometheus.
     pub fn render(&self) -> String {
-        self.0.render() + &of_the_process()
+        self.0.render() + &process_metrics()
     }
 
     /// Call it every few seconds. It bounds the memory of the histograms.
@@ -36,7 +36,7 @@ impl Metrics {
 }
 
 /// The metrics of the process. All client libraries of Prometheus use the same names and meanings.
-fn of_the_process() -> String {
+fn process_metrics() -> String {
     let mut text = String::new();
     let mut add = |name: &str, kind: &str, help: &str, value: &dyn Display| {
         let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n\n");
@@ -50,14 +50,14 @@ fn of_the_process() -> String {
         add("process_open_fds", "gauge", "Open file descriptors", &open.count());
     }
     // Only Linux has this file.
-    let used = fs::read_to_string("/proc/self/stat").ok().and_then(|stat| Used::read(&stat));
-    if let Some(used) = used {
-        add("process_cpu_seconds_total", "counter", "Processor time that the process used", &used.cpu_seconds);
-        add("process_resident_memory_bytes", "gauge", "Memory that the process has in RAM", &used.resident_bytes);
-        add("process_virtual_memory_bytes", "gauge", "Address space that the process uses", &used.virtual_bytes);
-        add("process_threads", "gauge", "Threads of the process", &used.threads);
-        if let Some(booted) = booted_seconds() {
-            let started = booted + used.started_seconds;
+    let usage = fs::read_to_string("/proc/self/stat").ok().and_then(|stat| Usage::parse(&stat));
+    if let Some(usage) = usage {
+        add("process_cpu_seconds_total", "counter", "Processor time that the process used", &usage.cpu_seconds);
+        add("process_resident_memory_bytes", "gauge", "Memory that the process has in RAM", &usage.resident_bytes);
+        add("process_virtual_memory_bytes", "gauge", "Address space that the process uses", &usage.virtual_bytes);
+        add("process_threads", "gauge", "Threads of the process", &usage.threads);
+        if let Some(booted) = boot_time_seconds() {
+            let started = booted + usage.started_seconds;
             add("process_start_time_seconds", "gauge", "When the process started, as Unix time", &started);
         }
     }
@@ -65,7 +65,7 @@ fn of_the_process() -> String {
 }
 
 /// The resources that a process uses.
-struct Used {
+struct Usage {
     cpu_seconds: f64,
     threads: u64,
     /// Measured from the boot of the machine.
@@ -74,25 +74,33 @@ struct Used {
     resident_bytes: u64,
 }
 
-impl Used {
+impl Usage {
     /// Reads `/proc/PID/stat`, see proc_pid_stat(5).
-    fn read(stat: &str) -> Option<Self> {
+    fn parse(stat: &str) -> Option<Self> {
+        const USER_TICKS: usize = 14;
+        const SYSTEM_TICKS: usize = 15;
+        const THREADS: usize = 20;
+        const START_TICKS: usize = 22;
+        const VIRTUAL_BYTES: usize = 23;
+        const RESIDENT_PAGES: usize = 24;
+
         // The second field is the program's name, which may hold blanks and brackets.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_ascii_whitespace().collect();
+        // The manual counts from 1, and `fields` begins with the third.
         let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
         let seconds = |ticks: u64| ticks as f64 / clock_ticks_per_second() as f64;
         Some(Self {
-            cpu_seconds: seconds(field(14)? + field(15)?),
-            threads: field(20)?,
-            started_seconds: seconds(field(22)?),
-            virtual_bytes: field(23)?,
-            resident_bytes: field(24)? * page_size() as u64,
+            cpu_seconds: seconds(field(USER_TICKS)? + field(SYSTEM_TICKS)?),
+            threads: field(THREADS)?,
+            started_seconds: seconds(field(START_TICKS)?),
+            virtual_bytes: field(VIRTUAL_BYTES)?,
+            resident_bytes: field(RESIDENT_PAGES)? * page_size() as u64,
         })
     }
 }
 
 /// When the machine booted, as Unix time.
-fn booted_seconds() -> Option<f64> {
+fn boot_time_seconds() -> Option<f64> {
     let stat = fs::read_to_string("/proc/stat").ok()?;
     stat.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
 }
@@ -102,8 +110,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_tells_what_it_uses() {
-        let text = of_the_process();
+    fn a_process_reports_what_it_uses() {
+        let text = process_metrics();
         let value = |name: &str| -> f64 {
             let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
             line.unwrap_or_else(|| panic!("no {name} in {text}")).parse().unwrap()
@@ -118,9 +126,9 @@ mod tests {
     #[test]
     fn a_program_may_have_any_name() {
         let stat = "7 (a b) c) S 1 7 7 0 -1 4194560 9 0 0 0 200 100 0 0 20 0 3 0 500 4096 2 18446744073709551615 1 1";
-        let used = Used::read(stat).unwrap();
-        assert_eq!((used.threads, used.virtual_bytes, used.resident_bytes), (3, 4096, 2 * page_size() as u64));
-        assert!(used.cpu_seconds > 0.0 && used.started_seconds > used.cpu_seconds);
-        assert!(Used::read("").is_none() && Used::read("7 (a) S 1").is_none());
+        let usage = Usage::parse(stat).unwrap();
+        assert_eq!((usage.threads, usage.virtual_bytes, usage.resident_bytes), (3, 4096, 2 * page_size() as u64));
+        assert!(usage.cpu_seconds > 0.0 && usage.started_seconds > usage.cpu_seconds);
+        assert!(Usage::parse("").is_none() && Usage::parse("7 (a) S 1").is_none());
     }
 }

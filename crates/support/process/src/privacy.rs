@@ -21,6 +21,7 @@ fn withheld() -> Mode {
 
 /// Makes all files and folders private that this process creates from now on. Call it before any thread starts.
 pub fn create_files_privately() {
+    // The only way to read the mask is to replace it.
     let inherited = umask(withheld());
     umask(inherited | withheld());
 }
@@ -33,7 +34,7 @@ pub fn create_files_privately() {
 pub fn close_folder(path: &Path) -> io::Result<()> {
     let mode = match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        found => found?.permissions().mode(),
+        metadata => metadata?.permissions().mode(),
     };
     #[allow(clippy::useless_conversion, reason = "a mode has 16 bits on some systems")]
     let closed = mode & !u32::from(withheld().bits());

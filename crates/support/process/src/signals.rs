@@ -24,9 +24,9 @@ impl Stop {
     pub fn listen() -> io::Result<Self> {
         // Only Linux tells which signals are ignored.
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let listen = |kind: SignalKind| match is_ignored(&status, kind) && kind != SignalKind::interrupt() {
-            true => Ok(None),
-            false => signal(kind).map(Some),
+        let listen = |kind: SignalKind| {
+            let stays_ignored = is_ignored(&status, kind) && kind != SignalKind::interrupt();
+            if stays_ignored { Ok(None) } else { signal(kind).map(Some) }
         };
         Ok(Self {
             terminate: listen(SignalKind::terminate())?,
@@ -45,6 +45,7 @@ impl Stop {
     }
 }
 
+/// Waits for ever if the signal is ignored.
 async fn next(signal: &mut Option<Signal>) {
     match signal {
         Some(signal) => _ = signal.recv().await,
@@ -54,9 +55,9 @@ async fn next(signal: &mut Option<Signal>) {
 
 /// Whether a signal is ignored, by `/proc/PID/status`. Each signal has one bit of a hexadecimal number.
 fn is_ignored(status: &str, kind: SignalKind) -> bool {
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|number| u64::from_str_radix(number.trim(), 16).ok());
-    ignored.is_some_and(|ignored| ignored >> (kind.as_raw_value() - 1) & 1 == 1)
+    let Some(hex) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) else { return false };
+    let bit = 1 << (kind.as_raw_value() - 1);
+    u64::from_str_radix(hex.trim(), 16).is_ok_and(|mask| mask & bit != 0)
 }
 
 #[cfg(test)]

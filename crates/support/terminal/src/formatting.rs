@@ -28,6 +28,7 @@ pub fn bytes_for_people(bytes: u64) -> String {
     }
     let mut value = bytes as f64 / 1024.0;
     let mut unit = 0;
+    // From here on, the value would be rounded to "1024.0".
     while value >= 1023.95 && unit + 1 < UNITS.len() {
         value /= 1024.0;
         unit += 1;

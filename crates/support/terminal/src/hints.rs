@@ -25,11 +25,10 @@ pub fn word(argument: impl AsRef<OsStr>) -> String {
     let Some(text) = argument.to_str().filter(|text| !text.contains(char::is_control)) else {
         return escaped(argument.as_bytes());
     };
-    let bare = |c: char| c.is_alphanumeric() || "_-.:/@%+,=".contains(c);
-    match text.chars().all(bare) && !text.is_empty() && !text.starts_with('=') {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', "'\\''")),
-    }
+    let is_safe = |c: char| c.is_alphanumeric() || "_-.:/@%+,=".contains(c);
+    // zsh expands `=name` to the path of that program.
+    let needs_quotes = text.is_empty() || text.starts_with('=') || !text.chars().all(is_safe);
+    if needs_quotes { format!("'{}'", text.replace('\'', "'\\''")) } else { text.to_owned() }
 }
 
 /// Quotes bytes that are not printable, for bash, zsh and ksh.
@@ -59,8 +58,8 @@ mod tests {
         for text in texts.map(|text| text.strip_suffix(b"\0").unwrap_or(text)) {
             let text: Vec<u8> = text.iter().copied().filter(|byte| *byte != 0).collect();
             let word = word(OsStr::from_bytes(&text));
-            let said = Command::new("/bin/bash").args(["-c", &format!("printf %s {word}")]).output().unwrap();
-            assert_eq!(said.stdout, text, "{word}");
+            let printed = Command::new("/bin/bash").args(["-c", &format!("printf %s {word}")]).output().unwrap();
+            assert_eq!(printed.stdout, text, "{word}");
         }
         assert_eq!(word("a/b.c"), "a/b.c");
     }

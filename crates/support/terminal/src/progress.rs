@@ -15,6 +15,7 @@ use crate::formatting::{bytes_for_people, inert_lines};
 /// The time between two lines without a terminal, and between two notes that the command waits.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 const DRAW_INTERVAL: Duration = Duration::from_millis(100);
+const SPINNER_INTERVAL: Duration = Duration::from_millis(120);
 
 const WITH_TOTAL: &str = "{bar:20} {percent}% {eta} left  {wide_msg}";
 const WITHOUT_TOTAL: &str = "{spinner} {elapsed}  {wide_msg}";
@@ -27,33 +28,31 @@ pub struct Progress(Arc<Mutex<State>>);
 struct State {
     stage: Option<Stage>,
     /// When the user was last told that the command waits.
-    waited: Option<Instant>,
+    wait_reported_at: Option<Instant>,
 }
 
 struct Stage {
-    doing: String,
+    name: String,
+    /// Replaces the name and the counts.
     text: Option<String>,
+    /// `None` without a terminal.
     bar: Option<ProgressBar>,
     keys: u64,
     bytes: u64,
     percent: Option<u64>,
-    started: Instant,
-    shown: Instant,
+    started_at: Instant,
+    shown_at: Instant,
 }
 
 impl Progress {
     /// Begins a stage, such as "exporting carts". Its counts begin at zero. Only notes are shown outside of a stage.
-    pub fn stage(&self, doing: impl Into<String>) {
+    pub fn stage(&self, name: impl Into<String>) {
         self.finish();
-        let doing = inert_lines(&doing.into());
+        let name = inert_lines(&name.into());
         let now = Instant::now();
-        let bar = io::stderr().is_terminal().then(|| {
-            let bar = ProgressBar::new_spinner().with_style(style(WITHOUT_TOTAL)).with_message(doing.clone());
-            bar.enable_steady_tick(DRAW_INTERVAL);
-            bar
-        });
+        let bar = if io::stderr().is_terminal() { Some(start_bar(name.clone())) } else { None };
         self.state().stage =
-            Some(Stage { doing, text: None, bar, keys: 0, bytes: 0, percent: None, started: now, shown: now });
+            Some(Stage { name, text: None, bar, keys: 0, bytes: 0, percent: None, started_at: now, shown_at: now });
     }
 
     /// Says how far the stage is, in any unit.
@@ -72,7 +71,10 @@ impl Progress {
 
     /// Counts more keys, and their bytes.
     pub fn add(&self, keys: u64, bytes: u64) {
-        self.update(|stage| (stage.keys, stage.bytes) = (stage.keys + keys, stage.bytes + bytes));
+        self.update(|stage| {
+            stage.keys += keys;
+            stage.bytes += bytes;
+        });
     }
 
     /// Replaces the stage's name and counts by this text.
@@ -92,8 +94,9 @@ impl Progress {
     /// Says why the command waits, unless it has just said so.
     pub fn waiting(&self, why: impl Display) {
         let mut state = self.state();
-        if state.waited.is_none_or(|waited| waited.elapsed() >= LINE_INTERVAL) {
-            state.waited = Some(Instant::now());
+        if state.wait_reported_at.is_none_or(|at| at.elapsed() >= LINE_INTERVAL) {
+            state.wait_reported_at = Some(Instant::now());
+            // `note` takes the lock itself.
             drop(state);
             self.note(format_args!("waiting: {why}"));
         }
@@ -118,11 +121,12 @@ impl Progress {
 
 impl Stage {
     fn show(&mut self) {
-        if self.shown.elapsed() < if self.bar.is_some() { DRAW_INTERVAL } else { LINE_INTERVAL } {
+        let interval = if self.bar.is_some() { DRAW_INTERVAL } else { LINE_INTERVAL };
+        if self.shown_at.elapsed() < interval {
             return;
         }
-        self.shown = Instant::now();
-        let counts = || format!("{}: {}", self.doing, amounts(self.keys, self.bytes, self.started.elapsed()));
+        self.shown_at = Instant::now();
+        let counts = || format!("{}: {}", self.name, amounts(self.keys, self.bytes, self.started_at.elapsed()));
         let text = self.text.clone().unwrap_or_else(counts);
         match (&self.bar, self.percent) {
             (Some(bar), _) => bar.set_message(text),
@@ -134,8 +138,17 @@ impl Stage {
 
 impl Drop for Stage {
     fn drop(&mut self) {
-        self.bar.iter().for_each(ProgressBar::finish_and_clear);
+        if let Some(bar) = &self.bar {
+            bar.finish_and_clear();
+        }
     }
+}
+
+/// It is a spinner until the stage has a total.
+fn start_bar(message: String) -> ProgressBar {
+    let bar = ProgressBar::new_spinner().with_style(style(WITHOUT_TOTAL)).with_message(message);
+    bar.enable_steady_tick(DRAW_INTERVAL);
+    bar
 }
 
 fn style(template: &str) -> ProgressStyle {
@@ -153,7 +166,7 @@ fn amounts(keys: u64, bytes: u64, elapsed: Duration) -> String {
 /// Shows that the command waits. It draws only on a terminal.
 pub fn spinner(message: String) -> ProgressBar {
     let spinner = ProgressBar::new_spinner().with_message(message);
-    spinner.enable_steady_tick(Duration::from_millis(120));
+    spinner.enable_steady_tick(SPINNER_INTERVAL);
     spinner
 }
 

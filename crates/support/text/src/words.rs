@@ -2,17 +2,26 @@
 
 use std::borrow::Cow;
 
-/// Whether a terminal would act on a letter, or turn the text around.
-pub fn is_active(letter: char) -> bool {
-    letter.is_control()
-        || matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+/// Whether a terminal would act on a character, or change the direction of the text.
+pub fn is_active(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Escapes such letters as JSON does. So JSON stays valid, and means the same.
+/// Escapes such characters as JSON does. So JSON stays valid, and means the same.
 pub fn inert(text: &str) -> Cow<'_, str> {
-    let escaped =
-        |letter: char| if is_active(letter) { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() };
-    if text.contains(is_active) { text.chars().map(escaped).collect::<String>().into() } else { text.into() }
+    if !text.contains(is_active) {
+        return text.into();
+    }
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if is_active(character) {
+            escaped += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped.into()
 }
 
 /// A number with its noun: "1 key", "60,000 keys".

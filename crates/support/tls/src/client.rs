@@ -17,6 +17,9 @@ use rustls::{
 
 use crate::{HTTP2, Material, Trust, provider};
 
+/// A certificate with its chain, and its key.
+type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
+
 /// For a node that connects to another node. It shows its own certificate, and the peer's certificate has to be
 /// trusted. Host names say nothing about which node answers, so the caller checks the names in the certificate
 /// ([`crate::Dial::Node`]).
@@ -33,24 +36,18 @@ pub fn of_node(material: &Material) -> Result<ClientConfig, String> {
 ///
 /// # Errors
 /// The error of rustls about the key.
-pub fn of_client(
-    trust: &Trust,
-    own: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
-) -> Result<ClientConfig, String> {
+pub fn of_client(trust: &Trust, identity: Option<Identity>) -> Result<ClientConfig, String> {
     let verifier = WebPkiServerVerifier::builder_with_provider(trust.roots.clone(), provider());
-    config(verifier.build().map_err(|error| error.to_string())?, own)
+    config(verifier.build().map_err(|error| error.to_string())?, identity)
 }
 
-fn config(
-    verifier: Arc<dyn ServerCertVerifier>,
-    own: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
-) -> Result<ClientConfig, String> {
+fn config(verifier: Arc<dyn ServerCertVerifier>, identity: Option<Identity>) -> Result<ClientConfig, String> {
     let builder = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])
         .map_err(|error| error.to_string())?
         .dangerous()
         .with_custom_certificate_verifier(verifier);
-    let mut config = match own {
+    let mut config = match identity {
         Some((chain, key)) => builder.with_client_auth_cert(chain, key).map_err(|error| error.to_string())?,
         None => builder.with_no_client_auth(),
     };

@@ -21,9 +21,9 @@ use crate::{Name, WrongPeer, names_of};
 pub type Stream = TokioIo<TlsStream<TcpStream>>;
 
 /// Returns the configuration that is loaded now.
-type Current = Arc<dyn Fn() -> Result<Arc<ClientConfig>, String> + Send + Sync>;
+type CurrentConfig = Arc<dyn Fn() -> Result<Arc<ClientConfig>, String> + Send + Sync>;
 /// Checks that the names in a certificate belong to the expected node. If not, returns why.
-type Check = Arc<dyn Fn(&[Name]) -> Result<(), String> + Send + Sync>;
+type PeerCheck = Arc<dyn Fn(&[Name]) -> Result<(), String> + Send + Sync>;
 
 /// Which server a connection expects.
 #[derive(Clone)]
@@ -32,13 +32,13 @@ pub enum Dial {
     /// for example behind a forwarded port.
     Host(Option<ServerName<'static>>),
     /// A node whose certificate passes this check, at any address.
-    Node(Check),
+    Node(PeerCheck),
 }
 
 /// Opens connections, in the form that tonic takes. Each connection uses the credentials that are loaded at that time.
 #[derive(Clone)]
 pub struct Connector {
-    current: Current,
+    current: CurrentConfig,
     dial: Dial,
 }
 
@@ -56,15 +56,18 @@ impl Connector {
         let config = (self.current)().map_err(io::Error::other)?;
         let stream = TcpStream::connect((host, port)).await?;
         stream.set_nodelay(true)?;
-        let asked = match &self.dial {
+        let server_name = match &self.dial {
             Dial::Host(Some(name)) => name.clone(),
             _ => ServerName::try_from(host.to_owned())
                 .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, format!("{host}: {error}")))?,
         };
-        let stream = TlsConnector::from(config).connect(asked, stream).await?;
+        let stream = TlsConnector::from(config).connect(server_name, stream).await?;
+
+        // The handshake with a node checks only that its certificate is trusted, and not whose it is.
         if let Dial::Node(check) = &self.dial {
-            let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-            let names = shown.map(names_of).unwrap_or_default();
+            let (_, session) = stream.get_ref();
+            let certificate = session.peer_certificates().and_then(|chain| chain.first());
+            let names = certificate.map(names_of).unwrap_or_default();
             check(&names).map_err(|why| io::Error::other(WrongPeer(why)))?;
         }
         Ok(stream)

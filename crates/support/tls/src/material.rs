@@ -77,8 +77,23 @@ pub struct Trust {
     pub roots: Arc<RootCertStore>,
     /// SHA-256 of each authority's certificate, in hex, sorted.
     pub fingerprints: Vec<String>,
-    /// Each authority alone, with its fingerprint, in the order of the file.
-    each: Vec<(String, RootCertStore)>,
+    /// In the order of the file.
+    authorities: Vec<Authority>,
+}
+
+/// One trusted authority.
+#[derive(Clone)]
+struct Authority {
+    fingerprint: String,
+    /// Trusts only this authority.
+    roots: RootCertStore,
+}
+
+/// When a certificate is valid, in seconds since the Unix epoch.
+#[derive(Clone, Copy)]
+pub(crate) struct Validity {
+    pub not_before_s: i64,
+    pub not_after_s: i64,
 }
 
 impl Trust {
@@ -89,38 +104,38 @@ impl Trust {
     pub fn read(file: &Path, pem: &[u8]) -> Result<Self, LoadError> {
         let bad = |what: String| LoadError::Bad { file: file.to_owned(), what };
         let mut roots = RootCertStore::empty();
-        let mut each = Vec::new();
+        let mut authorities = Vec::new();
         for certificate in certificates(file, pem)? {
             let mut alone = RootCertStore::empty();
             let fingerprint = fingerprint(&certificate);
             alone.add(certificate).map_err(|error| bad(format!("a certificate that can't be trusted: {error}")))?;
             roots.roots.extend(alone.roots.iter().cloned());
-            each.push((fingerprint, alone));
+            authorities.push(Authority { fingerprint, roots: alone });
         }
-        let mut fingerprints: Vec<String> = each.iter().map(|(fingerprint, _)| fingerprint.clone()).collect();
+
+        let mut fingerprints = Vec::from_iter(authorities.iter().map(|authority| authority.fingerprint.clone()));
         fingerprints.sort();
         fingerprints.dedup();
-        Ok(Self { roots: Arc::new(roots), fingerprints, each })
+        Ok(Self { roots: Arc::new(roots), fingerprints, authorities })
     }
 
     /// The fingerprint of the authority that signed a chain, or an empty string if none of these did. The check uses
     /// the middle of the certificate's validity, so that it also works for an expired one.
-    fn signer_of(&self, chain: &[CertificateDer<'static>], (from_s, until_s): (i64, i64)) -> String {
-        let Some((first, between)) = chain.split_first() else { return String::new() };
-        let Ok(parsed) = ParsedCertificate::try_from(first) else { return String::new() };
-        let middle = u64::try_from(from_s / 2 + until_s / 2).unwrap_or_default();
+    fn signer_of(&self, chain: &[CertificateDer<'static>], validity: Validity) -> String {
+        let Some((leaf, intermediates)) = chain.split_first() else { return String::new() };
+        let Ok(parsed) = ParsedCertificate::try_from(leaf) else { return String::new() };
+        let middle = u64::try_from(validity.not_before_s / 2 + validity.not_after_s / 2).unwrap_or_default();
         let at = UnixTime::since_unix_epoch(Duration::from_secs(middle));
         let algorithms = provider().signature_verification_algorithms.all;
-        let has_signed = |alone: &RootCertStore| {
-            verify_server_cert_signed_by_trust_anchor(&parsed, alone, between, at, algorithms).is_ok()
+        let has_signed = |authority: &&Authority| {
+            verify_server_cert_signed_by_trust_anchor(&parsed, &authority.roots, intermediates, at, algorithms).is_ok()
         };
-        let found = self.each.iter().find(|(_, alone)| has_signed(alone));
-        found.map(|(fingerprint, _)| fingerprint.clone()).unwrap_or_default()
+        self.authorities.iter().find(has_signed).map(|authority| authority.fingerprint.clone()).unwrap_or_default()
     }
 
     /// The fingerprint of the first authority in the file. If several are trusted, this is the one that signs now.
     pub fn first(&self) -> &str {
-        self.each.first().map_or("", |(fingerprint, _)| fingerprint)
+        self.authorities.first().map_or("", |authority| &authority.fingerprint)
     }
 }
 
@@ -167,14 +182,16 @@ impl Material {
         let key = read(&files.key)?;
         let trust = read(&files.trust)?;
         let digest = digest_of(&[&certificate, &key, &trust]);
+
         let chain = certificates(&files.certificate, &certificate)?;
         let key = private_key(&files.key, &key)?;
+        // This fails if the key does not belong to the certificate.
         CertifiedKey::from_der(chain.clone(), key.clone_key(), &provider()).map_err(|error| LoadError::Mismatch {
             certificate: files.certificate.clone(),
             key: files.key.clone(),
             error,
         })?;
-        let (not_before_s, not_after_s) = validity(&chain[0]).ok_or_else(|| LoadError::Bad {
+        let validity = validity(&chain[0]).ok_or_else(|| LoadError::Bad {
             file: files.certificate.clone(),
             what: "the first certificate can't be read".to_owned(),
         })?;
@@ -182,12 +199,12 @@ impl Material {
         Ok(Self {
             names: names_of(&chain[0]),
             fingerprint: fingerprint(&chain[0]),
-            signed_by: trust.signer_of(&chain, (not_before_s, not_after_s)),
+            signed_by: trust.signer_of(&chain, validity),
             trust,
             chain,
             key,
-            not_before_s,
-            not_after_s,
+            not_before_s: validity.not_before_s,
+            not_after_s: validity.not_after_s,
             digest,
         })
     }
@@ -215,6 +232,7 @@ pub fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     digest::digest(&digest::SHA256, certificate).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// The text of a file, as UTF-8.
 pub(crate) fn read(file: &Path) -> Result<Vec<u8>, LoadError> {
     let failed = |error| LoadError::Io { file: file.to_owned(), error };
     if fs::metadata(file).map_err(failed)?.len() > FILE_BYTES_MAX {
@@ -226,11 +244,15 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, LoadError> {
     text.map(String::into_bytes).map_err(|error| LoadError::Bad { file: file.to_owned(), what: error.to_string() })
 }
 
+/// The certificates of a PEM text, which must have at least one.
 pub(crate) fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, LoadError> {
     let bad = |what: String| LoadError::Bad { file: file.to_owned(), what };
-    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let read = read.map_err(|error| bad(format!("is no PEM: {error}")))?;
-    if read.is_empty() { Err(bad("holds no certificate (BEGIN CERTIFICATE)".to_owned())) } else { Ok(read) }
+    let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let certificates = parsed.map_err(|error| bad(format!("is no PEM: {error}")))?;
+    if certificates.is_empty() {
+        return Err(bad("holds no certificate (BEGIN CERTIFICATE)".to_owned()));
+    }
+    Ok(certificates)
 }
 
 pub(crate) fn private_key(file: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, LoadError> {
@@ -244,14 +266,15 @@ pub(crate) fn private_key(file: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'stat
 pub(crate) fn digest_of(parts: &[&[u8]]) -> [u8; 32] {
     let mut context = digest::Context::new(&digest::SHA256);
     for part in parts {
+        // With the lengths, bytes that move from one part to the next change the digest.
         context.update(&(part.len() as u64).to_be_bytes());
         context.update(part);
     }
     context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
+pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<Validity> {
     let (_, parsed) = parse_x509_certificate(certificate).ok()?;
     let validity = parsed.validity();
-    Some((validity.not_before.timestamp(), validity.not_after.timestamp()))
+    Some(Validity { not_before_s: validity.not_before.timestamp(), not_after_s: validity.not_after.timestamp() })
 }

@@ -76,8 +76,11 @@ impl Name {
         let role = Role::ALL.into_iter().find(|known| known.word() == role)?;
         // An escaped `*` is no name: only a certificate that says `*` is valid for every node.
         let name = if name == ANY { ANY.to_owned() } else { unescape(name).filter(|name| name != ANY)? };
-        let parsed = Self { cluster: unescape(cluster)?, role, name };
-        (parts.next().is_none() && !parsed.cluster.is_empty() && !parsed.name.is_empty()).then_some(parsed)
+        let cluster = unescape(cluster)?;
+        if parts.next().is_some() || cluster.is_empty() || name.is_empty() {
+            return None;
+        }
+        Some(Self { cluster, role, name })
     }
 
     /// Whether it is valid in this cluster. `prod/shop/*` stands for each cluster whose name begins with `prod/shop/`.
@@ -88,8 +91,8 @@ impl Name {
     }
 
     /// Whether the certificate belongs to this node, or to every node of the cluster.
-    pub fn is_node(&self, cluster: &str, mut is_it: impl FnMut(&str) -> bool) -> bool {
-        self.role == Role::Node && self.is_of(cluster) && (self.name == ANY || is_it(&self.name))
+    pub fn is_node(&self, cluster: &str, mut is_expected: impl FnMut(&str) -> bool) -> bool {
+        self.role == Role::Node && self.is_of(cluster) && (self.name == ANY || is_expected(&self.name))
     }
 }
 
@@ -112,6 +115,7 @@ pub fn names_of(certificate: &CertificateDer<'_>) -> Vec<Name> {
     names.value.general_names.iter().filter_map(uri).collect()
 }
 
+/// Percent-encodes all but the unreserved characters of a URI.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -123,6 +127,7 @@ fn escape(text: &str) -> String {
     escaped
 }
 
+/// `None` for an incomplete escape, or if the result is not UTF-8.
 fn unescape(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -194,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_itself_in_its_own_cluster_and_nobody_else() {
+    fn a_node_is_expectedself_in_its_own_cluster_and_nobody_else() {
         let is = |uri: &str| Name::parse(uri).unwrap().is_node("c", |name| name == "a");
         assert!(is("dynamo:/c/node/a") && is("dynamo:/c/node/*"));
         for other in

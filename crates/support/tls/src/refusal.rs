@@ -20,14 +20,14 @@ impl Error for WrongPeer {}
 /// Why this side or the other refused TLS, as far as that is known. `None` if the error has another cause.
 pub fn refusal(error: &(dyn Error + 'static)) -> Option<String> {
     let mut next = Some(error);
-    let mut last = error;
+    let mut root_cause = error;
     while let Some(error) = next {
-        last = error;
-        if let Some(stranger) = error.downcast_ref::<WrongPeer>() {
-            return Some(stranger.0.clone());
+        root_cause = error;
+        if let Some(wrong_peer) = error.downcast_ref::<WrongPeer>() {
+            return Some(wrong_peer.0.clone());
         }
         if let Some(tls) = error.downcast_ref::<Tls>() {
-            return words(tls);
+            return explain(tls);
         }
         // `io::Error::source` skips the error inside it.
         let inner = error.downcast_ref::<std::io::Error>().and_then(|error| error.get_ref());
@@ -36,16 +36,17 @@ pub fn refusal(error: &(dyn Error + 'static)) -> Option<String> {
             None => error.source(),
         };
     }
+
     // An HTTP/2 error keeps the cause only as text.
-    let words = last.to_string();
-    let (_, alert) = words.split_once("received fatal alert: ")?;
-    let alert = ALERTS.into_iter().find(|known| alert.starts_with(&format!("{known:?}")))?;
-    alerted(alert)
+    let text = root_cause.to_string();
+    let (_, alert) = text.split_once("received fatal alert: ")?;
+    let alert = CERTIFICATE_ALERTS.into_iter().find(|known| alert.starts_with(&format!("{known:?}")))?;
+    explain_alert(alert)
 }
 
 /// Alerts of the other side about our certificate. It sends any other alert later than these. By then it may have
 /// carried out the request, so that is not a refusal.
-const ALERTS: [AlertDescription; 8] = [
+const CERTIFICATE_ALERTS: [AlertDescription; 8] = [
     AlertDescription::CertificateExpired,
     AlertDescription::UnknownCA,
     AlertDescription::DecryptError,
@@ -56,14 +57,14 @@ const ALERTS: [AlertDescription; 8] = [
     AlertDescription::AccessDenied,
 ];
 
-fn words(error: &Tls) -> Option<String> {
+fn explain(error: &Tls) -> Option<String> {
     Some(match error {
-        Tls::InvalidCertificate(error) => certificate(error),
+        Tls::InvalidCertificate(error) => explain_certificate(error),
         // Of a node's ports, only that of the DynamoDB API refuses HTTP/2.
         Tls::AlertReceived(AlertDescription::NoApplicationProtocol) => {
             "this is no clients' port. If it is the DynamoDB API, give its URL as --dynamodb-endpoint".to_owned()
         }
-        Tls::AlertReceived(alert) => return alerted(*alert),
+        Tls::AlertReceived(alert) => return explain_alert(*alert),
         Tls::NoCertificatesPresented => "the other side showed no certificate, and needs one here".to_owned(),
         Tls::InvalidMessage(InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion) => {
             "the other side speaks no TLS".to_owned()
@@ -75,7 +76,7 @@ fn words(error: &Tls) -> Option<String> {
     })
 }
 
-fn certificate(error: &CertificateError) -> String {
+fn explain_certificate(error: &CertificateError) -> String {
     use CertificateError as E;
     match error {
         E::Expired | E::ExpiredContext { .. } => {
@@ -97,7 +98,7 @@ fn certificate(error: &CertificateError) -> String {
     }
 }
 
-fn alerted(alert: AlertDescription) -> Option<String> {
+fn explain_alert(alert: AlertDescription) -> Option<String> {
     use AlertDescription as A;
     Some(match alert {
         A::CertificateExpired => "the other side says that our certificate has expired: renew it".to_owned(),
@@ -124,8 +125,8 @@ mod tests {
         let tls = || Tls::InvalidCertificate(CertificateError::UnknownIssuer);
         let wrapped = io::Error::other(io::Error::new(io::ErrorKind::InvalidData, tls()));
         assert!(refusal(&wrapped).unwrap().contains("not trusted here"));
-        let stranger = io::Error::other(WrongPeer("node-2 answers for node-1".to_owned()));
-        assert_eq!(refusal(&stranger).as_deref(), Some("node-2 answers for node-1"));
+        let wrong_peer = io::Error::other(WrongPeer("node-2 answers for node-1".to_owned()));
+        assert_eq!(refusal(&wrong_peer).as_deref(), Some("node-2 answers for node-1"));
         assert_eq!(refusal(&io::Error::from(io::ErrorKind::ConnectionRefused)), None);
         assert_eq!(refusal(&io::Error::other(Tls::DecryptError)), None, "that may come after something was done");
     }
@@ -138,10 +139,10 @@ mod tests {
 
     #[test]
     fn an_alert_is_understood_from_its_words_alone_if_it_is_about_the_certificate() {
-        for alert in ALERTS {
-            let words = Tls::AlertReceived(alert).to_string();
-            assert_eq!(refusal(&io::Error::other(words.clone())), alerted(alert), "{words}");
-            assert_eq!(refusal(&io::Error::other(Tls::AlertReceived(alert))), alerted(alert));
+        for alert in CERTIFICATE_ALERTS {
+            let text = Tls::AlertReceived(alert).to_string();
+            assert_eq!(refusal(&io::Error::other(text.clone())), explain_alert(alert), "{text}");
+            assert_eq!(refusal(&io::Error::other(Tls::AlertReceived(alert))), explain_alert(alert));
         }
         for other in [AlertDescription::BadRecordMac, AlertDescription::InternalError] {
             assert_eq!(refusal(&io::Error::other(Tls::AlertReceived(other).to_string())), None);

@@ -20,15 +20,17 @@ struct Block {
     not_before_s: i64,
 }
 
+/// Skips keys, comments and certificates that can't be read.
 fn blocks(pem: &str) -> Vec<Block> {
-    let read = |rest: &str| {
+    // `rest` is what follows a first line.
+    let parse = |rest: &str| {
         let pem = format!("{BEGIN}{}{END}\n", rest.split_once(END)?.0);
         let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
         let (_, parsed) = parse_x509_certificate(&der).ok()?;
         let not_before_s = parsed.validity().not_before.timestamp();
         Some(Block { pem, public_key: parsed.public_key().raw.to_vec(), is_authority: parsed.is_ca(), not_before_s })
     };
-    pem.split(BEGIN).skip(1).filter_map(read).collect()
+    pem.split(BEGIN).skip(1).filter_map(parse).collect()
 }
 
 /// Changes the contents of a client's files by a renewal.
@@ -42,13 +44,18 @@ pub(crate) fn apply(renewal: &str, trust: &mut Vec<u8>, chain: Option<&mut Vec<u
     if authorities.is_empty() {
         return;
     }
-    let Some(chain) = chain else { return trust.extend(format!("\n{authorities}").bytes()) };
-    let mut own = blocks(&String::from_utf8_lossy(chain));
-    let Some(first) = own.first_mut() else { return };
-    let fits = |leaf: &Block| leaf.public_key == first.public_key && leaf.not_before_s >= first.not_before_s;
-    if let Some(leaf) = leaves.into_iter().filter(fits).max_by_key(|leaf| leaf.not_before_s) {
-        *first = leaf;
-        *chain = own.into_iter().flat_map(|block| block.pem.into_bytes()).collect();
+    let Some(chain) = chain else {
+        trust.extend(format!("\n{authorities}").bytes());
+        return;
+    };
+
+    let mut own_chain = blocks(&String::from_utf8_lossy(chain));
+    let Some(own_leaf) = own_chain.first_mut() else { return };
+    let is_successor =
+        |leaf: &Block| leaf.public_key == own_leaf.public_key && leaf.not_before_s >= own_leaf.not_before_s;
+    if let Some(leaf) = leaves.into_iter().filter(is_successor).max_by_key(|leaf| leaf.not_before_s) {
+        *own_leaf = leaf;
+        *chain = own_chain.into_iter().flat_map(|block| block.pem.into_bytes()).collect();
         *trust = authorities.into_bytes();
     }
 }

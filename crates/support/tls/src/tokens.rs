@@ -12,9 +12,9 @@ pub const TOKEN_BYTES_MIN: usize = 16;
 pub struct Token([u8; 32]);
 
 impl Token {
-    /// The digest of a token that a caller showed.
-    pub fn of(shown: &[u8]) -> Self {
-        Self(digest::digest(&digest::SHA256, shown).as_ref().try_into().expect("SHA-256 has 32 bytes"))
+    /// The digest of a token that a caller has sent.
+    pub fn of(token: &[u8]) -> Self {
+        Self(digest::digest(&digest::SHA256, token).as_ref().try_into().expect("SHA-256 has 32 bytes"))
     }
 }
 
@@ -83,7 +83,7 @@ impl Tokens {
 /// The token in an `authorization` header.
 pub fn bearer(header: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = header.split_at_checked("Bearer ".len())?;
-    scheme.eq_ignore_ascii_case(b"Bearer ").then(|| token.trim_ascii())
+    if scheme.eq_ignore_ascii_case(b"Bearer ") { Some(token.trim_ascii()) } else { None }
 }
 
 #[cfg(test)]

@@ -30,9 +30,9 @@ impl Address {
                 "the location is a server's address. Use s3://BUCKET/PATH, and name the server with --s3-endpoint",
             )),
             // A backup that was meant for S3 must not end up in a local folder with the name `s3:`.
-            ("s3" | "gs" | "arn", _) | (_, Some(_)) => Err(unknown()),
-            _ if url.starts_with("s3//") || url.starts_with("gs//") => Err(unknown()),
-            _ if is_host_of_cloud(url) && !std::path::Path::new(url).exists() => Err(unknown()),
+            ("s3" | "gs" | "arn", _) | (_, Some(_)) => Err(unsupported()),
+            _ if url.starts_with("s3//") || url.starts_with("gs//") => Err(unsupported()),
+            _ if is_host_of_cloud(url) && !std::path::Path::new(url).exists() => Err(unsupported()),
             _ => Ok(Self::Folder(from_home(url.into()))),
         }
     }
@@ -44,7 +44,7 @@ fn is_host_of_cloud(url: &str) -> bool {
     host.contains(".blob.") || host == "storage.googleapis.com"
 }
 
-fn unknown() -> Error {
+fn unsupported() -> Error {
     Error::refused(format!("this form of location is not supported. {FORMS}"))
 }
 
@@ -75,16 +75,21 @@ fn first_name(text: &str) -> Option<(String, &str)> {
     let (name, rest) = text.split_once('/').unwrap_or((text, ""));
     let is_name = name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
-    is_name.then(|| (name.to_owned(), rest))
+    if is_name { Some((name.to_owned(), rest)) } else { None }
 }
 
+/// The path within a bucket or a container, without empty parts.
 fn prefix(path: &str, within: &str) -> Result<Path, Error> {
     let parts: Vec<_> = path.split('/').filter(|part| !part.is_empty()).collect();
-    Path::parse(parts.join("/")).ok().filter(|_| !path.contains('?')).ok_or_else(|| {
-        Error::refused(format!("the path in the {within} has `.`, `..`, `?` or a control character. Use plain names"))
-    })
+    match Path::parse(parts.join("/")) {
+        Ok(prefix) if !path.contains('?') => Ok(prefix),
+        _ => Err(Error::refused(format!(
+            "the path in the {within} has `.`, `..`, `?` or a control character. Use plain names"
+        ))),
+    }
 }
 
+/// Parses what follows `file://`, and decodes its escapes.
 fn file(rest: &str) -> Result<Address, Error> {
     let path = rest.strip_prefix("localhost").unwrap_or(rest);
     if !path.starts_with('/') {

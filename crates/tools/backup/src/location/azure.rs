@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use super::{
     Error, Location, Options,
     cloud::Cloud,
-    credentials::{check_is_path, read_text},
+    credentials::{check_is_path, read_text, read_text_if_exists},
     s3::checked_endpoint,
     tokens::{self, Issuer, Renewing, Token},
     transport::{Connector, client_options, no_retries},
@@ -51,51 +51,62 @@ pub(super) fn open(host: &str, container: &str, prefix: Path, options: &Options)
     let endpoint = options.azure.endpoint.clone().unwrap_or_else(|| format!("https://{host}"));
     let endpoint = checked_endpoint(&endpoint, "the endpoint of Azure")?;
     let endpoint = endpoint.trim_end_matches('/');
-    let builder = MicrosoftAzureBuilder::new().with_account(account).with_container_name(container);
-    let (credentials, keys) = credentials(options)?;
-    // Without credentials, the builder would ask a metadata address.
-    let builder = builder.with_credentials(credentials);
-    let connector = Connector::new(options.timeout, Some(Cloud { keys, rights: RIGHTS }));
-    let client = client_options(endpoint.starts_with("http://"));
+
+    let (credentials, origin) = credentials(options)?;
+    let connector = Connector::new(options.timeout, Some(Cloud { key_origin: origin, denial_advice: RIGHTS }));
+    let client_options = client_options(endpoint.starts_with("http://"));
+    let builder = MicrosoftAzureBuilder::new()
+        // Without credentials, the builder would ask a metadata address.
+        .with_credentials(credentials)
+        .with_account(account)
+        .with_container_name(container)
+        .with_endpoint(endpoint.to_owned())
+        .with_client_options(client_options.clone())
+        .with_http_connector(connector.clone())
+        .with_retry(no_retries());
     let unusable = |error| Error::of_store(&error, None).during("open", name);
-    let builder = builder.with_endpoint(endpoint.to_owned()).with_client_options(client.clone());
-    let store = builder.with_http_connector(connector.clone()).with_retry(no_retries()).build().map_err(unusable)?;
+    let store = builder.build().map_err(unusable)?;
+
     let deleter = Deleter {
         folder: format!("{endpoint}/{container}").parse().expect("both parts were checked"),
         account: account.to_owned(),
         credentials: store.credentials().clone(),
-        client: connector.connect(&client).map_err(unusable)?,
+        client: connector.connect(&client_options).map_err(unusable)?,
     };
     let azure = Some(deleter.below(&prefix));
     let location = Location::of_store(Arc::new(PrefixStore::new(store, prefix)), name);
     Ok(Location { azure, versioned: connector.versioned, ..location })
 }
 
-/// Also returns where they come from.
+/// Finds the credentials. Also returns their origin, for messages.
 fn credentials(options: &Options) -> Result<(AzureCredentialProvider, String), Error> {
     let folder = options.azure.credentials.clone();
     if folder.is_some() || variable(KEY).or_else(|| variable(SAS)).is_some() {
-        folder.as_deref().map(check_is_path).transpose()?;
-        let source = KeySource(folder);
+        if let Some(folder) = &folder {
+            check_is_path(folder)?;
+        }
+        let source = KeySource { folder };
         let origin = source.origin();
         let last = Mutex::new(Arc::new(source.read()?));
         return Ok((Arc::new(Keys { source, last }), origin));
     }
-    let [Some(file), Some(client), Some(tenant)] = IDENTITY.map(variable) else {
+
+    let [Some(file), Some(client_id), Some(tenant)] = IDENTITY.map(variable) else {
         return Err(Error::refused(format!(
             "there are no credentials for Azure. Set {KEY} or {SAS}, name a folder with --azure-credentials, or use a \
              workload identity"
         )));
     };
+    // A missing file is reported now, and not as a failure of the first request.
     read_text(file.as_ref())?;
     let host = variable("AZURE_AUTHORITY_HOST").unwrap_or_else(|| "https://login.microsoftonline.com".to_owned());
     let host = checked_endpoint(&host, "AZURE_AUTHORITY_HOST")?;
     let origin = "the workload identity".to_owned();
     let identity = WorkloadIdentity {
         url: format!("{}/{tenant}/oauth2/v2.0/token", host.trim_end_matches('/')),
-        client,
+        client_id,
         token_file: file.into(),
-        connector: Connector::new(options.timeout, Some(Cloud { keys: origin.clone(), rights: RIGHTS })),
+        connector: Connector::new(options.timeout, Some(Cloud { key_origin: origin.clone(), denial_advice: RIGHTS })),
     };
     Ok((Renewing::new(identity), origin))
 }
@@ -103,7 +114,7 @@ fn credentials(options: &Options) -> Result<(AzureCredentialProvider, String), E
 /// Exchanges the pod's token for one of Microsoft Entra. `object_store` can do that too, but trusts the response.
 struct WorkloadIdentity {
     url: String,
-    client: String,
+    client_id: String,
     token_file: PathBuf,
     connector: Connector,
 }
@@ -117,7 +128,7 @@ impl Issuer for WorkloadIdentity {
         let form = [
             ("grant_type", "client_credentials"),
             ("scope", "https://storage.azure.com/.default"),
-            ("client_id", &self.client),
+            ("client_id", &self.client_id),
             ("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"),
             ("client_assertion", assertion.trim()),
         ];
@@ -130,30 +141,44 @@ impl Issuer for WorkloadIdentity {
 }
 
 /// The key or the SAS token in a folder, or else in the environment.
-struct KeySource(Option<PathBuf>);
+struct KeySource {
+    folder: Option<PathBuf>,
+}
 
 impl KeySource {
     fn origin(&self) -> String {
-        self.0.as_ref().map_or("the environment".to_owned(), |folder| format!("the folder {}", folder.display()))
+        match &self.folder {
+            Some(folder) => format!("the folder {}", folder.display()),
+            None => "the environment".to_owned(),
+        }
     }
 
+    /// The key comes before the SAS token.
     fn read(&self) -> Result<AzureCredential, Error> {
-        let get = |name: &str| match &self.0 {
-            Some(folder) => Some(folder.join(name)).filter(|file| file.exists()).as_deref().map(read_text).transpose(),
-            None => Ok(variable(name)),
-        };
-        let get = |name| get(name).map(|text| text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty()));
         // The library's errors would show a part of the secret.
         let invalid = |name| Error::refused(format!("{name} of {} is not valid. Give only the value", self.origin()));
-        match (get(KEY)?, get(SAS)?) {
+        match (self.value_of(KEY)?, self.value_of(SAS)?) {
             (Some(key), _) => AzureAccessKey::try_new(&key).map(AzureCredential::AccessKey).map_err(|_| invalid(KEY)),
-            (None, Some(token)) => {
-                let pairs = split_sas(&token).ok().filter(|pairs| pairs.iter().any(|(name, _)| name == "sig"));
-                pairs.filter(|_| !token.contains("://")).map(AzureCredential::SASToken).ok_or_else(|| invalid(SAS))
-            }
+            (None, Some(token)) => parse_sas(&token).ok_or_else(|| invalid(SAS)),
             (None, None) => Err(Error::refused(format!("{} has neither {KEY} nor {SAS}. Add one", self.origin()))),
         }
     }
+
+    /// An empty file or variable counts as missing.
+    fn value_of(&self, name: &str) -> Result<Option<String>, Error> {
+        let text = match &self.folder {
+            Some(folder) => read_text_if_exists(&folder.join(name))?,
+            None => variable(name),
+        };
+        Ok(text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty()))
+    }
+}
+
+/// `None` for a token without a signature, or for a whole URL.
+fn parse_sas(token: &str) -> Option<AzureCredential> {
+    let parameters = split_sas(token).ok()?;
+    let is_signed = parameters.iter().any(|(name, _)| name == "sig");
+    if is_signed && !token.contains("://") { Some(AzureCredential::SASToken(parameters)) } else { None }
 }
 
 /// Each request reads the source, so a key can be replaced. The last one stays in use while its file is half written.
@@ -191,6 +216,7 @@ pub(super) struct Deleter {
 }
 
 impl Deleter {
+    /// A deleter for the names below this path.
     pub fn below(&self, path: &Path) -> Self {
         let mut folder = self.folder.clone();
         folder.path_segments_mut().expect("an HTTP URL has a path").extend(path.parts());
@@ -203,6 +229,7 @@ impl Deleter {
         let mut request = request.map_err(|error| failed(error.into()))?;
         let credential = self.credentials.get_credential().await?;
         AzureAuthorizer::new(&credential, &self.account).try_authorize(&mut request)?;
-        self.client.execute(request).await.map(drop).map_err(|error| failed(error.into()))
+        self.client.execute(request).await.map_err(|error| failed(error.into()))?;
+        Ok(())
     }
 }

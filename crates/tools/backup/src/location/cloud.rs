@@ -8,17 +8,18 @@ pub const CHECK_NETWORK: &str = "Check the location's URL, its endpoint, and the
 #[derive(Debug)]
 pub struct Cloud {
     /// Where the credentials come from.
-    pub keys: String,
+    pub key_origin: String,
     /// The advice for a denial.
-    pub rights: &'static str,
+    pub denial_advice: &'static str,
 }
 
 impl Cloud {
+    /// Explains an error response. The first arm that fits wins, so codes come before bare statuses.
     pub fn of_response(&self, server: &str, response: &ErrorResponse) -> Error {
         let error = |kind, what: &str, advice| Error::new(kind, format!("{server} {what} ({response})"), advice);
         let refuses_keys = || {
             let advice = "They may be wrong or have expired. Check them, and this machine's clock";
-            error(Kind::BadKeys, &format!("refuses the credentials from {}", self.keys), advice)
+            error(Kind::BadKeys, &format!("refuses the credentials from {}", self.key_origin), advice)
         };
         match (response.status.as_u16(), response.code.as_str()) {
             // A bare 404 may be a gateway's, and does not prove that the object is gone.
@@ -42,10 +43,14 @@ impl Cloud {
             (501, _) => error(Kind::Refused, "does not support the request", CHECK_NETWORK),
             // Google allows one write a second to an object's name.
             (408 | 429 | 500.., _) | (_, "RequestTimeout" | "IncompleteBody") => {
-                error(Kind::Passing, "is overloaded or failing", "If that lasts, raise --patience")
+                error(Kind::Transient, "is overloaded or failing", "If that lasts, raise --patience")
             }
             (_, "") => error(Kind::NoStore, "does not answer like this store", CHECK_NETWORK),
-            (403, _) => error(Kind::Denied, &format!("denies this to the credentials from {}", self.keys), self.rights),
+            (403, _) => error(
+                Kind::Denied,
+                &format!("denies this to the credentials from {}", self.key_origin),
+                self.denial_advice,
+            ),
             _ => error(Kind::Refused, "refuses the request", "Check the location's URL and the store's settings"),
         }
     }
@@ -70,9 +75,9 @@ mod tests {
             (401, "AuthenticationRequired", Kind::BadKeys),
             (403, "AuthorizationPermissionMismatch", Kind::Denied),
             (403, "AccessDenied", Kind::Denied),
-            (429, "SlowDown", Kind::Passing),
-            (500, "OperationTimedOut", Kind::Passing),
-            (503, "ServerBusy", Kind::Passing),
+            (429, "SlowDown", Kind::Transient),
+            (500, "OperationTimedOut", Kind::Transient),
+            (503, "ServerBusy", Kind::Transient),
         ] {
             let response = ErrorResponse {
                 status: status.try_into().unwrap(),
@@ -82,7 +87,7 @@ mod tests {
                 lists_buckets: false,
             };
             assert_eq!(
-                Cloud { keys: String::new(), rights: "" }.of_response("server", &response).kind,
+                Cloud { key_origin: String::new(), denial_advice: "" }.of_response("server", &response).kind,
                 kind,
                 "{response}"
             );

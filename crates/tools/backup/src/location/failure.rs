@@ -11,7 +11,7 @@ use object_store::client::HttpError;
 
 use super::{
     cloud,
-    transport::{ErrorResponse, Failed, How},
+    transport::{Cause, ErrorResponse, RequestFailure},
 };
 
 const NO_BUCKET: &str = "has no such bucket";
@@ -22,7 +22,7 @@ const GRANT_RIGHTS: &str = "Grant them s3:ListBucket and s3:GetObject, and to cr
 const CHECK_KMS: &str =
     "Name the bucket's KMS key with --s3-kms-key, and grant kms:GenerateDataKey and kms:Decrypt on it";
 /// Codes that may come with status 400 or 403, though another attempt can succeed. So can any with `Throttl` in it.
-const PASSING: [&str; 12] = [
+const TRANSIENT_CODES: [&str; 12] = [
     "BadDigest",
     "BandwidthLimitExceeded",
     "IDPCommunicationError",
@@ -49,6 +49,7 @@ pub struct Error {
     advice: &'static str,
 }
 
+/// The class of an error, which decides whether a call is repeated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// The object does not exist.
@@ -56,7 +57,7 @@ pub enum Kind {
     /// No response came.
     Unreachable,
     /// The server is overloaded, or starts.
-    Passing,
+    Transient,
     /// The response is not a store's. A gateway may send it while the server behind it is down.
     NoStore,
     /// The keys are unknown, wrong or expired.
@@ -80,7 +81,7 @@ impl Error {
     pub(crate) fn for_client(&self) -> Option<(&'static str, String)> {
         let what = &self.what;
         match self.kind {
-            Kind::Unreachable | Kind::Passing | Kind::NoStore => None,
+            Kind::Unreachable | Kind::Transient | Kind::NoStore => None,
             Kind::BadKeys | Kind::Denied => Some(("S3AccessDenied", format!("{what}. These are the archiver's keys"))),
             _ if what.contains(NO_BUCKET) => Some(("S3NoSuchBucket", what.clone())),
             _ => Some(("S3Error", what.clone())),
@@ -123,17 +124,22 @@ impl Error {
         }
     }
 
-    /// `keys` says where the keys came from.
-    pub(super) fn of_store(error: &object_store::Error, keys: Option<&str>) -> Self {
-        if let Some(Failed { server, how, cloud }) = causes(error).find_map(|cause| cause.downcast_ref::<Failed>()) {
-            let lost = match (how, cloud) {
-                (How::Answered(response), Some(cloud)) => return cloud.of_response(server, response),
-                (How::Answered(response), None) => return of_response(server, response, keys.unwrap_or("the command")),
-                (How::Connection(error), _) => of_connection(server, &root_cause(error)),
-                (How::Silent(limit), _) => of_silence(server, *limit),
+    /// Explains an error of `object_store`. `key_origin` says where the keys came from.
+    pub(super) fn of_store(error: &object_store::Error, key_origin: Option<&str>) -> Self {
+        if let Some(RequestFailure { server, cause, cloud }) =
+            causes(error).find_map(|cause| cause.downcast_ref::<RequestFailure>())
+        {
+            let unanswered = match (cause, cloud) {
+                (Cause::Response(response), Some(cloud)) => return cloud.of_response(server, response),
+                (Cause::Response(response), None) => {
+                    return of_response(server, response, key_origin.unwrap_or("the command"));
+                }
+                (Cause::Connection(error), _) => of_connection(server, &root_cause(error)),
+                (Cause::Timeout(limit), _) => of_silence(server, *limit),
             };
-            return if cloud.is_some() { lost.with_advice(cloud::CHECK_NETWORK) } else { lost };
+            return if cloud.is_some() { unanswered.with_advice(cloud::CHECK_NETWORK) } else { unanswered };
         }
+        // A source of credentials has failed, and has explained that itself.
         if let Some(of_credentials) = causes(error).find_map(|cause| cause.downcast_ref::<Self>()) {
             return of_credentials.clone();
         }
@@ -150,20 +156,24 @@ impl Error {
 
     /// For a request to a server that issues AWS credentials. The caller adds the advice.
     pub(super) fn of_issuer(error: &HttpError) -> Self {
-        let Some(Failed { server, how, .. }) = causes(error).find_map(|cause| cause.downcast_ref::<Failed>()) else {
+        let Some(RequestFailure { server, cause, .. }) =
+            causes(error).find_map(|cause| cause.downcast_ref::<RequestFailure>())
+        else {
             return Self::new(Kind::Broken, root_cause(error), "");
         };
-        match how {
-            How::Connection(error) => of_connection(server, &root_cause(error)),
-            How::Silent(limit) => of_silence(server, *limit),
-            How::Answered(response) => {
+        match cause {
+            Cause::Connection(error) => of_connection(server, &root_cause(error)),
+            Cause::Timeout(limit) => of_silence(server, *limit),
+            Cause::Response(response) => {
                 let is_overloaded = matches!(response.status.as_u16(), 408 | 429 | 500..);
-                let kind = if is_overloaded || is_passing(&response.code) { Kind::Passing } else { Kind::Denied };
+                let kind =
+                    if is_overloaded || is_transient_code(&response.code) { Kind::Transient } else { Kind::Denied };
                 Self::new(kind, format!("{server} answers {response}"), "")
             }
         }
     }
 
+    /// Explains an error of a folder's disk.
     pub(super) fn of_file(error: &io::Error) -> Self {
         let check_rights = "Check the folder's owner and rights, or use another location";
         let (kind, advice) = match error.kind() {
@@ -187,14 +197,15 @@ pub fn root_cause(error: &(dyn StdError + 'static)) -> String {
     causes(error).last().unwrap_or(error).to_string()
 }
 
-fn is_passing(code: &str) -> bool {
-    PASSING.contains(&code) || code.contains("Throttl")
+fn is_transient_code(code: &str) -> bool {
+    TRANSIENT_CODES.contains(&code) || code.contains("Throttl")
 }
 
 fn of_silence(server: &str, limit: Duration) -> Error {
     of_connection(server, &format!("it was silent for {} s", limit.as_secs()))
 }
 
+/// Explains why there was no response, by the text of the innermost error.
 fn of_connection(server: &str, cause: &str) -> Error {
     if cause.contains("UnsupportedCertVersion") {
         let advice = "Give the server one of version 3, as `openssl req -x509` makes it";
@@ -213,16 +224,17 @@ fn of_connection(server: &str, cause: &str) -> Error {
     }
 }
 
-fn of_response(server: &str, response: &ErrorResponse, keys: &str) -> Error {
+/// Explains an error response of S3. The first arm that fits wins, so codes come before bare statuses.
+fn of_response(server: &str, response: &ErrorResponse, key_origin: &str) -> Error {
     let ErrorResponse { status, code, region, message, lists_buckets } = response;
     // The name of a bucket or a role says nothing about the cause.
-    let is_name = |word: &&str| ["arn:aws:s3:", "arn:aws:iam:", "arn:aws:sts:"].iter().any(|its| word.contains(its));
+    let is_name = |word: &&str| ["arn:aws:s3:", "arn:aws:iam:", "arn:aws:sts:"].iter().any(|part| word.contains(part));
     let prose = Vec::from_iter(message.split(' ').filter(|word| !is_name(word))).join(" ");
     let words = format!("{code} {prose}").to_lowercase();
     let error = |kind, what: &str, advice| Error::new(kind, format!("{server} {what} ({response})"), advice);
-    let bad_keys = |what, advice| error(Kind::BadKeys, &format!("{what} from {keys}"), advice);
-    let passing =
-        || error(Kind::Passing, "is overloaded or failing", "If that lasts, look at the server, or raise --patience");
+    let bad_keys = |what, advice| error(Kind::BadKeys, &format!("{what} from {key_origin}"), advice);
+    let transient =
+        || error(Kind::Transient, "is overloaded or failing", "If that lasts, look at the server, or raise --patience");
     match (status.as_u16(), code.as_str()) {
         // A bare 404 may be a gateway's, and does not prove that the object is gone.
         (_, "NoSuchKey") => error(Kind::Missing, "has no such object", ""),
@@ -236,7 +248,7 @@ fn of_response(server: &str, response: &ErrorResponse, keys: &str) -> Error {
         ),
         _ if NO_PATH_STYLE.contains(&code.as_str())
             || (!status.is_server_error()
-                && ["virtual host", "virtual-host"].iter().any(|its| words.contains(its))) =>
+                && ["virtual host", "virtual-host"].iter().any(|part| words.contains(part))) =>
         {
             error(Kind::Refused, "wants the bucket in the host name", "Add --s3-addressing virtual-hosted")
         }
@@ -253,18 +265,18 @@ fn of_response(server: &str, response: &ErrorResponse, keys: &str) -> Error {
             "Bring it back, and remove the lifecycle rule for this path",
         ),
         (status, _) if status == 507 || code.contains("QuotaExceeded") => error(Kind::Refused, "is full", MAKE_ROOM),
-        _ if is_passing(code) => passing(),
-        (400 | 403 | 404 | 501, _) if ["kms", "encryption"].iter().any(|its| words.contains(its)) => {
+        _ if is_transient_code(code) => transient(),
+        (400 | 403 | 404 | 501, _) if ["kms", "encryption"].iter().any(|part| words.contains(part)) => {
             error(Kind::Refused, "refuses the request because of its encryption", CHECK_KMS)
         }
         (501, _) => error(Kind::Refused, "does not support the request", "Check --s3-endpoint"),
-        (408 | 409 | 429 | 500.., _) => passing(),
+        (408 | 409 | 429 | 500.., _) => transient(),
         (_, "") => error(
             Kind::NoStore,
             "does not answer like an S3 server",
             "Check the port of --s3-endpoint, and whether it needs https://",
         ),
-        (401 | 403, _) => error(Kind::Denied, &format!("denies this to the keys from {keys}"), GRANT_RIGHTS),
+        (401 | 403, _) => error(Kind::Denied, &format!("denies this to the keys from {key_origin}"), GRANT_RIGHTS),
         _ => error(
             Kind::Refused,
             "refuses the request",
@@ -297,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_word_in_a_name_or_in_an_outage_is_not_the_cause() {
-        assert_eq!(kind(503, "", "No virtual host is available"), Kind::Passing);
+        assert_eq!(kind(503, "", "No virtual host is available"), Kind::Transient);
         assert_eq!(kind(403, "AccessDenied", "may not s3:PutObject on arn:aws:s3:::backups-kms/x"), Kind::Denied);
         assert_eq!(kind(403, "AccessDenied", "may not kms:GenerateDataKey"), Kind::Refused);
     }

@@ -46,6 +46,7 @@ struct Source {
     environment_id: Option<String>,
 }
 
+/// Whether the source gives the bare token, or JSON with it.
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
 enum Format {
@@ -53,6 +54,7 @@ enum Format {
     Json { subject_token_field_name: String },
 }
 
+/// Issues Google's tokens in exchange for those of the other provider.
 pub struct ExternalAccount {
     account: Account,
     connector: Connector,
@@ -64,7 +66,7 @@ impl ExternalAccount {
         let account = Account::deserialize(file)
             .map_err(|error| Error::refused(format!("{origin} is no valid external account: {error}")))?;
         let source = &account.credential_source;
-        if source.environment_id.is_some() || source.file.is_none() && source.url.is_none() {
+        if source.environment_id.is_some() || (source.file.is_none() && source.url.is_none()) {
             return Err(Error::refused(format!(
                 "{origin} takes its token from AWS, a program or a certificate, which is not supported. Give its \
                  credential_source the `file` or the `url` of a token"
@@ -73,7 +75,7 @@ impl ExternalAccount {
         Ok(Self { account, connector })
     }
 
-    /// It is read for each exchange, because its provider replaces it.
+    /// Reads the other provider's token. Each exchange does so, because the provider replaces the token.
     async fn subject_token(&self) -> Result<String, Error> {
         let source = &self.account.credential_source;
         let text = match (&source.file, &source.url) {
@@ -121,8 +123,8 @@ impl Issuer for ExternalAccount {
     async fn issue(&self) -> Result<Token, Error> {
         let account = &self.account;
         let subject_token = self.subject_token().await?;
-        let options =
-            account.workforce_pool_user_project.as_ref().map(|name| json!({ "userProject": name }).to_string());
+        let project = account.workforce_pool_user_project.as_ref();
+        let options = project.map(|project| json!({ "userProject": project }).to_string());
         let mut form = vec![
             ("grant_type", "urn:ietf:params:oauth:grant-type:token-exchange"),
             ("audience", &account.audience),
@@ -131,7 +133,10 @@ impl Issuer for ExternalAccount {
             ("subject_token_type", &account.subject_token_type),
             ("subject_token", &subject_token),
         ];
-        form.extend(options.as_deref().map(|options| ("options", options)));
+        if let Some(options) = &options {
+            form.push(("options", options));
+        }
+
         let federated = tokens::exchange(&self.connector, &account.token_url, &form).await?;
         match &account.service_account_impersonation_url {
             Some(url) => self.impersonate(url, &federated).await,

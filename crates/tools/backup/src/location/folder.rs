@@ -15,15 +15,16 @@ use object_store::local::LocalFileSystem;
 use super::{Error, Location};
 
 /// Systems put these into a folder that its user takes for empty.
-const NOT_CONTENT: [&str; 3] = ["lost+found", ".DS_Store", ".snapshot"];
+const SYSTEM_ENTRIES: [&str; 3] = ["lost+found", ".DS_Store", ".snapshot"];
 /// No running writer has a temporary file of this age.
 const LEFTOVER_AGE: Duration = Duration::from_secs(3600);
 
+/// Opens a folder. Unless `create` is set, a missing one is refused.
 pub fn open(path: &Path, create: bool) -> Result<Location, Error> {
     let name = path.components().as_path().display().to_string();
     let cannot = |verb, error| Error::of_file(&error).during(verb, &name);
     match fs::metadata(path) {
-        Ok(found) if found.is_dir() => {}
+        Ok(metadata) if metadata.is_dir() => {}
         Ok(_) => return Err(Error::refused(format!("{name} is a file. Name the folder that holds the backups"))),
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(cannot("open", error)),
         Err(_) if create => create_durably(path).map_err(|error| cannot("create", error))?,
@@ -38,12 +39,17 @@ pub fn open(path: &Path, create: bool) -> Result<Location, Error> {
     Ok(Location { folder: Some(path.to_owned()), ..Location::of_store(Arc::new(store.with_fsync(true)), &name) })
 }
 
-/// Other users get no access, because a backup holds all data in the clear.
+/// Creates a folder with its parents. Other users get no access, because a backup holds all data in the clear.
 fn create_durably(path: &Path) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let missing = path.ancestors().take_while(|folder| !folder.exists()).count();
     DirBuilder::new().recursive(true).mode(0o770).create(&path)?;
-    path.ancestors().skip(1).take(missing).try_for_each(|parent| File::open(parent)?.sync_all())
+
+    // The name of each new folder is an entry of its parent.
+    for parent in path.ancestors().skip(1).take(missing) {
+        File::open(parent)?.sync_all()?;
+    }
+    Ok(())
 }
 
 /// A folder that does not exist has nothing to sync.
@@ -54,6 +60,7 @@ pub fn sync(path: &Path) -> io::Result<()> {
     }
 }
 
+/// A missing folder is empty. Entries of the system and temporary files do not count.
 pub fn is_empty(path: &Path) -> io::Result<bool> {
     if !path.try_exists()? {
         return Ok(true);
@@ -67,13 +74,14 @@ pub fn is_empty(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
+/// Deletes old temporary files in a folder and in all folders below it.
 pub fn remove_leftovers(path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         // A writer may have renamed it meanwhile.
-        let Ok(found) = entry.metadata() else { continue };
-        let is_old = found.modified()?.elapsed().is_ok_and(|age| age > LEFTOVER_AGE);
-        if found.is_dir() && is_content(&entry.file_name()) {
+        let Ok(metadata) = entry.metadata() else { continue };
+        let is_old = metadata.modified()?.elapsed().is_ok_and(|age| age > LEFTOVER_AGE);
+        if metadata.is_dir() && is_content(&entry.file_name()) {
             remove_leftovers(&entry.path())?;
         } else if is_old && is_temporary(&entry.file_name()) {
             fs::remove_file(entry.path())?;
@@ -83,7 +91,7 @@ pub fn remove_leftovers(path: &Path) -> io::Result<()> {
 }
 
 fn is_content(name: &OsStr) -> bool {
-    NOT_CONTENT.iter().all(|other| name != *other)
+    SYSTEM_ENTRIES.iter().all(|other| name != *other)
 }
 
 /// `object_store` writes `NAME#1` and renames it. Its listings hide such files.

@@ -11,7 +11,7 @@ use object_store::{
     path::Path,
     prefix::PrefixStore,
 };
-use reqwest::redirect::Policy;
+use reqwest::{StatusCode, redirect::Policy};
 use serde_json::Value;
 use tokio::sync::Mutex;
 
@@ -47,26 +47,26 @@ pub(super) fn open(bucket: &str, prefix: Path, options: &Options) -> Result<Loca
     let name = name.trim_end_matches('/');
     let endpoint = options.gcs.endpoint.as_deref().unwrap_or("https://storage.googleapis.com");
     let endpoint = checked_endpoint(endpoint, "the endpoint of Google Cloud Storage")?;
-    let (credentials, keys) = credentials(&options.gcs, options.timeout)?;
+    let (credentials, key_origin) = credentials(&options.gcs, options.timeout)?;
     let builder = GoogleCloudStorageBuilder::new()
         // Without credentials, the builder would ask a metadata address.
         .with_credentials(credentials)
         .with_bucket_name(bucket)
         .with_base_url(endpoint.trim_end_matches('/'))
         .with_client_options(client_options(endpoint.starts_with("http://")))
-        .with_http_connector(Connector::new(options.timeout, Some(Cloud { keys, rights: RIGHTS })))
+        .with_http_connector(Connector::new(options.timeout, Some(Cloud { key_origin, denial_advice: RIGHTS })))
         .with_retry(no_retries());
     let store = builder.build().map_err(|error| Error::of_store(&error, None).during("open", name))?;
     Ok(Location::of_store(Arc::new(PrefixStore::new(store, prefix)), name))
 }
 
-/// Also returns where they come from.
+/// Finds the credentials. Also returns their origin, for messages.
 fn credentials(options: &GcsOptions, timeout: Duration) -> Result<(GcpCredentialProvider, String), Error> {
     match options.credentials.clone().or_else(|| variable(KEY_FILE).map(PathBuf::from)) {
         Some(path) => {
             check_is_path(&path)?;
             let origin = path.display().to_string();
-            let connector = Connector::new(timeout, Some(Cloud { keys: origin.clone(), rights: RIGHTS }));
+            let connector = Connector::new(timeout, Some(Cloud { key_origin: origin.clone(), denial_advice: RIGHTS }));
             Ok((Arc::new(KeyFile { path, connector, loaded: Mutex::default() }), origin))
         }
         None if options.asks_metadata => Ok((Renewing::new(Metadata::new()?), "the metadata server".to_owned())),
@@ -83,27 +83,37 @@ fn credentials(options: &GcsOptions, timeout: Duration) -> Result<(GcpCredential
 struct KeyFile {
     path: PathBuf,
     connector: Connector,
-    /// The file's text, and what signs with it.
-    loaded: Mutex<Option<(String, GcpCredentialProvider)>>,
+    loaded: Mutex<Option<LoadedKey>>,
+}
+
+/// The file's last valid text, and what signs with it.
+struct LoadedKey {
+    text: String,
+    signer: GcpCredentialProvider,
 }
 
 impl KeyFile {
     async fn signer(&self) -> Result<GcpCredentialProvider, Error> {
         let mut loaded = self.loaded.lock().await;
-        self.load(&mut loaded).or_else(|error| loaded.as_ref().map(|(_, signer)| signer.clone()).ok_or(error))
+        match self.load_if_changed(loaded.as_ref()) {
+            Ok(Some(newer)) => *loaded = Some(newer),
+            Err(error) if loaded.is_none() => return Err(error),
+            Ok(None) | Err(_) => {}
+        }
+        Ok(loaded.as_ref().expect("the first load succeeds or returns its error").signer.clone())
     }
 
-    fn load(&self, loaded: &mut Option<(String, GcpCredentialProvider)>) -> Result<GcpCredentialProvider, Error> {
+    /// `None` if the `current` key is still the right one.
+    fn load_if_changed(&self, current: Option<&LoadedKey>) -> Result<Option<LoadedKey>, Error> {
         // A pipe can be read only once.
-        if let Some((_, signer)) = loaded.as_ref().filter(|_| !self.path.is_file()) {
-            return Ok(signer.clone());
+        if current.is_some() && !self.path.is_file() {
+            return Ok(None);
         }
         let text = read_text(&self.path)?;
-        if let Some((_, signer)) = loaded.as_ref().filter(|(before, _)| *before == text) {
-            return Ok(signer.clone());
+        if current.is_some_and(|current| current.text == text) {
+            return Ok(None);
         }
-        let signer = self.parse(&text)?;
-        Ok(loaded.insert((text, signer)).1.clone())
+        Ok(Some(LoadedKey { signer: self.parse(&text)?, text }))
     }
 
     /// The errors of the libraries could show a part of a key.
@@ -143,6 +153,7 @@ impl Metadata {
     fn new() -> Result<Self, Error> {
         let host = variable("GCE_METADATA_HOST").unwrap_or_else(|| "metadata.google.internal".to_owned());
         let url = format!("http://{host}/computeMetadata/v1/instance/service-accounts/default/token");
+        // Neither a proxy nor the target of a redirect may see the token.
         let builder = reqwest::Client::builder().tls_certs_only([]).no_proxy().redirect(Policy::none());
         let client = builder.timeout(METADATA_TIMEOUT).build().map_err(|error| Error::refused(root_cause(&error)))?;
         Ok(Self { url: checked_endpoint(&url, "GCE_METADATA_HOST")?, client })
@@ -157,14 +168,18 @@ impl Issuer for Metadata {
         let advice = "Check the workload identity of the pod's ServiceAccount, and its network policy";
         let failed = |kind, why: &str| Error::new(kind, format!("the metadata server gives no token: {why}"), advice);
         // In GKE it may not answer in the first seconds of a pod.
-        let lost = |error: reqwest::Error| failed(Kind::Passing, &root_cause(&error));
-        let response = self.client.get(&self.url).header("metadata-flavor", "Google").send().await.map_err(lost)?;
+        let unanswered = |error: reqwest::Error| failed(Kind::Transient, &root_cause(&error));
+        let response =
+            self.client.get(&self.url).header("metadata-flavor", "Google").send().await.map_err(unanswered)?;
         let status = response.status();
         if !status.is_success() {
-            let may_pass = status.is_server_error() || status.as_u16() == 429;
-            return Err(failed(if may_pass { Kind::Passing } else { Kind::Refused }, &format!("it answers {status}")));
+            let is_transient = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
+            return Err(failed(
+                if is_transient { Kind::Transient } else { Kind::Refused },
+                &format!("it answers {status}"),
+            ));
         }
-        Token::parse(&response.bytes().await.map_err(lost)?, "the metadata server")
+        Token::parse(&response.bytes().await.map_err(unanswered)?, "the metadata server")
     }
 
     fn credential(bearer: String) -> GcpCredential {

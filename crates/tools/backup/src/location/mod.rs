@@ -53,9 +53,9 @@ const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
     .with_jitter()
     .without_max_times();
 /// How long to try an endpoint that has never answered. It is more likely misspelt than down.
-const FIRST_CONTACT: Duration = Duration::from_secs(3);
+const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Is told why a call waits.
+/// Gets the reason why a call waits.
 pub type OnWait = Arc<dyn Fn(&Error) + Send + Sync>;
 
 /// How to reach a location. Settings for S3 that are missing here come from AWS's environment variables.
@@ -101,14 +101,16 @@ pub struct Object {
 pub struct Location {
     store: Arc<dyn ObjectStore>,
     name: Arc<str>,
+    /// Set for a location on a disk.
     folder: Option<PathBuf>,
+    /// Set for a location in S3.
     credentials: Option<Arc<Credentials>>,
     /// Deletes in place of `store`.
     azure: Option<azure::Deleter>,
     timeout: Duration,
     on_wait: Option<OnWait>,
     /// Whether the endpoint and the keys have worked once.
-    proven: bool,
+    has_worked: bool,
     /// Whether a response has shown that the store keeps versions.
     versioned: Arc<AtomicBool>,
 }
@@ -125,7 +127,7 @@ impl Location {
         location.timeout = options.timeout;
         location.on_wait.clone_from(&options.on_wait);
         location.is_empty().await?;
-        Ok(Self { proven: true, ..location })
+        Ok(Self { has_worked: true, ..location })
     }
 
     /// Opens a folder, and creates it if it is missing.
@@ -135,18 +137,16 @@ impl Location {
 
     /// A location in any store. Each call makes one attempt.
     pub fn of_store(store: Arc<dyn ObjectStore>, name: &str) -> Self {
-        let name = name.into();
-        let versioned = Arc::default();
         Self {
             store,
-            name,
+            name: name.into(),
             folder: None,
             credentials: None,
             azure: None,
             timeout: Duration::ZERO,
             on_wait: None,
-            proven: false,
-            versioned,
+            has_worked: false,
+            versioned: Arc::default(),
         }
     }
 
@@ -164,13 +164,13 @@ impl Location {
 
     /// Reads an object. `None` if it is missing.
     pub async fn get(&self, name: &str) -> Result<Option<Bytes>, Error> {
-        let path = path(name);
-        found(self.with_retries("read", name, || async { self.store.get(&path).await?.bytes().await }).await)
+        let path = object_path(name);
+        none_if_missing(self.with_retries("read", name, || async { self.store.get(&path).await?.bytes().await }).await)
     }
 
     /// Reads a part of an object. `None` if the object is missing. The result is short if the object is.
     pub async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Option<Bytes>, Error> {
-        let path = path(name);
+        let path = object_path(name);
         let read = || async {
             let read = self.store.get_range(&path, range.clone()).await;
             // Each store has another error for a range behind the end.
@@ -179,60 +179,70 @@ impl Location {
             }
             read
         };
-        found(self.with_retries("read", name, read).await)
+        none_if_missing(self.with_retries("read", name, read).await)
     }
 
     /// Writes or replaces an object.
     pub async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
-        let path = path(name);
-        self.with_retries("write", name, || self.store.put(&path, bytes.clone().into())).await.map(drop)
+        let path = object_path(name);
+        self.with_retries("write", name, || self.store.put(&path, bytes.clone().into())).await?;
+        Ok(())
     }
 
     /// Deletes an object, if it exists.
     pub async fn delete(&self, name: &str) -> Result<(), Error> {
-        let path = path(name);
+        let path = object_path(name);
         let delete = || async {
             match &self.azure {
                 Some(deleter) => deleter.delete(&path).await,
                 None => self.store.delete(&path).await,
             }
         };
-        found(self.with_retries("delete", name, delete).await).map(drop)
+        none_if_missing(self.with_retries("delete", name, delete).await)?;
+        Ok(())
     }
 
     /// All objects below a folder of the location, sorted by name.
     pub async fn list(&self, folder: &str) -> Result<Vec<Object>, Error> {
-        let path = path(folder);
-        let listed = Mutex::new(Vec::<ObjectMeta>::new());
-        // A store lists keys in order, so a failed listing goes on behind its last key. Each page gets its own retries.
-        let go_on = || async {
-            let last = listed.lock().last().map(|meta| meta.location.clone());
-            let mut objects = match &last {
-                Some(last) => self.store.list_with_offset(Some(&path), last),
-                None => self.store.list(Some(&path)),
-            };
-            loop {
-                match objects.try_next().await {
-                    Ok(Some(meta)) => listed.lock().push(meta),
-                    Ok(None) => return Ok(true),
-                    Err(error) => {
-                        let mut listed = listed.lock();
-                        if self.folder.is_some() || !listed.is_sorted_by_key(|meta| meta.location.as_ref()) {
-                            listed.clear();
-                        }
-                        let has_advanced = listed.last().is_some_and(|meta| Some(&meta.location) != last.as_ref());
-                        return if has_advanced { Ok(false) } else { Err(error) };
-                    }
-                }
-            }
-        };
-        while !self.with_retries("list", folder, go_on).await? {}
-        let listed = listed.into_inner();
-        let mut objects: Vec<_> = listed.into_iter().filter(|meta| meta.location != path).map(object).collect();
+        let path = object_path(folder);
+        let listed = Mutex::new(Vec::new());
+        // An attempt that advances counts as a success, so that each part of a long listing has its own timeout.
+        let mut is_complete = false;
+        while !is_complete {
+            is_complete = self.with_retries("list", folder, || self.continue_listing(&path, &listed)).await?;
+        }
+
+        let below_folder = listed.into_inner().into_iter().filter(|meta| meta.location != path);
+        let mut objects = Vec::from_iter(below_folder.map(object_of));
         objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         // Some servers ignore the offset.
         objects.dedup_by(|one, other| one.name == other.name);
         Ok(objects)
+    }
+
+    /// Adds the objects behind the last one in `listed`. Returns whether it has reached the end, and fails only if it
+    /// has not advanced.
+    async fn continue_listing(&self, path: &Path, listed: &Mutex<Vec<ObjectMeta>>) -> object_store::Result<bool> {
+        let offset = listed.lock().last().map(|meta| meta.location.clone());
+        let mut objects = match &offset {
+            Some(offset) => self.store.list_with_offset(Some(path), offset),
+            None => self.store.list(Some(path)),
+        };
+        let error = loop {
+            match objects.try_next().await {
+                Ok(Some(meta)) => listed.lock().push(meta),
+                Ok(None) => return Ok(true),
+                Err(error) => break error,
+            }
+        };
+
+        // Only a listing in the order of its keys can go on behind its last key. Any other begins again.
+        let mut listed = listed.lock();
+        if self.folder.is_some() || !listed.is_sorted_by_key(|meta| meta.location.as_ref()) {
+            listed.clear();
+        }
+        let has_advanced = listed.last().is_some_and(|meta| Some(&meta.location) != offset.as_ref());
+        if has_advanced { Ok(false) } else { Err(error) }
     }
 
     /// Whether the location holds nothing.
@@ -263,7 +273,7 @@ impl Location {
         self.on_disk("delete temporary files in", folder::remove_leftovers).await
     }
 
-    /// Does nothing in a store.
+    /// Runs blocking work on the location's folder. Does nothing in a store.
     async fn on_disk(
         &self,
         verb: &str,
@@ -298,14 +308,17 @@ impl Location {
                 Err(error) => error.during(verb, format!("{self}/{name}").trim_end_matches('/')),
             };
             let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
-            let left = self.timeout_with(&mut error).saturating_sub(waited);
-            if left.is_zero() {
+            let time_left = self.retry_timeout(&mut error).saturating_sub(waited);
+            if time_left.is_zero() {
                 return Err(error.after(waited));
             }
-            if let Some(on_wait) = self.on_wait.as_ref().filter(|_| self.proven || error.kind == Kind::Passing) {
+
+            // An endpoint that has never answered is tried only briefly, so its error needs no note before.
+            let is_outage = self.has_worked || error.kind == Kind::Transient;
+            if is_outage && let Some(on_wait) = &self.on_wait {
                 on_wait(&error);
             }
-            sleep(pauses.next().expect("the pauses have no end").min(left)).await;
+            sleep(pauses.next().expect("the pauses have no end").min(time_left)).await;
         }
     }
 
@@ -317,42 +330,43 @@ impl Location {
         let Some(credentials) = &self.credentials else {
             return call().await.map_err(|error| Error::of_store(&error, None));
         };
-        let used = credentials.keys().await?;
+        let keys_used = credentials.keys().await?;
         let mut error = match call().await {
             Ok(result) => return Ok(result),
             Err(error) => Error::of_store(&error, Some(credentials.origin())),
         };
-        if error.kind == Kind::Denied && credentials.keys().await? != used {
-            error.kind = Kind::Passing;
+        if error.kind == Kind::Denied && credentials.keys().await? != keys_used {
+            error.kind = Kind::Transient;
         }
         Err(error)
     }
 
-    /// How long to repeat a call that fails in this way. What shows a mistake at first is an outage later.
-    fn timeout_with(&self, error: &mut Error) -> Duration {
+    /// How long to repeat a call that fails in this way. Once the location has worked, an error
+    /// that would show a mistake in its settings is more likely an outage, and `error` is changed to say so.
+    fn retry_timeout(&self, error: &mut Error) -> Duration {
         let can_be_renewed = self.credentials.as_deref().is_none_or(Credentials::can_renew);
-        if self.proven && (error.kind == Kind::NoStore || (error.kind == Kind::BadKeys && can_be_renewed)) {
-            error.kind = Kind::Passing;
+        if self.has_worked && (error.kind == Kind::NoStore || (error.kind == Kind::BadKeys && can_be_renewed)) {
+            error.kind = Kind::Transient;
         }
         match error.kind {
-            Kind::Unreachable if !self.proven => self.timeout.min(FIRST_CONTACT),
-            Kind::Unreachable | Kind::Passing => self.timeout,
+            Kind::Unreachable if !self.has_worked => self.timeout.min(FIRST_CONTACT_TIMEOUT),
+            Kind::Unreachable | Kind::Transient => self.timeout,
             _ => Duration::ZERO,
         }
     }
 }
 
 /// A name from a listing is taken as it is. Any other is escaped, so that it can't lead out of the location.
-fn path(name: &str) -> Path {
+fn object_path(name: &str) -> Path {
     Path::parse(name).unwrap_or_else(|_| Path::from(name))
 }
 
-fn object(meta: ObjectMeta) -> Object {
+fn object_of(meta: ObjectMeta) -> Object {
     let modified = Timestamp::from_millisecond(meta.last_modified.timestamp_millis()).unwrap_or_default();
     Object { name: meta.location.into(), bytes: meta.size, modified }
 }
 
-fn found<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+fn none_if_missing<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
         Err(error) if error.kind == Kind::Missing => Ok(None),
         other => other.map(Some),

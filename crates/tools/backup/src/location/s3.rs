@@ -24,14 +24,17 @@ pub struct Access {
     pub credentials: Arc<Credentials>,
     /// It has no signer.
     pub connector: Connector,
+    /// Whether the endpoint has no TLS.
     is_plain: bool,
 }
 
 impl Access {
+    /// Completes the options from the environment, and finds the credentials. It makes no connection.
     pub fn of(options: &Options) -> Result<Self, Error> {
         let endpoint = setting(options.endpoint.as_deref(), &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
         let endpoint = endpoint.map(|url| checked_endpoint(&url, "the S3 endpoint")).transpose()?;
         let region = region(options)?;
+
         let lookup = Lookup {
             audience: Audience::S3,
             path: options.credentials.as_deref(),
@@ -40,6 +43,7 @@ impl Access {
             authorities: options.authorities.as_deref(),
         };
         let credentials = Arc::new(lookup.find()?);
+
         let is_plain = endpoint.as_ref().is_some_and(|url| url.starts_with("http://"));
         let authorities = options.authorities.clone().or_else(|| variable("AWS_CA_BUNDLE").map(PathBuf::from));
         let own_client = authorities.map(|path| trust::client(&path, is_plain)).transpose()?;
@@ -51,6 +55,7 @@ impl Access {
         client_options(self.is_plain)
     }
 
+    /// A location with this prefix in a bucket.
     pub fn open(&self, bucket: &str, prefix: Path, options: &Options) -> Result<Location, Error> {
         let name = format!("s3://{bucket}/{prefix}");
         let name = name.trim_end_matches('/');
@@ -91,6 +96,7 @@ pub fn with_bucket(endpoint: &str, bucket: &str) -> Result<String, Error> {
     Ok(url.trim_end_matches('/').to_owned())
 }
 
+/// The KMS key of the options. It becomes an HTTP header, so it is checked.
 pub fn kms_key(options: &Options) -> Result<Option<String>, Error> {
     match setting(options.kms_key.as_deref(), &[]) {
         Some(key) if !key.chars().all(|c| c.is_ascii_graphic()) => {

@@ -15,14 +15,15 @@ use super::{
 };
 
 /// Google's metadata server hands out the same token until five minutes before its end.
-const MARGIN: Duration = Duration::from_secs(240);
+const RENEWAL_MARGIN: Duration = Duration::from_secs(240);
 /// So a revoked token does not stay in use for its whole life, which can be a day.
-const KEPT_MAX: Duration = Duration::from_secs(600);
+const RENEWAL_INTERVAL_MAX: Duration = Duration::from_secs(600);
 
 /// A token as a server has issued it. It has no `Debug`, so it can't get into a log.
 #[derive(Deserialize)]
 pub struct Token {
     pub access_token: String,
+    /// In seconds.
     pub expires_in: u32,
 }
 
@@ -34,8 +35,8 @@ impl Token {
 
     /// `object_store` panics for a token that does not fit into a header.
     pub fn checked(self, server: &str) -> Result<Self, Error> {
-        let fits = !self.access_token.is_empty() && self.access_token.chars().all(|c| c.is_ascii_graphic());
-        if fits { Ok(self) } else { Err(unreadable(server)) }
+        let fits_header = !self.access_token.is_empty() && self.access_token.chars().all(|c| c.is_ascii_graphic());
+        if fits_header { Ok(self) } else { Err(unreadable(server)) }
     }
 }
 
@@ -48,10 +49,11 @@ pub fn unreadable(server: &str) -> Error {
 pub async fn call(connector: &Connector, request: http::Result<Request<Bytes>>) -> Result<Bytes, Error> {
     let request = request.map_err(|error| Error::refused(format!("a request for a token is not valid: {error}")))?;
     let failed = |error| Error::of_store(&error, None);
-    let lost = |error| failed(object_store::Error::Generic { store: "the token server", source: Box::new(error) });
+    let unanswered =
+        |error| failed(object_store::Error::Generic { store: "the token server", source: Box::new(error) });
     let client = connector.connect(&client_options(request.uri().scheme_str() == Some("http"))).map_err(failed)?;
-    let response = client.execute(request.map(Into::into)).await.map_err(lost)?;
-    response.into_body().bytes().await.map_err(lost)
+    let response = client.execute(request.map(Into::into)).await.map_err(unanswered)?;
+    response.into_body().bytes().await.map_err(unanswered)
 }
 
 /// Posts a form to an OAuth server.
@@ -75,13 +77,19 @@ pub trait Issuer: Send + Sync {
 /// Keeps an issuer's token until shortly before its end.
 pub struct Renewing<I: Issuer> {
     issuer: I,
-    /// The last token, and when to renew it.
-    last: Mutex<Option<(Arc<I::Credential>, Instant)>>,
+    /// Is locked during a renewal, so that concurrent calls share one.
+    lease: Mutex<Option<Lease<I::Credential>>>,
+}
+
+/// The last token, and when to renew it.
+struct Lease<C> {
+    credential: Arc<C>,
+    renew_at: Instant,
 }
 
 impl<I: Issuer> Renewing<I> {
     pub fn new(issuer: I) -> Arc<Self> {
-        Arc::new(Self { issuer, last: Mutex::default() })
+        Arc::new(Self { issuer, lease: Mutex::default() })
     }
 }
 
@@ -96,14 +104,18 @@ impl<I: Issuer> CredentialProvider for Renewing<I> {
     type Credential = I::Credential;
 
     async fn get_credential(&self) -> object_store::Result<Arc<I::Credential>> {
-        let mut last = self.last.lock().await;
-        if let Some((credential, _)) = last.as_ref().filter(|(_, renew_at)| Instant::now() < *renew_at) {
-            return Ok(credential.clone());
+        let mut lease = self.lease.lock().await;
+        if let Some(lease) = lease.as_ref()
+            && Instant::now() < lease.renew_at
+        {
+            return Ok(lease.credential.clone());
         }
+
         let token = self.issuer.issue().await.map_err(Error::into_store)?;
-        let kept = Duration::from_secs(token.expires_in.into()).saturating_sub(MARGIN).min(KEPT_MAX);
+        let lifetime = Duration::from_secs(token.expires_in.into());
+        let renew_at = Instant::now() + lifetime.saturating_sub(RENEWAL_MARGIN).min(RENEWAL_INTERVAL_MAX);
         let credential = Arc::new(I::credential(token.access_token));
-        *last = Some((credential.clone(), Instant::now() + kept));
+        *lease = Some(Lease { credential: credential.clone(), renew_at });
         Ok(credential)
     }
 }

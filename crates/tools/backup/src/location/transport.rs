@@ -31,26 +31,37 @@ const TOKEN_HEADER: &str = "x-amz-security-token";
 /// The fields in which AWS, Azure and Google take an identity.
 const TOKEN_FIELDS: [&str; 3] = ["WebIdentityToken", "client_assertion", "subject_token"];
 /// A longer message of a server is cut. One of AWS that names a role and a key has about 400.
-const MESSAGE_CHARS: usize = 600;
+const MESSAGE_CHARS_MAX: usize = 600;
 /// An upload shows no progress, so it gets the time that it needs at this speed.
 const UPLOAD_BYTES_PER_S: u64 = 64 << 10;
+/// The bounds of [`Connector::silence`].
+const SILENCE_MIN: Duration = Duration::from_secs(10);
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// How much of a body is searched for the tags that show what it is.
+const INSPECTED_BYTES: usize = 4096;
+/// No error code or region is longer.
+const WORD_CHARS_MAX: usize = 64;
 
-/// Why a request failed.
+/// A failed request. It travels through `object_store` as the source of its error.
 #[derive(Debug, thiserror::Error)]
 #[error("a request to {server} failed")]
-pub struct Failed {
+pub struct RequestFailure {
     /// Its scheme, host and port.
     pub server: String,
-    pub how: How,
+    pub cause: Cause,
     /// `None` for S3.
     pub cloud: Option<Arc<Cloud>>,
 }
 
+/// What went wrong with a request.
 #[derive(Debug)]
-pub enum How {
+pub enum Cause {
+    /// The connection could not be opened, or broke.
     Connection(HttpError),
-    Silent(Duration),
-    Answered(ErrorResponse),
+    /// The server sent nothing for this long.
+    Timeout(Duration),
+    /// The server answered with an error, or with something that no store sends.
+    Response(ErrorResponse),
 }
 
 /// An error as a store reports it. A part that the server left out is empty.
@@ -65,13 +76,14 @@ pub struct ErrorResponse {
     pub lists_buckets: bool,
 }
 
+/// The settings from which `object_store` makes its HTTP clients.
 #[derive(Debug, Clone)]
 pub struct Connector {
     /// How long the server may send nothing.
     pub silence: Duration,
     /// Replaces the client that `object_store` would build.
     pub own_client: Option<reqwest::Client>,
-    /// The client for STS has none.
+    /// Only a client of S3 has one.
     pub signer: Option<Signer>,
     /// Is set when a response shows that the bucket keeps versions.
     pub versioned: Arc<AtomicBool>,
@@ -80,8 +92,9 @@ pub struct Connector {
 }
 
 impl Connector {
+    /// `timeout` is how long the location repeats a call.
     pub fn new(timeout: Duration, cloud: Option<Cloud>) -> Self {
-        let silence = timeout.clamp(Duration::from_secs(10), Duration::from_secs(30));
+        let silence = timeout.clamp(SILENCE_MIN, SILENCE_MAX);
         Self { silence, own_client: None, signer: None, versioned: Arc::default(), cloud: cloud.map(Arc::new) }
     }
 }
@@ -138,6 +151,7 @@ impl Signer {
     }
 }
 
+/// One HTTP client, with the settings from which it was made.
 #[derive(Debug)]
 struct Service {
     client: HttpClient,
@@ -154,43 +168,54 @@ impl HttpService for Service {
             Some(signer) if request.method() == Method::PUT => signer.add_checksum(request).await?,
             _ => request,
         };
-        let failed = |how| Failed { server, how, cloud: self.settings.cloud.clone() };
-        self.exchange(request).await.map_err(|how| HttpError::new(HttpErrorKind::Unknown, failed(how)))
+        let failed = |cause| RequestFailure { server, cause, cloud: self.settings.cloud.clone() };
+        self.exchange(request).await.map_err(|cause| HttpError::new(HttpErrorKind::Unknown, failed(cause)))
     }
 }
 
 impl Service {
-    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, How> {
-        let lists = |query: &str| query.contains("list-type") || query.contains("comp=list");
-        let is_listing = request.method() == Method::GET && request.uri().query().is_some_and(lists);
-        let upload = Duration::from_secs(request.body().content_length() as u64 / UPLOAD_BYTES_PER_S);
-        let silence = self.settings.silence;
+    /// Reads the whole body, so that a connection that breaks in the middle fails this call and not a later read.
+    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, Cause> {
         let is_read = request.method() == Method::GET;
+        let is_listing = is_read && request.uri().query().is_some_and(asks_for_listing);
         let token = token_of(&request);
-        let (head, body) = within(silence + upload, self.client.execute(request)).await?.into_parts();
+
+        let silence = self.settings.silence;
+        let upload_time = Duration::from_secs(request.body().content_length() as u64 / UPLOAD_BYTES_PER_S);
+        let (head, body) = within(silence + upload_time, self.client.execute(request)).await?.into_parts();
         let mut chunks = body.bytes_stream();
         let mut body = Vec::new();
         while let Some(chunk) = within(silence, chunks.try_next()).await? {
             body.extend_from_slice(&chunk);
         }
-        let start = String::from_utf8_lossy(&body[..body.len().min(4096)]);
-        // A web page would be parsed as an empty listing.
+
+        // `object_store` would parse a web page, or a list of buckets, as an empty listing.
+        let start = String::from_utf8_lossy(&body[..body.len().min(INSPECTED_BYTES)]);
         let lists_buckets = is_listing && start.contains("<ListAllMyBuckets");
-        let has_list = (start.contains("<List") && !lists_buckets) || start.contains("<EnumerationResults");
-        if head.status.is_success() && (!is_listing || has_list) {
+        let lists_objects = (start.contains("<List") && !lists_buckets) || start.contains("<EnumerationResults");
+        if head.status.is_success() && (!is_listing || lists_objects) {
             self.settings.versioned.fetch_or(shows_versions(&head.headers, is_read), Relaxed);
             return Ok(HttpResponse::from_parts(head, body.into()));
         }
-        let region = head.headers.get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
-        let region = region.map_or_else(|| word(&start, "<Region>"), str::to_owned);
-        let code = word(&start, "<Code>");
-        let message = message(&String::from_utf8_lossy(&body), token.as_deref());
-        Err(How::Answered(ErrorResponse { status: head.status, code, region, message, lists_buckets }))
+
+        let region_header = head.headers.get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
+        Err(Cause::Response(ErrorResponse {
+            status: head.status,
+            code: word_behind(&start, "<Code>"),
+            region: region_header.map_or_else(|| word_behind(&start, "<Region>"), str::to_owned),
+            message: server_message(&String::from_utf8_lossy(&body), token.as_deref()),
+            lists_buckets,
+        }))
     }
 }
 
-async fn within<T>(limit: Duration, step: impl Future<Output = Result<T, HttpError>>) -> Result<T, How> {
-    timeout(limit, step).await.map_err(|_| How::Silent(limit))?.map_err(How::Connection)
+/// S3 and Google take the first parameter, and Azure the second.
+fn asks_for_listing(query: &str) -> bool {
+    query.contains("list-type") || query.contains("comp=list")
+}
+
+async fn within<T>(limit: Duration, step: impl Future<Output = Result<T, HttpError>>) -> Result<T, Cause> {
+    timeout(limit, step).await.map_err(|_| Cause::Timeout(limit))?.map_err(Cause::Connection)
 }
 
 /// Some servers without versions name one when they store an object, so only reads and deletions count.
@@ -216,9 +241,10 @@ fn token_of(request: &HttpRequest) -> Option<String> {
 }
 
 /// The server's own words as one line: its `Message`, or all of a plain text. Servers repeat tokens in their responses.
-fn message(response: &str, token: Option<&str>) -> String {
+fn server_message(response: &str, token: Option<&str>) -> String {
     let text = match response.split_once("<Message>") {
         Some((_, rest)) => rest.split('<').next().unwrap_or_default(),
+        // A web page or binary data would only clutter the error.
         None if response.contains(['<', char::REPLACEMENT_CHARACTER]) => "",
         None => response,
     };
@@ -233,15 +259,20 @@ fn message(response: &str, token: Option<&str>) -> String {
         ("&gt;", ">"),
         ("&amp;", "&"),
     ];
-    let replacements = entities.into_iter().chain(token.map(|token| (token, "[token]")));
-    let text = replacements.fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
-    text.replace(char::is_control, " ").trim().trim_end_matches('.').chars().take(MESSAGE_CHARS).collect()
+    let mut text = text.to_owned();
+    for (entity, character) in entities {
+        text = text.replace(entity, character);
+    }
+    if let Some(token) = token {
+        text = text.replace(token, "[token]");
+    }
+    text.replace(char::is_control, " ").trim().trim_end_matches('.').chars().take(MESSAGE_CHARS_MAX).collect()
 }
 
-/// The word behind a tag.
-fn word(xml: &str, tag: &str) -> String {
+/// The word behind a tag, or an empty text. The body may be cut, so it is not parsed as XML.
+fn word_behind(xml: &str, tag: &str) -> String {
     let (_, rest) = xml.split_once(tag).unwrap_or_default();
-    rest.chars().take_while(|c| c.is_ascii_alphanumeric() || "-._:".contains(*c)).take(64).collect()
+    rest.chars().take_while(|c| c.is_ascii_alphanumeric() || "-._:".contains(*c)).take(WORD_CHARS_MAX).collect()
 }
 
 impl std::fmt::Display for ErrorResponse {

@@ -32,12 +32,13 @@ pub fn builder(path: &Path) -> Result<reqwest::ClientBuilder, Error> {
     let refused = |why: &str| Error::refused(format!("{} {why}. Give a file in PEM format", path.display()));
     let given = CertificateDer::pem_slice_iter(read_text(path)?.as_bytes()).collect::<Result<Vec<_>, _>>();
     let given = given.ok().filter(|given| !given.is_empty()).ok_or_else(|| refused("holds no certificate"))?;
+
     let unusable = |error: rustls::Error| refused(&format!("can't be used: {error}"));
     let provider = Arc::new(default_provider());
-    let usual = Verifier::new_with_extra_roots(given.clone(), provider.clone()).map_err(unusable)?;
+    let system = Verifier::new_with_extra_roots(given.clone(), provider.clone()).map_err(unusable)?;
     let config =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().map_err(unusable)?;
-    let config = config.dangerous().with_custom_certificate_verifier(Arc::new(Trust { usual, given }));
+    let config = config.dangerous().with_custom_certificate_verifier(Arc::new(Trust { system, given }));
     Ok(reqwest::Client::builder()
         .tls_backend_preconfigured(config.with_no_client_auth())
         .user_agent(concat!("dynamo-backup/", env!("CARGO_PKG_VERSION")))
@@ -45,33 +46,38 @@ pub fn builder(path: &Path) -> Result<reqwest::ClientBuilder, Error> {
         .http1_only())
 }
 
+/// Accepts a certificate that is in the file. Any other goes to the system's verifier, which also knows the file.
 #[derive(Debug)]
 struct Trust {
-    usual: Verifier,
+    system: Verifier,
     given: Vec<CertificateDer<'static>>,
 }
 
 impl ServerCertVerifier for Trust {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
+        certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         host: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if self.given.iter().all(|given| given.as_ref() != own.as_ref()) {
-            return self.usual.verify_server_cert(own, intermediates, host, ocsp, now);
+        if self.given.iter().all(|given| given.as_ref() != certificate.as_ref()) {
+            return self.system.verify_server_cert(certificate, intermediates, host, ocsp, now);
         }
-        let (_, parsed) = parse_x509_certificate(own).map_err(|_| CertificateError::BadEncoding)?;
-        match now.as_secs() as i64 {
-            now if now < parsed.validity().not_before.timestamp() => return Err(CertificateError::NotValidYet.into()),
-            now if now > parsed.validity().not_after.timestamp() => return Err(CertificateError::Expired.into()),
-            _ => {}
+
+        // The user has given this very certificate, so it needs no signer. Its dates and hosts still count.
+        let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
+        let now_s = now.as_secs() as i64;
+        if now_s < parsed.validity().not_before.timestamp() {
+            return Err(CertificateError::NotValidYet.into());
+        }
+        if now_s > parsed.validity().not_after.timestamp() {
+            return Err(CertificateError::Expired.into());
         }
         // Without `-addext`, openssl makes a certificate that lists no hosts.
         if !matches!(parsed.subject_alternative_name(), Ok(None)) {
-            verify_server_name(&ParsedCertificate::try_from(own)?, host)?;
+            verify_server_name(&ParsedCertificate::try_from(certificate)?, host)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -82,7 +88,7 @@ impl ServerCertVerifier for Trust {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.usual.verify_tls12_signature(message, certificate, signature)
+        self.system.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -91,10 +97,10 @@ impl ServerCertVerifier for Trust {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.usual.verify_tls13_signature(message, certificate, signature)
+        self.system.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.usual.supported_verify_schemes()
+        self.system.supported_verify_schemes()
     }
 }

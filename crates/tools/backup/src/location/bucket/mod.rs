@@ -24,9 +24,9 @@ use serde::Deserialize;
 use super::{
     Credentials, Error, Location, Object, Options,
     failure::Kind,
-    found,
+    none_if_missing,
     s3::{self, Access},
-    transport::{ErrorResponse, Failed, How, Signer},
+    transport::{Cause, ErrorResponse, RequestFailure, Signer},
 };
 
 /// What a signature wants escaped in a query, and in a path.
@@ -50,6 +50,7 @@ pub struct S3Bucket {
     kms_key: Option<String>,
 }
 
+/// A request without its server and its signature, so that it can be sent again to another region.
 struct Request {
     method: Method,
     /// What follows the bucket's URL.
@@ -96,7 +97,7 @@ impl S3Bucket {
             kms_key: s3::kms_key(options)?,
         };
         bucket.page(prefix, None, 1).await?;
-        bucket.location.proven = true;
+        bucket.location.has_worked = true;
         Ok(bucket)
     }
 
@@ -109,7 +110,7 @@ impl S3Bucket {
     pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, Error> {
         let mut request = Request::of_key(Method::GET, key)?;
         request.headers.push(("range", format!("bytes={}-{}", range.start, range.end - 1)));
-        found(self.send("read", key, &request).await)
+        none_if_missing(self.send("read", key, &request).await)
     }
 
     /// Writes or replaces an object.
@@ -120,14 +121,17 @@ impl S3Bucket {
             request.headers.push(("x-amz-server-side-encryption", "aws:kms".to_owned()));
             request.headers.push(("x-amz-server-side-encryption-aws-kms-key-id", kms_key.clone()));
         }
-        self.send("write", key, &request).await.map(drop)
+        self.send("write", key, &request).await?;
+        Ok(())
     }
 
     /// Deletes an object, if it exists.
     pub async fn delete(&self, key: &str) -> Result<(), Error> {
-        found(self.send("delete", key, &Request::of_key(Method::DELETE, key)?).await).map(drop)
+        none_if_missing(self.send("delete", key, &Request::of_key(Method::DELETE, key)?).await)?;
+        Ok(())
     }
 
+    /// One page of a listing. `token` comes from the page before.
     async fn page(&self, prefix: &str, token: Option<&str>, keys: usize) -> Result<Page, Error> {
         // XML can't hold every key, so the server is asked to escape them.
         let mut target =
@@ -144,16 +148,21 @@ impl S3Bucket {
         Error::new(Kind::Broken, format!("the listing of {} can't be used: {why:.300}", self.location), "")
     }
 
+    /// Sends a request with retries, and returns the body of its response.
     async fn send(&self, verb: &str, key: &str, request: &Request) -> Result<Bytes, Error> {
         let attempt = || async {
             let region = self.region.lock().clone();
             let mut result = self.send_to(&region, request).await;
-            let named = answer_in(&result).map(|response| response.region.clone());
-            if let Some(named) = named.filter(|named| *named != region && s3::is_region(named)) {
-                result = self.send_to(&named, request).await;
-                *self.region.lock() = named;
+            // A server names the right region when it refuses the wrong one.
+            if let Some(bucket_region) = error_response(&result).map(|response| response.region.clone())
+                && bucket_region != region
+                && s3::is_region(&bucket_region)
+            {
+                result = self.send_to(&bucket_region, request).await;
+                *self.region.lock() = bucket_region;
             }
-            if answer_in(&result).is_some_and(|response| response.status == StatusCode::RANGE_NOT_SATISFIABLE) {
+            // The range begins behind the end of the object.
+            if error_response(&result).is_some_and(|response| response.status == StatusCode::RANGE_NOT_SATISFIABLE) {
                 return Ok(Bytes::new());
             }
             result.map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })
@@ -161,20 +170,22 @@ impl S3Bucket {
         self.location.with_retries(verb, key, attempt).await
     }
 
+    /// Signs a request for a region, and sends it once.
     async fn send_to(&self, region: &str, request: &Request) -> Result<Bytes, HttpError> {
-        let mut built = http::Request::builder().method(request.method.clone()).uri(self.url(region) + &request.target);
+        let mut http_request =
+            http::Request::builder().method(request.method.clone()).uri(self.url(region) + &request.target);
         for (name, value) in &request.headers {
-            built = built.header(*name, value);
+            http_request = http_request.header(*name, value);
         }
-        let mut built: HttpRequest = built.body(request.body.clone().into()).map_err(unsent)?;
+        let mut http_request: HttpRequest = http_request.body(request.body.clone().into()).map_err(not_sent)?;
         if request.method == Method::PUT {
             let signer = Signer { credentials: self.credentials.clone(), region: region.to_owned() };
-            built = signer.add_checksum(built).await?;
+            http_request = signer.add_checksum(http_request).await?;
         } else {
-            let keys = self.credentials.get_credential().await.map_err(unsent)?;
-            AwsAuthorizer::new(&keys, "s3", region).try_authorize(&mut built, None).map_err(unsent)?;
+            let keys = self.credentials.get_credential().await.map_err(not_sent)?;
+            AwsAuthorizer::new(&keys, "s3", region).try_authorize(&mut http_request, None).map_err(not_sent)?;
         }
-        self.client.execute(built).await?.into_body().bytes().await
+        self.client.execute(http_request).await?.into_body().bytes().await
     }
 
     fn url(&self, region: &str) -> String {
@@ -186,18 +197,19 @@ impl S3Bucket {
     }
 }
 
-fn unsent(error: impl StdError + Send + Sync + 'static) -> HttpError {
+fn not_sent(error: impl StdError + Send + Sync + 'static) -> HttpError {
     HttpError::new(HttpErrorKind::Unknown, error)
 }
 
 /// The server's response, if that was an error.
-fn answer_in(result: &Result<Bytes, HttpError>) -> Option<&ErrorResponse> {
-    match &result.as_ref().err()?.source()?.downcast_ref::<Failed>()?.how {
-        How::Answered(response) => Some(response),
-        How::Connection(_) | How::Silent(_) => None,
+fn error_response(result: &Result<Bytes, HttpError>) -> Option<&ErrorResponse> {
+    match &result.as_ref().err()?.source()?.downcast_ref::<RequestFailure>()?.cause {
+        Cause::Response(response) => Some(response),
+        Cause::Connection(_) | Cause::Timeout(_) => None,
     }
 }
 
+/// The response of `ListObjectsV2`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Page {
@@ -245,6 +257,7 @@ impl Listing<'_> {
         while self.objects.as_slice().is_empty() && self.has_more {
             let page = self.bucket.page(self.prefix, self.token.as_deref(), PAGE_KEYS).await?;
             let token = page.next_continuation_token.filter(|token| !token.is_empty());
+            // Otherwise the listing would repeat a page for ever.
             if page.is_truncated && (token.is_none() || token == self.token) {
                 return Err(self.bucket.bad_listing("it does not say where its next page begins"));
             }

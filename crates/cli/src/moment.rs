@@ -9,19 +9,27 @@ pub struct Moment(pub Option<Timestamp>);
 /// A time needs its zone, because the user's and the cluster's may differ.
 pub fn parse(text: &str) -> Result<Moment, String> {
     let text = text.trim().to_uppercase();
-    let (rest, is_utc) = match [" UTC", " GMT", "UTC", " Z"].iter().find_map(|zone| text.strip_suffix(zone)) {
-        Some(rest) => (rest, true),
-        None => (text.as_str(), false),
-    };
-    let joined = rest.replace(" +", "+").replace(" -", "-");
-    let in_utc = || format!("{joined}Z").parse().ok().filter(|_| is_utc);
-    match joined.parse().ok().or_else(in_utc).or_else(|| since_1970(&text)) {
+    if text == "LATEST" {
+        return Ok(Moment(None));
+    }
+    match with_zone(&text).or_else(|| since_1970(&text)) {
         Some(time) => Ok(Moment(Some(time))),
-        None if text == "LATEST" => Ok(Moment(None)),
         None if text.parse::<civil::DateTime>().is_ok() => {
             Err("give the time with its zone: add Z for UTC, or an offset such as +01:00".to_owned())
         }
         None => Err("give a time such as 2027-01-15T08:00:00Z, seconds since 1970, or latest".to_owned()),
+    }
+}
+
+/// A date and a time in capitals, followed by an offset, a name for UTC, or both.
+fn with_zone(text: &str) -> Option<Timestamp> {
+    let without_utc = [" UTC", " GMT", "UTC", " Z"].iter().find_map(|zone| text.strip_suffix(zone));
+    // `git` and Go put a blank before the offset.
+    let joined = without_utc.unwrap_or(text).replace(" +", "+").replace(" -", "-");
+    match joined.parse() {
+        Ok(time) => Some(time),
+        Err(_) if without_utc.is_some() => format!("{joined}Z").parse().ok(),
+        Err(_) => None,
     }
 }
 

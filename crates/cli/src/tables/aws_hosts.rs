@@ -27,6 +27,7 @@ impl AwsHosts {
         let below = |domain: &str| host.trim_end_matches('.').strip_suffix(domain)?.strip_suffix('.');
         let dual_stack = PARTITIONS.iter().find_map(|partition| below(partition.dual_stack_domain));
         let name = dual_stack.or_else(|| PARTITIONS.iter().find_map(|partition| below(partition.domain)))?;
+        // The name ends with the service and the region, as in `ACCOUNT.ddb.REGION`.
         let mut labels = name.strip_suffix(".vpce").unwrap_or(name).rsplit('.');
         let region = labels.next()?;
         let is_fips = match labels.next()? {
@@ -52,6 +53,7 @@ impl AwsHosts {
         let partition = PARTITIONS.iter().find(|partition| region.starts_with(partition.region_prefix));
         let partition = partition.expect("the last partition takes any region");
         let domain = if self.is_dual_stack { partition.dual_stack_domain } else { partition.domain };
+        // In GovCloud the usual host of IPv4 is the one for FIPS.
         let is_fips_anyway = region.starts_with("us-gov-") && !self.is_dual_stack;
         let fips = if self.is_fips && !is_fips_anyway { "-fips" } else { "" };
         format!("https://{service}{fips}.{region}.{domain}")

@@ -24,7 +24,7 @@ pub struct Signer {
     region: String,
     /// Replaces credentials that have never worked, if the server may need none.
     fallback: OnceLock<Credentials>,
-    /// It keeps its signing key, which takes four HMACs to derive.
+    /// The secret caches its signing key, which takes four HMACs to derive.
     secret: Mutex<Option<Arc<Secret>>>,
 }
 
@@ -35,7 +35,7 @@ impl Signer {
         let audience = Audience::Cluster;
         let key = certificate.map(key_beside).filter(|key| key.exists());
         let lookup = Lookup { audience, path: key.as_deref(), profile: None, region: LOCAL_REGION, authorities: None };
-        Self::new(lookup.find().unwrap_or_else(|error| local_after(&error)), &lookup)
+        Self::new(lookup.find().unwrap_or_else(|error| fall_back_to_local(&error)), &lookup)
     }
 
     /// For an end of a copy.
@@ -63,13 +63,17 @@ impl Signer {
     ) -> Result<RequestBuilder, Failure> {
         let keys = self.keys().await?;
         // A cluster has no use for a session token of AWS, so it does not get to see one.
-        let token = keys.token.as_deref().filter(|_| self.audience != Audience::Cluster);
+        let token = if self.audience == Audience::Cluster { None } else { keys.token.as_deref() };
         let sender = Sender { key_id: &keys.key_id, region: &self.region, token };
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let headers = self.secret(&keys).sign_as(sender, url.authority(), url.path(), target, body, now);
+
         // The user has named this server, and the region may only be a default of the profile.
-        let request = client.post(url.clone()).header(NO_RELAY_HEADER, "true").body(body.clone());
-        Ok(headers.into_iter().fold(request, |request, (name, value)| request.header(name, value)))
+        let mut request = client.post(url.clone()).header(NO_RELAY_HEADER, "true").body(body.clone());
+        for (name, value) in headers {
+            request = request.header(name, value);
+        }
+        Ok(request)
     }
 
     fn credentials(&self) -> &Credentials {
@@ -79,12 +83,13 @@ impl Signer {
     async fn keys(&self) -> Result<Keys, Error> {
         match self.credentials().keys().await {
             Err(error) if matches!(self.audience, Audience::Cluster | Audience::AnyServer) => {
-                self.fallback.get_or_init(|| local_after(&error)).keys().await
+                self.fallback.get_or_init(|| fall_back_to_local(&error)).keys().await
             }
             keys => keys,
         }
     }
 
+    /// The secret of these keys. It is made anew only when they have changed.
     fn secret(&self, keys: &Keys) -> Arc<Secret> {
         let mut secret = self.secret.lock();
         secret.take_if(|secret| secret.expose() != keys.secret_key);
@@ -97,7 +102,7 @@ pub fn key_beside(certificate: &Path) -> PathBuf {
     certificate.with_extension("credentials")
 }
 
-fn local_after(error: &Error) -> Credentials {
+fn fall_back_to_local(error: &Error) -> Credentials {
     dynamo_output::errln!("note: signing with the key `local`, for a server without access keys: {error}");
     Credentials::local()
 }

@@ -11,7 +11,7 @@ fn host_of(address: &str) -> Option<&str> {
     let (host, _) = address.rsplit_once(':')?;
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let stands_for_all = bare.parse::<std::net::IpAddr>().is_ok_and(|address| address.to_canonical().is_unspecified());
-    (!host.is_empty() && !stands_for_all).then_some(host)
+    if host.is_empty() || stands_for_all { None } else { Some(host) }
 }
 
 /// Whether it stands for all addresses of a machine.
@@ -48,9 +48,10 @@ impl Config {
         let mut this = self.as_configured();
         let node = &self.node;
         let founder = self.me().map_or("", |me| &me.address);
-        let peers =
+        // A wildcard in the address for peers takes the host of the first of these that has one.
+        let candidates =
             [&this.address, founder, &this.client_address, node.advertise_client.as_deref().unwrap_or_default()];
-        let host = peers.into_iter().find_map(host_of).map(str::to_owned);
+        let host = candidates.into_iter().find_map(host_of).map(str::to_owned);
         if let Some(address) = with_host(&this.address, host.as_deref()) {
             this.address = address;
         }
@@ -65,7 +66,7 @@ impl Config {
         Some(format!("{}://{address}", if has_tls { "https" } else { "http" }))
     }
 
-    /// The same with addresses as they were given.
+    /// This node as a member, with its addresses as they were given.
     fn as_configured(&self) -> MemberConfig {
         let node = &self.node;
         let mut this = self.me().cloned().unwrap_or_else(|| MemberConfig {
@@ -89,29 +90,27 @@ impl Config {
     /// One sentence for the log about each wildcard address, with what is advertised instead.
     pub fn addresses_replaced(&self) -> Vec<String> {
         let given = self.as_configured();
-        let told = self.this_node();
-        let mut said = Vec::new();
-        if given.client_address != told.client_address {
-            let instead = match told.client_address.as_str() {
+        let advertised = self.this_node();
+        let mut notes = Vec::new();
+        if given.client_address != advertised.client_address {
+            let instead = match advertised.client_address.as_str() {
                 "" => "clients are told no address, and use the endpoints that they were given".to_owned(),
                 address => format!("clients are told {address}, by this node's address for peers"),
             };
-            said.push(format!(
+            notes.push(format!(
                 "{} stands for all addresses of a machine, and other hosts can't connect to it: {instead}; say where \
-                 clients \
-                 reach this node in node.advertise_client",
+                 clients reach this node in node.advertise_client",
                 given.client_address
             ));
         }
         for member in self.cluster.members.iter().filter(|member| is_wildcard(&member.address)) {
-            said.push(format!(
+            notes.push(format!(
                 "cluster.members: the address of {:?}, {}, stands for all addresses of a machine: peers on other \
-                 machines \
-                 do not reach it there",
+                 machines do not reach it there",
                 member.name, member.address
             ));
         }
-        said
+        notes
     }
 }
 

@@ -8,17 +8,17 @@ use super::{ClusterConfig, Config, ConfigError, HIDDEN};
 use crate::telemetry::log;
 
 /// The longest timeout or interval: one day.
-const MS: u64 = 24 * 3600 * 1000;
+const DAY_MS: u64 = 24 * 3600 * 1000;
 /// A pebibyte in MiB.
-const MIB: u64 = 1 << 30;
+const SIZE_MIB_MAX: u64 = 1 << 30;
 /// More than the file descriptors and memory of one machine give.
-const MANY: u64 = 1_000_000;
+const COUNT_MAX: u64 = 1_000_000;
 /// The greatest weight that the ring accepts.
 const WEIGHT_MAX: u64 = 1_000_000;
 
 /// The greatest incarnation, which is a time in milliseconds. It leaves room for a next one. Temporary incarnations
 /// begin at twice this value.
-const LIFETIME_MAX: u64 = 1 << 62;
+const INCARNATION_MAX: u64 = 1 << 62;
 
 /// Something wrong with one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,15 +40,20 @@ impl fmt::Display for Problem {
 pub(super) struct Problems(Vec<Problem>);
 
 impl Problems {
-    pub(super) fn demand(&mut self, holds: bool, key: &'static str, text: impl Into<String>) {
+    pub(super) fn add(&mut self, key: &'static str, text: impl Into<String>) {
+        self.0.push(Problem { key, text: text.into() });
+    }
+
+    /// Adds a problem unless the condition `holds`.
+    pub(super) fn require(&mut self, holds: bool, key: &'static str, text: impl Into<String>) {
         if !holds {
-            self.0.push(Problem { key, text: text.into() });
+            self.add(key, text);
         }
     }
 
-    pub(super) fn demand_address(&mut self, key: &'static str, address: &str, example: &str) {
+    pub(super) fn require_address(&mut self, key: &'static str, address: &str, example: &str) {
         let text = format!("{address:?} is no address like {example}");
-        self.demand(is_host_and_port(address), key, text);
+        self.require(is_host_and_port(address), key, text);
     }
 }
 
@@ -66,20 +71,20 @@ impl Config {
     }
 
     pub(super) fn problems(&self) -> Vec<Problem> {
-        let mut found = Problems::default();
+        let mut problems = Problems::default();
         for (key, value, bounds) in self.numbers() {
             let text = format!("{} to {}", bounds.start(), bounds.end());
-            found.demand(bounds.contains(&value), key, text);
+            problems.require(bounds.contains(&value), key, text);
         }
-        self.check_numbers_together(&mut found);
-        self.check_node(&mut found);
-        self.check_cluster(&mut found);
-        self.check_tls(&mut found);
-        self.dynamodb.check(&mut found);
+        self.check_numbers_together(&mut problems);
+        self.check_node(&mut problems);
+        self.check_cluster(&mut problems);
+        self.check_tls(&mut problems);
+        self.dynamodb.check(&mut problems);
         if let Err(error) = log::filter(&self.log.level) {
-            found.demand(false, "log.level", error);
+            problems.add("log.level", error);
         }
-        found.0
+        problems.0
     }
 
     /// Every number with its least and greatest value. The upper bounds keep sums and products of them in range.
@@ -89,121 +94,129 @@ impl Config {
         vec![
             ("cluster.replication", cluster.replication.into(), 1..=16),
             ("cluster.partitions", cluster.partitions.into(), 1..=PartitionCount::MAX.into()),
-            ("cluster.founded_ms", cluster.founded_ms, 0..=LIFETIME_MAX),
+            ("cluster.founded_ms", cluster.founded_ms, 0..=INCARNATION_MAX),
             ("node.weight", node.weight.into(), 1..=WEIGHT_MAX),
-            ("node.retired", node.retired, 0..=LIFETIME_MAX),
-            ("storage.interval_ms", storage.interval_ms, 1..=MS),
-            ("storage.cache_mib", storage.cache_mib, 0..=MIB),
-            ("storage.records_mib", storage.records_mib, 0..=MIB),
-            ("storage.memtable_mib", storage.memtable_mib, 0..=MIB),
-            ("storage.reserve_mib", storage.reserve_mib, 0..=MIB),
-            ("storage.hints_max_mib", storage.hints_max_mib, 0..=MIB),
-            ("tls.reload_ms", tls.reload_ms, 10..=MS),
+            ("node.retired", node.retired, 0..=INCARNATION_MAX),
+            ("storage.interval_ms", storage.interval_ms, 1..=DAY_MS),
+            ("storage.cache_mib", storage.cache_mib, 0..=SIZE_MIB_MAX),
+            ("storage.records_mib", storage.records_mib, 0..=SIZE_MIB_MAX),
+            ("storage.memtable_mib", storage.memtable_mib, 0..=SIZE_MIB_MAX),
+            ("storage.reserve_mib", storage.reserve_mib, 0..=SIZE_MIB_MAX),
+            ("storage.hints_max_mib", storage.hints_max_mib, 0..=SIZE_MIB_MAX),
+            ("tls.reload_ms", tls.reload_ms, 10..=DAY_MS),
             ("storage.readers", storage.readers as u64, 0..=1024),
             ("limits.key_bytes", limits.key_bytes as u64, 16..=32_000),
             ("limits.value_bytes", limits.value_bytes as u64, 0..=64 << 20),
-            ("limits.siblings_max", limits.siblings_max as u64, 1..=MANY),
+            ("limits.siblings_max", limits.siblings_max as u64, 1..=COUNT_MAX),
             ("limits.entries_max", limits.entries_max as u64, 1..=10_000),
             ("limits.siblings_mib", limits.siblings_mib, 0..=1 << 20),
             ("limits.memory_mib", limits.memory_mib, 0..=1 << 20),
             ("limits.http_memory_mib", limits.http_memory_mib, 1..=65_536),
             ("limits.message_bytes", limits.message_bytes as u64, 64 << 10..=1 << 30),
-            ("limits.batch_items", limits.batch_items as u64, 1..=MANY),
-            ("limits.connections", limits.connections as u64, 1..=MANY),
-            ("limits.session_inflight", limits.session_inflight as u64, 1..=MANY),
-            ("limits.inflight", limits.inflight as u64, 1..=MANY),
-            ("timeouts.request_ms", timeouts.request_ms, 10..=MS),
-            ("timeouts.http_transfer_ms", timeouts.http_transfer_ms, 10..=MS),
-            ("timeouts.clock_jump_ms", timeouts.clock_jump_ms, 0..=MS),
-            ("timeouts.replica_ms", timeouts.replica_ms, 1..=MS),
-            ("timeouts.connect_ms", timeouts.connect_ms, 1..=MS),
-            ("timeouts.hedge_ms", timeouts.hedge_ms, 0..=MS),
-            ("timeouts.drain_ms", timeouts.drain_ms, 0..=MS),
-            ("log.slow_request_ms", self.log.slow_request_ms, 0..=MS),
-            ("gossip.interval_ms", gossip.interval_ms, 10..=MS),
-            ("gossip.down_after_ms", gossip.down_after_ms, 0..=MS),
+            ("limits.batch_items", limits.batch_items as u64, 1..=COUNT_MAX),
+            ("limits.connections", limits.connections as u64, 1..=COUNT_MAX),
+            ("limits.session_inflight", limits.session_inflight as u64, 1..=COUNT_MAX),
+            ("limits.inflight", limits.inflight as u64, 1..=COUNT_MAX),
+            ("timeouts.request_ms", timeouts.request_ms, 10..=DAY_MS),
+            ("timeouts.http_transfer_ms", timeouts.http_transfer_ms, 10..=DAY_MS),
+            ("timeouts.clock_jump_ms", timeouts.clock_jump_ms, 0..=DAY_MS),
+            ("timeouts.replica_ms", timeouts.replica_ms, 1..=DAY_MS),
+            ("timeouts.connect_ms", timeouts.connect_ms, 1..=DAY_MS),
+            ("timeouts.hedge_ms", timeouts.hedge_ms, 0..=DAY_MS),
+            ("timeouts.drain_ms", timeouts.drain_ms, 0..=DAY_MS),
+            ("log.slow_request_ms", self.log.slow_request_ms, 0..=DAY_MS),
+            ("gossip.interval_ms", gossip.interval_ms, 10..=DAY_MS),
+            ("gossip.down_after_ms", gossip.down_after_ms, 0..=DAY_MS),
             ("handoff.bytes_per_s", handoff.bytes_per_s, 1024..=1 << 40),
-            ("handoff.window", handoff.window as u64, 1..=MANY),
+            ("handoff.window", handoff.window as u64, 1..=COUNT_MAX),
             ("background.rate_min_bytes_per_s", background.rate_min_bytes_per_s, 1024..=1 << 40),
             ("background.rate_max_bytes_per_s", background.rate_max_bytes_per_s, 1024..=1 << 40),
-            ("background.p99_target_ms", background.p99_target_ms, 1..=MS),
+            ("background.p99_target_ms", background.p99_target_ms, 1..=DAY_MS),
             ("background.p99_bearable_percent", background.p99_bearable_percent, 101..=10_000),
-            ("background.compare_ms", background.compare_ms, 10..=MS),
+            ("background.compare_ms", background.compare_ms, 10..=DAY_MS),
             ("tombstones.collect_every_s", tombstones.collect_every_s, 0..=30 * 24 * 3600),
             ("runtime.threads", runtime.threads as u64, 0..=1024),
             ("runtime.zone_delay_ms", runtime.zone_delay_ms, 0..=1000),
             ("dynamodb.memory_mib", dynamodb.memory_mib, 0..=1 << 20),
-            ("dynamodb.connections", dynamodb.connections as u64, 0..=MANY),
-            ("dynamodb.idle_ms", dynamodb.idle_ms, 10..=MS),
-            ("dynamodb.transfer_ms", dynamodb.transfer_ms, 10..=MS),
-            ("dynamodb.max_age_ms", dynamodb.max_age_ms, 10..=MS),
+            ("dynamodb.connections", dynamodb.connections as u64, 0..=COUNT_MAX),
+            ("dynamodb.idle_ms", dynamodb.idle_ms, 10..=DAY_MS),
+            ("dynamodb.transfer_ms", dynamodb.transfer_ms, 10..=DAY_MS),
+            ("dynamodb.max_age_ms", dynamodb.max_age_ms, 10..=DAY_MS),
             ("dynamodb.burst_ms", dynamodb.burst_ms, 200..=3_600_000),
-            ("dynamodb.quiet_ms", dynamodb.quiet_ms, 0..=MS),
-            ("dynamodb.stream_shard_ms", dynamodb.stream_shard_ms, 1000..=MS),
-            ("dynamodb.stream_retention_ms", dynamodb.stream_retention_ms, 1000..=7 * MS),
-            ("dynamodb.stream_retention_min_ms", dynamodb.stream_retention_min_ms, 1000..=7 * MS),
+            ("dynamodb.quiet_ms", dynamodb.quiet_ms, 0..=DAY_MS),
+            ("dynamodb.stream_shard_ms", dynamodb.stream_shard_ms, 1000..=DAY_MS),
+            ("dynamodb.stream_retention_ms", dynamodb.stream_retention_ms, 1000..=7 * DAY_MS),
+            ("dynamodb.stream_retention_min_ms", dynamodb.stream_retention_min_ms, 1000..=7 * DAY_MS),
         ]
     }
 
-    fn check_numbers_together(&self, found: &mut Problems) {
+    fn check_numbers_together(&self, problems: &mut Problems) {
         let Self { limits, timeouts, .. } = self;
-        found.demand(
+        problems.require(
             limits.message_bytes >= limits.value_bytes.saturating_add(64 << 10),
             "limits.message_bytes",
             "at least 64 KiB more than limits.value_bytes",
         );
-        found.demand(timeouts.replica_ms <= timeouts.request_ms, "timeouts.replica_ms", "at most timeouts.request_ms");
+        problems.require(
+            timeouts.replica_ms <= timeouts.request_ms,
+            "timeouts.replica_ms",
+            "at most timeouts.request_ms",
+        );
     }
 
-    fn check_node(&self, found: &mut Problems) {
+    fn check_node(&self, problems: &mut Problems) {
         let node = &self.node;
-        found.demand(
+        problems.require(
             !node.name.is_empty(),
             "node.name",
             "say which node this is, with --name: one of cluster.members, or a new one that joins them",
         );
-        found.demand(!node.data_dir.as_os_str().is_empty(), "node.data_dir", "say where data and identity are kept");
-        found.demand_address("node.client_listen", &node.client_listen, "127.0.0.1:7400 or localhost:7400");
-        found.demand_address("node.peer_listen", &node.peer_listen, "0.0.0.0:8400");
-        found.demand_address("node.http_listen", &node.http_listen, "127.0.0.1:9400 or localhost:9400");
+        problems.require(
+            !node.data_dir.as_os_str().is_empty(),
+            "node.data_dir",
+            "say where data and identity are kept",
+        );
+        problems.require_address("node.client_listen", &node.client_listen, "127.0.0.1:7400 or localhost:7400");
+        problems.require_address("node.peer_listen", &node.peer_listen, "0.0.0.0:8400");
+        problems.require_address("node.http_listen", &node.http_listen, "127.0.0.1:9400 or localhost:9400");
         for (key, address) in
             [("node.advertise_client", &node.advertise_client), ("node.advertise_peer", &node.advertise_peer)]
         {
             if let Some(address) = address {
-                found.demand_address(key, address, "node-1.example:7400");
+                problems.require_address(key, address, "node-1.example:7400");
             }
         }
     }
 
-    fn check_cluster(&self, found: &mut Problems) {
+    fn check_cluster(&self, problems: &mut Problems) {
         let cluster = &self.cluster;
-        found.demand(
+        problems.require(
             (1..=64).contains(&cluster.name.len()) && cluster.name.bytes().all(|byte| (b' '..=b'~').contains(&byte)),
             "cluster.name",
             "1 to 64 printable ASCII characters",
         );
         let secret = cluster.secret.as_deref();
-        found.demand(secret != Some(""), "cluster.secret", "is empty: give a value, or leave the key out");
+        problems.require(secret != Some(""), "cluster.secret", "is empty: give a value, or leave the key out");
         let hidden = "is what --print-config shows instead of a secret: give the secret itself, or leave the key out";
-        found.demand(secret != Some(HIDDEN), "cluster.secret", hidden);
+        problems.require(secret != Some(HIDDEN), "cluster.secret", hidden);
         for seed in &cluster.seeds {
-            found.demand_address("cluster.seeds", seed, "node-1.example:8400");
+            problems.require_address("cluster.seeds", seed, "node-1.example:8400");
         }
         for retired in &cluster.retired {
-            let text = format!("{:?}: a name, and a life from 1 to {LIFETIME_MAX}", retired.name);
-            found.demand(
-                !retired.name.is_empty() && (1..=LIFETIME_MAX).contains(&retired.life),
+            let text = format!("{:?}: a name, and a life from 1 to {INCARNATION_MAX}", retired.name);
+            problems.require(
+                !retired.name.is_empty() && (1..=INCARNATION_MAX).contains(&retired.life),
                 "cluster.retired",
                 text,
             );
         }
         for member in &cluster.members {
-            found.demand_address("cluster.members", &member.address, "node-1.example:8400");
+            problems.require_address("cluster.members", &member.address, "node-1.example:8400");
             if !member.client_address.is_empty() {
-                found.demand_address("cluster.members", &member.client_address, "node-1.example:7400");
+                problems.require_address("cluster.members", &member.client_address, "node-1.example:7400");
             }
         }
-        self.check_identity(found);
+        self.check_identity(problems);
         if let Err(error) = self.first_ring() {
             let (key, text) = match &error {
                 // The check of the bounds has reported this already.
@@ -212,7 +225,7 @@ impl Config {
                 RingError::NoMembers => ("cluster.members", "name the members of the first ring".to_owned()),
                 _ => ("cluster.members", error.to_string()),
             };
-            found.demand(false, key, text);
+            problems.add(key, text);
         }
     }
 
@@ -241,8 +254,8 @@ fn is_host_and_port(address: &str) -> bool {
     }
     let Some((host, port)) = address.rsplit_once(':') else { return false };
     let is_name = |host: &str| {
-        let letter = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
-        (1..=253).contains(&host.len()) && host.bytes().all(letter)
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
+        (1..=253).contains(&host.len()) && host.bytes().all(is_allowed)
     };
     is_name(host) && port.bytes().all(|byte| byte.is_ascii_digit()) && port.parse::<u16>().is_ok()
 }

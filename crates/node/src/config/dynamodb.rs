@@ -123,23 +123,23 @@ impl DynamoDbConfig {
         }
     }
 
-    pub(super) fn check(&self, found: &mut Problems) {
+    pub(super) fn check(&self, problems: &mut Problems) {
         let is_account = self.account.len() == 12 && self.account.bytes().all(|byte| byte.is_ascii_digit());
-        found.demand(
+        problems.require(
             is_account,
             "dynamodb.account",
             "write the account's 12 digits in quotes, such as \"123456789012\"",
         );
         let Some(listen) = &self.listen else { return };
-        found.demand_address("dynamodb.listen", listen, "[::]:8000 or 127.0.0.1:8000");
+        problems.require_address("dynamodb.listen", listen, "[::]:8000 or 127.0.0.1:8000");
         match self.auth {
-            DynamoDbAuth::Keys => found.demand(
+            DynamoDbAuth::Keys => problems.require(
                 self.keys_dir.is_some(),
                 "dynamodb.keys_dir",
                 "say where the files of access keys are. Or set dynamodb.auth to none: then any client that reaches \
                  the port can read, write and delete all tables",
             ),
-            DynamoDbAuth::None => found.demand(
+            DynamoDbAuth::None => problems.require(
                 self.keys_dir.is_none(),
                 "dynamodb.auth",
                 "none checks no access keys, but dynamodb.keys_dir is given: say keys here, or leave that out",
@@ -147,8 +147,8 @@ impl DynamoDbConfig {
         }
         let certificate = self.certificate_file.is_some();
         let key = self.key_file.is_some();
-        found.demand(key || !certificate, "dynamodb.key_file", "give the key of dynamodb.certificate_file");
-        found.demand(certificate || !key, "dynamodb.certificate_file", "give the certificate of dynamodb.key_file");
+        problems.require(key || !certificate, "dynamodb.key_file", "give the key of dynamodb.certificate_file");
+        problems.require(certificate || !key, "dynamodb.certificate_file", "give the certificate of dynamodb.key_file");
         for origin in &self.allowed_origins {
             let (is_valid, advice) = match origin.as_str() {
                 "*" => {
@@ -156,7 +156,7 @@ impl DynamoDbConfig {
                 }
                 _ => (is_origin(origin), "is no origin: write it as http://localhost:3000, without a path"),
             };
-            found.demand(is_valid, "dynamodb.allowed_origins", format!("{origin:?} {advice}"));
+            problems.require(is_valid, "dynamodb.allowed_origins", format!("{origin:?} {advice}"));
         }
     }
 }

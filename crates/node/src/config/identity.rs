@@ -8,26 +8,26 @@ impl Config {
         self.cluster.members.iter().find(|member| member.name == self.node.name)
     }
 
-    pub(super) fn check_identity(&self, found: &mut Problems) {
+    pub(super) fn check_identity(&self, problems: &mut Problems) {
         if self.cluster.members.is_empty() || self.node.name.is_empty() {
             return;
         }
         match self.me() {
-            Some(me) => self.check_founder(me, found),
-            None => self.check_newcomer(found),
+            Some(me) => self.check_founder(me, problems),
+            None => self.check_newcomer(problems),
         }
     }
 
-    fn check_founder(&self, me: &MemberConfig, found: &mut Problems) {
+    fn check_founder(&self, me: &MemberConfig, problems: &mut Problems) {
         let node = &self.node;
         let zone = format!("cluster.members puts {:?} in zone {:?}: leave the key out", me.name, me.zone);
-        found.demand(node.zone.is_empty() || node.zone == me.zone, "node.zone", zone);
+        problems.require(node.zone.is_empty() || node.zone == me.zone, "node.zone", zone);
         let weight = format!("cluster.members gives {:?} the weight {}: leave the key out", me.name, me.weight);
-        found.demand(node.weight == 1 || node.weight == me.weight, "node.weight", weight);
+        problems.require(node.weight == 1 || node.weight == me.weight, "node.weight", weight);
     }
 
     /// An unknown name is probably a typo, so the error lists the members before it asks for a new node's keys.
-    fn check_newcomer(&self, found: &mut Problems) {
+    fn check_newcomer(&self, problems: &mut Problems) {
         let node = &self.node;
         let members = self.cluster.members.iter().map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");
         let newcomer = "a node that joins them";
@@ -37,20 +37,21 @@ impl Config {
                  cluster.seeds",
                 node.name
             );
-            return found.demand(false, "node.name", text);
+            problems.add("node.name", text);
+            return;
         }
         let who = format!("{:?} is none of cluster.members ({members}) but {newcomer}", node.name);
-        found.demand((1..=253).contains(&node.name.len()), "node.name", "1 to 253 bytes");
-        found.demand(!node.zone.is_empty(), "node.zone", format!("{who}: say which zone it is in"));
-        found.demand(node.zone.len() <= 253, "node.zone", "1 to 253 bytes");
+        problems.require((1..=253).contains(&node.name.len()), "node.name", "1 to 253 bytes");
+        problems.require(!node.zone.is_empty(), "node.zone", format!("{who}: say which zone it is in"));
+        problems.require(node.zone.len() <= 253, "node.zone", "1 to 253 bytes");
         let text = format!("{who}: say where some of them are, such as [\"node-1.example:8400\"]");
-        found.demand(!self.cluster.seeds.is_empty(), "cluster.seeds", text);
-        for (key, advertised, listen_key, listen, whom) in [
+        problems.require(!self.cluster.seeds.is_empty(), "cluster.seeds", text);
+        for (key, advertised, listen_key, listen, callers) in [
             ("node.advertise_peer", &node.advertise_peer, "node.peer_listen", &node.peer_listen, "peers"),
             ("node.advertise_client", &node.advertise_client, "node.client_listen", &node.client_listen, "clients"),
         ] {
-            let text = format!("{who}: say where {whom} reach it, since {listen_key} is {listen}");
-            found.demand(advertised.is_some() || is_reachable(listen), key, text);
+            let text = format!("{who}: say where {callers} reach it, since {listen_key} is {listen}");
+            problems.require(advertised.is_some() || is_reachable(listen), key, text);
         }
     }
 }

@@ -5,7 +5,7 @@ use serde_yaml::Value;
 use super::Config;
 
 /// Longer words get no suggestion, because a comparison takes quadratic time.
-const WORD_MAX: usize = 64;
+const WORD_BYTES_MAX: usize = 64;
 
 /// Every `section.key` with its default, in the order of the structures.
 pub(super) fn all() -> Vec<(String, Value)> {
@@ -34,12 +34,13 @@ pub(super) fn split(key: &str) -> Result<(&str, &str), String> {
             Err(format!("{key} is a section: set one of its keys, section.key"))
         }
         _ => {
+            // The user may have named a part of a key's value, as in `cluster.members[0].name`.
             let parent = all
                 .iter()
                 .find(|known| key.strip_prefix(known.as_str()).is_some_and(|rest| rest.starts_with(['.', '['])));
-            let meant = parent.cloned().or_else(|| nearest(key, &all)).or_else(|| of_another_section(key, &all));
-            Err(match meant {
-                Some(meant) => format!("there is no key {key:?}; did you mean {meant}?"),
+            let suggestion = parent.cloned().or_else(|| nearest(key, &all)).or_else(|| of_another_section(key, &all));
+            Err(match suggestion {
+                Some(suggestion) => format!("there is no key {key:?}; did you mean {suggestion}?"),
                 None => format!("there is no key {key:?}; docs/reference/CONFIGURATION.md has them all"),
             })
         }
@@ -50,25 +51,28 @@ pub(super) fn split(key: &str) -> Result<(&str, &str), String> {
 pub(super) fn hint(error: &str) -> Option<String> {
     let (_, after) = ["unknown field `", "unknown variant `"].iter().find_map(|start| error.split_once(start))?;
     let (word, expected) = after.split_once('`')?;
+    // The known words stand in backticks.
     let known: Vec<String> = expected.split('`').skip(1).step_by(2).map(str::to_owned).collect();
-    if let Some(meant) = nearest(word, &known) {
-        return Some(format!("did you mean `{meant}`?"));
+    if let Some(suggestion) = nearest(word, &known) {
+        return Some(format!("did you mean `{suggestion}`?"));
     }
     let all: Vec<String> = all().into_iter().map(|(key, _)| key).collect();
-    let meant = all.iter().find(|key| *key == word).cloned().or_else(|| of_another_section(word, &all))?;
-    let (section, name) = meant.split_once('.')?;
+    let suggestion = all.iter().find(|key| *key == word).cloned().or_else(|| of_another_section(word, &all))?;
+    let (section, name) = suggestion.split_once('.')?;
     Some(format!("did you mean `{name}` in the section `{section}`?"))
 }
 
 /// The most similar known word, if the difference is small enough for a typo.
 pub(super) fn nearest(word: &str, known: &[String]) -> Option<String> {
-    if word.len() > WORD_MAX {
+    if word.len() > WORD_BYTES_MAX {
         return None;
     }
     let word = word.to_lowercase();
     let distances = known.iter().map(|known| (strsim::osa_distance(&word, known), known));
     let (distance, nearest) = distances.min_by_key(|(distance, _)| *distance)?;
-    (distance <= 1 + nearest.len().min(word.len()) / 5).then(|| nearest.clone())
+    // One typo, and one more for each five characters.
+    let distance_max = 1 + nearest.len().min(word.len()) / 5;
+    if distance <= distance_max { Some(nearest.clone()) } else { None }
 }
 
 /// Finds a key of the same name in another section, such as `cluster.replication` for `node.replication`.

@@ -49,9 +49,12 @@ impl Setting {
     fn from_variable(name: &str, value: &str) -> Option<Self> {
         let key = if name == FOUNDED { "cluster.founded_ms" } else { name.strip_prefix(ENV_PREFIX)? };
         let key = key.to_lowercase().replace("__", ".");
-        let is_optional = |key| keys::split(key).is_ok_and(|(section, name)| fits(section, name, &Value::Null).is_ok());
-        let is_set = !value.is_empty() || is_optional(&key);
-        is_set.then(|| Self { source: format!("environment variable {name}"), key, value: value.into() })
+        let is_optional =
+            |key| keys::split(key).is_ok_and(|(section, name)| check_type(section, name, &Value::Null).is_ok());
+        if value.is_empty() && !is_optional(&key) {
+            return None;
+        }
+        Some(Self { source: format!("environment variable {name}"), key, value: value.into() })
     }
 }
 
@@ -73,45 +76,47 @@ pub fn load(
         Some((name, text)) => read_file(name, text)?,
         None => Config::default(),
     };
+
     let mut merged = serde_yaml::to_value(from_file).expect("plain data can be converted");
     let mut origins = origins(&merged, file.map(|(name, _)| name));
     for setting in variables.chain(flags.iter().cloned()) {
         set(&mut merged, &setting).map_err(|error| format!("{}: {error}", setting.source))?;
         origins.insert(setting.key, setting.source);
     }
+
     let config: Config =
         serde_yaml::from_value(merged.clone()).map_err(|error| ConfigError::from(error.to_string()))?;
     let problems = config.problems();
     if problems.is_empty() {
         return Ok(config);
     }
-    let blame = |problem: &Problem| blame(problem, &merged, &origins);
-    Err(ConfigError { problems: problems.iter().map(blame).collect() })
+    let with_origin = |problem: &Problem| with_origin(problem, &merged, &origins);
+    Err(ConfigError { problems: problems.iter().map(with_origin).collect() })
 }
 
 fn read_file(name: &str, text: &str) -> Result<Config, ConfigError> {
     serde_yaml::from_str(text).map_err(|error| {
-        let told = error.to_string();
-        let (key, _) = told.split_once(": ").unwrap_or_default();
+        let message = error.to_string();
+        let (key, _) = message.split_once(": ").unwrap_or_default();
         // The parser omits the position if it is the start of the file.
-        let place = error.location().filter(|_| !told.contains(" at line "));
-        let place = place.map(|place| format!(" at line {} column {}", place.line(), place.column()));
-        let unseen = unseen(text).unwrap_or_default();
-        format!("{name}: {}{unseen}", explain(key, &told, &place.unwrap_or_default())).into()
+        let position = match error.location() {
+            Some(at) if !message.contains(" at line ") => format!(" at line {} column {}", at.line(), at.column()),
+            _ => String::new(),
+        };
+        let whitespace_hint = whitespace_hint(text).unwrap_or_default();
+        format!("{name}: {}{whitespace_hint}", explain(key, &message, &position)).into()
     })
 }
 
 /// Finds characters that look like spaces in an editor but are not spaces in YAML. The parser's errors do not name
 /// them.
-fn unseen(text: &str) -> Option<String> {
-    let kinds =
-        [('\t', "begins with a tab: indent with blanks"), ('\u{a0}', "has a non-breaking space: write a blank")];
-    let found = kinds.into_iter().find_map(|(letter, advice)| {
-        let begins = |line: &str| line.trim_start_matches([' ', '-']).starts_with(letter);
-        let line = text.lines().position(|line| if letter == '\t' { begins(line) } else { line.contains(letter) })?;
-        Some((line + 1, advice))
-    });
-    found.map(|(line, advice)| format!("; line {line} {advice}"))
+fn whitespace_hint(text: &str) -> Option<String> {
+    let begins_with_tab = |line: &str| line.trim_start_matches([' ', '-']).starts_with('\t');
+    if let Some(index) = text.lines().position(begins_with_tab) {
+        return Some(format!("; line {} begins with a tab: indent with blanks", index + 1));
+    }
+    let index = text.lines().position(|line| line.contains('\u{a0}'))?;
+    Some(format!("; line {} has a non-breaking space: write a blank", index + 1))
 }
 
 /// Records the file as the source of each value that differs from its default.
@@ -127,7 +132,7 @@ fn value_of<'a>(merged: &'a Value, key: &str) -> Option<&'a Value> {
 }
 
 /// Adds the value and its source to a problem, unless the value is a default.
-fn blame(problem: &Problem, merged: &Value, origins: &BTreeMap<String, String>) -> String {
+fn with_origin(problem: &Problem, merged: &Value, origins: &BTreeMap<String, String>) -> String {
     let Some(origin) = origins.get(problem.key) else { return problem.to_string() };
     match value_of(merged, problem.key) {
         Some(Value::String(text)) if problem.key != SECRET => format!("{problem} ({text:?} is from {origin})"),
@@ -148,23 +153,23 @@ fn set(merged: &mut Value, setting: &Setting) -> Result<(), String> {
 /// Numbers and lists are parsed as YAML.
 fn read_value(section: &str, name: &str, text: &str) -> Result<Value, String> {
     // An empty text clears an optional key, as an empty variable of a template intends.
-    if text.is_empty() && fits(section, name, &Value::Null).is_ok() {
+    if text.is_empty() && check_type(section, name, &Value::Null).is_ok() {
         return Ok(Value::Null);
     }
     // Values from files, such as a mounted secret, often end with a newline.
     let verbatim = Value::String(text.trim_end_matches(['\r', '\n']).to_owned());
-    if fits(section, name, &verbatim).is_ok() {
+    if check_type(section, name, &verbatim).is_ok() {
         return Ok(verbatim);
     }
     let value = serde_yaml::from_str(text).map_err(|error| error.to_string())?;
-    fits(section, name, &value)?;
+    check_type(section, name, &value)?;
     Ok(value)
 }
 
-/// Whether the key can have this value.
-fn fits(section: &str, name: &str, value: &Value) -> Result<(), String> {
-    let only = |key: &str, value: Value| Value::Mapping(Mapping::from_iter([(key.into(), value)]));
-    match serde_yaml::from_value::<Config>(only(section, only(name, value.clone()))) {
+/// Checks that the key can have this value, by parsing a configuration that has nothing else.
+fn check_type(section: &str, name: &str, value: &Value) -> Result<(), String> {
+    let mapping_of = |key: &str, value: Value| Value::Mapping(Mapping::from_iter([(key.into(), value)]));
+    match serde_yaml::from_value::<Config>(mapping_of(section, mapping_of(name, value.clone()))) {
         Ok(_) => Ok(()),
         Err(error) => Err(explain(&format!("{section}.{name}"), &error.to_string(), "")),
     }
@@ -176,24 +181,26 @@ fn quoted(error: &str) -> Option<&str> {
 }
 
 /// Rewords a parser error for users, and adds a suggestion.
-fn explain(key: &str, error: &str, place: &str) -> String {
-    let mut told = error.to_owned();
+fn explain(key: &str, error: &str, position: &str) -> String {
+    let mut message = error.to_owned();
+    // The parser names the Rust type of a number. Users need its bounds.
     for (_, _, bounds) in Config::default().numbers().into_iter().filter(|(bounded, ..)| *bounded == key) {
         let expected = format!("expected a whole number from {} to {}", bounds.start(), bounds.end());
         for number in ["expected u8", "expected u32", "expected u64", "expected usize"] {
-            told = told.replace(number, &expected);
+            message = message.replace(number, &expected);
         }
     }
     let hint = if error.contains("expected a sequence") {
         Some("a list is written [a, b]".to_owned())
     } else if error.contains("expected a string") {
         Some("put it in quotes".to_owned())
-    } else if quoted(error).is_some_and(|text| text.parse::<u64>().is_ok()) && told.contains("expected a whole number")
+    } else if quoted(error).is_some_and(|text| text.parse::<u64>().is_ok())
+        && message.contains("expected a whole number")
     {
         Some("a number has no quotes".to_owned())
     } else {
         keys::hint(error)
     };
     let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
-    format!("{told}{place}{hint}")
+    format!("{message}{position}{hint}")
 }

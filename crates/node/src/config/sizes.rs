@@ -5,14 +5,30 @@
 use super::{Config, MEMORY_MIB};
 use crate::system::cgroup_limits::Machine;
 
-/// The defaults without limits: MiB of block cache, record cache and one memtable, and the number of reading threads.
-const CACHE_MIB: u64 = 16;
-const RECORDS_MIB: u64 = 128;
-const MEMTABLE_MIB: u64 = 16;
-const READERS: usize = 2;
-/// The same for the DynamoDB API: MiB for requests, and connections.
-const DYNAMODB_MIB: u64 = 256;
+/// The part of the memory limit that a cache or a buffer gets.
+#[derive(Clone, Copy)]
+struct Share {
+    divisor: u64,
+    min_mib: u64,
+    max_mib: u64,
+    /// The size if there is no memory limit.
+    unlimited_mib: u64,
+}
+
+const CACHE: Share = Share { divisor: 8, min_mib: 16, max_mib: 4096, unlimited_mib: 16 };
+const RECORDS: Share = Share { divisor: 8, min_mib: 16, max_mib: 4096, unlimited_mib: 128 };
+const MEMTABLE: Share = Share { divisor: 64, min_mib: 4, max_mib: 64, unlimited_mib: 16 };
+const REQUESTS: Share = Share { divisor: 6, min_mib: 16, max_mib: 4096, unlimited_mib: MEMORY_MIB };
+/// The engine alone holds about ten copies of a record that is written again and again.
+const SIBLINGS: Share = Share { divisor: 40, min_mib: 4, max_mib: 4096, unlimited_mib: 0 };
+const DYNAMODB_REQUESTS: Share = Share { divisor: 4, min_mib: 16, max_mib: 4096, unlimited_mib: 256 };
+
+/// The connections of the DynamoDB API, if there is no memory limit.
 const DYNAMODB_CONNECTIONS: u64 = 4096;
+/// The reading threads, if there is no processor limit.
+const READERS: usize = 2;
+/// The upper bound of `runtime.threads`.
+const THREADS_MAX: usize = 1024;
 
 /// A key that was not set, and the value chosen for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,67 +44,77 @@ pub struct Taken {
 impl Config {
     /// Derives the keys that are still 0 from the limits. Returns each value with its reason.
     pub fn fit(&mut self, machine: &Machine) -> Vec<Taken> {
-        let mut taken = Vec::new();
-        let mut take = |key, value: u64, why: String| {
-            taken.push(Taken { key, value, why });
-            value
-        };
-        let mib = machine.memory.map(|bytes| bytes >> 20);
-        let part = |of: u64, least: u64, most: u64, else_: u64| match mib {
-            Some(mib) => {
-                ((mib / of).clamp(least, most), format!("1/{of} of {mib} MiB, its memory limit, {least} to {most}"))
-            }
-            None => (else_, "it has no memory limit below what the machine has".to_owned()),
-        };
-        let storage = &mut self.storage;
-        if storage.cache_mib == 0 {
-            let (value, why) = part(8, 16, 4096, CACHE_MIB);
-            storage.cache_mib = take("storage.cache_mib", value, why);
+        let mut sizer = Sizer { memory_limit_mib: machine.memory.map(|bytes| bytes >> 20), taken: Vec::new() };
+        self.fit_memory(&mut sizer);
+        self.fit_threads(&mut sizer, machine);
+        sizer.taken
+    }
+
+    fn fit_memory(&mut self, sizer: &mut Sizer) {
+        let Self { storage, limits, dynamodb, .. } = self;
+        sizer.fill("storage.cache_mib", &mut storage.cache_mib, CACHE);
+        sizer.fill("storage.records_mib", &mut storage.records_mib, RECORDS);
+        sizer.fill("storage.memtable_mib", &mut storage.memtable_mib, MEMTABLE);
+        sizer.fill("limits.memory_mib", &mut limits.memory_mib, REQUESTS);
+        if sizer.memory_limit_mib.is_some() {
+            sizer.fill("limits.siblings_mib", &mut limits.siblings_mib, SIBLINGS);
         }
-        if storage.records_mib == 0 {
-            let (value, why) = part(8, 16, 4096, RECORDS_MIB);
-            storage.records_mib = take("storage.records_mib", value, why);
+        if dynamodb.listen.is_none() {
+            return;
         }
-        if storage.memtable_mib == 0 {
-            let (value, why) = part(64, 4, 64, MEMTABLE_MIB);
-            storage.memtable_mib = take("storage.memtable_mib", value, why);
-        }
-        let limits = &mut self.limits;
-        if limits.memory_mib == 0 {
-            let (value, why) = part(6, 16, 4096, MEMORY_MIB);
-            limits.memory_mib = take("limits.memory_mib", value, why);
-        }
-        // The engine alone holds about ten copies of a record that is written again and again.
-        if limits.siblings_mib == 0 && mib.is_some() {
-            let (value, why) = part(40, 4, 4096, 0);
-            limits.siblings_mib = take("limits.siblings_mib", value, why);
-        }
-        let dynamodb = &mut self.dynamodb;
-        if dynamodb.listen.is_some() && dynamodb.memory_mib == 0 {
-            let (value, why) = part(4, 16, 4096, DYNAMODB_MIB);
-            dynamodb.memory_mib = take("dynamodb.memory_mib", value, why);
-        }
-        if dynamodb.listen.is_some() && dynamodb.connections == 0 {
-            let value = mib.map_or(DYNAMODB_CONNECTIONS, |mib| (2 * mib).clamp(128, 16_384));
+        sizer.fill("dynamodb.memory_mib", &mut dynamodb.memory_mib, DYNAMODB_REQUESTS);
+        if dynamodb.connections == 0 {
+            let value = sizer.memory_limit_mib.map_or(DYNAMODB_CONNECTIONS, |mib| (2 * mib).clamp(128, 16_384));
             let why = format!("2 for each MiB of a memory limit, 128 to 16384, or {DYNAMODB_CONNECTIONS} without one");
-            dynamodb.connections = take("dynamodb.connections", value, why) as usize;
+            dynamodb.connections = sizer.take("dynamodb.connections", value, why) as usize;
         }
+    }
+
+    fn fit_threads(&mut self, sizer: &mut Sizer, machine: &Machine) {
         let limit = |processors: usize| format!("{processors} processors are its limit");
-        if storage.readers == 0 {
+        if self.storage.readers == 0 {
             let (value, why) = match machine.processors {
                 Some(processors) => (processors.clamp(2, 8), format!("{}, 2 to 8", limit(processors))),
                 None => (READERS, "it has no processor limit below what the machine has".to_owned()),
             };
-            storage.readers = take("storage.readers", value as u64, why) as usize;
+            self.storage.readers = sizer.take("storage.readers", value as u64, why) as usize;
         }
         if self.runtime.threads == 0 {
             let (value, why) = match machine.processors {
                 Some(processors) => (processors, limit(processors)),
                 None => (machine.there.max(1), "as many as there are processors".to_owned()),
             };
-            self.runtime.threads = take("runtime.threads", value.min(1024) as u64, why) as usize;
+            self.runtime.threads = sizer.take("runtime.threads", value.min(THREADS_MAX) as u64, why) as usize;
         }
-        taken
+    }
+}
+
+/// Chooses values, and records each with its reason.
+struct Sizer {
+    memory_limit_mib: Option<u64>,
+    taken: Vec<Taken>,
+}
+
+impl Sizer {
+    /// Gives a size that is still 0 its share of the memory limit.
+    fn fill(&mut self, key: &'static str, size_mib: &mut u64, share: Share) {
+        if *size_mib != 0 {
+            return;
+        }
+        let Share { divisor, min_mib, max_mib, unlimited_mib } = share;
+        *size_mib = match self.memory_limit_mib {
+            Some(limit) => {
+                let why = format!("1/{divisor} of {limit} MiB, its memory limit, {min_mib} to {max_mib}");
+                self.take(key, (limit / divisor).clamp(min_mib, max_mib), why)
+            }
+            None => self.take(key, unlimited_mib, "it has no memory limit below what the machine has".to_owned()),
+        };
+    }
+
+    /// Records a value, and returns it.
+    fn take(&mut self, key: &'static str, value: u64, why: String) -> u64 {
+        self.taken.push(Taken { key, value, why });
+        value
     }
 }
 

@@ -87,49 +87,53 @@ impl TlsConfig {
 }
 
 impl Config {
-    pub(super) fn check_tls(&self, found: &mut Problems) {
+    pub(super) fn check_tls(&self, problems: &mut Problems) {
         let tls = &self.tls;
         let mode =
             "say tls or plaintext. With plaintext, any client that reaches the ports can read and write all data";
-        found.demand(tls.mode.is_some(), "tls.mode", mode);
+        problems.require(tls.mode.is_some(), "tls.mode", mode);
         let Some(mode) = tls.mode else { return };
         if mode == TlsMode::Plaintext {
             // A user who names TLS files expects protection.
             if let Some((key, _)) = tls.given().into_iter().find(|(_, given)| *given) {
                 let text = format!("is plaintext, and {key} is given: say tls here, or leave that out");
-                found.demand(false, "tls.mode", text);
+                problems.add("tls.mode", text);
             }
             return;
         }
-        found.demand(tls.trust_file.is_some(), "tls.trust_file", "say whose certificates are trusted");
+        problems.require(tls.trust_file.is_some(), "tls.trust_file", "say whose certificates are trusted");
         // A peer's id is checked by the names in its certificate, and is made of the founding name.
         let renamed = "not with tls.mode: tls, where no node would take another's certificate: leave it out";
-        found.demand(self.cluster.founding_name() == self.cluster.name, "cluster.founded_as", renamed);
+        problems.require(self.cluster.founding_name() == self.cluster.name, "cluster.founded_as", renamed);
         match &tls.signer_url {
             None => {
                 let text = "give this node's certificate, or the address of a signer (tls.signer_url)";
-                found.demand(tls.certificate_file.is_some(), "tls.certificate_file", text);
-                found.demand(tls.key_file.is_some(), "tls.key_file", "say where the key of this node's certificate is");
+                problems.require(tls.certificate_file.is_some(), "tls.certificate_file", text);
+                problems.require(
+                    tls.key_file.is_some(),
+                    "tls.key_file",
+                    "say where the key of this node's certificate is",
+                );
             }
             Some(url) => {
                 let own = "the node makes its key and certificate itself, with tls.signer_url: leave the key out";
-                found.demand(tls.certificate_file.is_none(), "tls.certificate_file", own);
-                found.demand(tls.key_file.is_none(), "tls.key_file", own);
+                problems.require(tls.certificate_file.is_none(), "tls.certificate_file", own);
+                problems.require(tls.key_file.is_none(), "tls.key_file", own);
                 let text = format!("{url:?} is no address like https://signer.example:8443/sign");
-                found.demand(url.starts_with("https://"), "tls.signer_url", text);
+                problems.require(url.starts_with("https://"), "tls.signer_url", text);
                 let trust = "give the authorities that issue the signer's certificate";
-                found.demand(tls.signer_trust_file.is_some(), "tls.signer_trust_file", trust);
+                problems.require(tls.signer_trust_file.is_some(), "tls.signer_trust_file", trust);
                 let token = "give the file of the token that identifies this node to the signer";
-                found.demand(tls.signer_token_file.is_some(), "tls.signer_token_file", token);
+                problems.require(tls.signer_token_file.is_some(), "tls.signer_token_file", token);
             }
         }
         let tokens = "with tls.client_auth: token, say where the files of tokens are";
         let has_tokens = tls.client_auth != ClientAuth::Token || tls.tokens_dir.is_some();
-        found.demand(has_tokens, "tls.tokens_dir", tokens);
+        problems.require(has_tokens, "tls.tokens_dir", tokens);
         let unused = "certificate accepts no tokens, but tls.tokens_dir is given: say token here, which also accepts \
             certificates, or remove tls.tokens_dir";
         let has_use = tls.client_auth != ClientAuth::Certificate || tls.tokens_dir.is_none();
-        found.demand(has_use, "tls.client_auth", unused);
+        problems.require(has_use, "tls.client_auth", unused);
     }
 }
 

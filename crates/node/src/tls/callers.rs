@@ -38,26 +38,29 @@ fn right_of_role(role: Role) -> Right {
 impl NodeTls {
     /// The caller with these credentials. Its name has those of them that give a right.
     pub fn caller(&self, names: &[Name], token: Option<&Token>) -> Caller {
-        let ours = names.iter().filter(|name| name.is_of(&self.cluster));
-        let by_name =
-            ours.map(|name| (format!("certificate:{}/{}", name.role.word(), name.name), right_of_role(name.role)));
-        let held = self.tokens.load();
+        let of_cluster = names.iter().filter(|name| name.is_of(&self.cluster));
+        let by_name = of_cluster
+            .map(|name| (format!("certificate:{}/{}", name.role.word(), name.name), right_of_role(name.role)));
+        let accepted = self.tokens.load();
         // All files are searched, so that the time does not depend on the token.
-        let files = held.files.iter().filter(|file| token.is_some_and(|token| file.tokens.have(token)));
+        let files = accepted.files.iter().filter(|file| token.is_some_and(|token| file.tokens.have(token)));
         let by_token = files.map(|file| (format!("token:{}", file.name), file.right));
-        let (known, mut cluster): (Vec<String>, Vec<Right>) = by_name.chain(by_token).unzip();
-        cluster.extend((self.settings.client_auth == ClientAuth::None).then_some(Right::Write));
+        let (identities, mut cluster): (Vec<String>, Vec<Right>) = by_name.chain(by_token).unzip();
+
+        if self.settings.client_auth == ClientAuth::None {
+            cluster.push(Right::Write);
+        }
         let rights = Arc::new(Rights { cluster, ..Rights::default() });
-        match known[..] {
+        match identities[..] {
             [] if names.is_empty() && token.is_none() => Caller::new(Caller::ANONYMOUS, rights),
             [] => Caller::new(Caller::UNKNOWN, rights),
-            _ => Caller::new(known.join("+"), rights),
+            _ => Caller::new(identities.join("+"), rights),
         }
     }
 
     /// A number that rises each time the tokens change.
     pub fn tokens_number(&self) -> u64 {
-        self.tokens.load().number
+        self.tokens.load().generation
     }
 }
 

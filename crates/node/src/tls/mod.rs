@@ -34,33 +34,38 @@ use crate::{
     system::clock::Clock,
 };
 
+/// Gossip spreads the text of a problem, so it is kept short.
+const PROBLEM_CHARS_MAX: usize = 300;
+
 /// The loaded credentials, and the files that they come from.
 pub struct NodeTls {
     cluster: String,
-    me: String,
+    node_name: String,
     files: Files,
     settings: TlsConfig,
     loaded: ArcSwap<Loaded>,
-    tokens: ArcSwap<Held>,
-    /// The messages for each [`TlsError`]. An empty one means no trouble.
+    tokens: ArcSwap<AcceptedTokens>,
+    /// The messages for each [`TlsError`]. An empty one means no error.
     errors: Mutex<[String; 3]>,
 }
 
 /// What was loaded from the files.
 struct Loaded {
     material: Material,
+    /// The configurations of the three ports.
     clients: Arc<ServerConfig>,
     peers: Arc<ServerConfig>,
     dynamodb: Arc<ServerConfig>,
+    /// For the connections that this node opens to its peers.
     links: Arc<ClientConfig>,
 }
 
 /// The accepted tokens.
 #[derive(Default)]
-struct Held {
+struct AcceptedTokens {
     files: Vec<TokenFile>,
     /// Rises with each change.
-    number: u64,
+    generation: u64,
 }
 
 /// The tokens of one file, and the right that they give.
@@ -111,7 +116,7 @@ pub async fn open(
     }
     let signer = Signer::of(config)?;
     let files = match &signer {
-        None => configured(&config.tls),
+        None => configured_files(&config.tls),
         Some(signer) => {
             tokio::select! {
                 signed = signer.until_signed() => signed?,
@@ -126,7 +131,7 @@ pub async fn open(
     Ok(Some((opened.await.context("loading certificates")??, signer)))
 }
 
-fn configured(tls: &TlsConfig) -> Files {
+fn configured_files(tls: &TlsConfig) -> Files {
     let path = |path: &Option<PathBuf>| path.clone().unwrap_or_default();
     Files { certificate: path(&tls.certificate_file), key: path(&tls.key_file), trust: path(&tls.trust_file) }
 }
@@ -134,14 +139,20 @@ fn configured(tls: &TlsConfig) -> Files {
 impl NodeTls {
     fn open(config: &Config, files: Files) -> anyhow::Result<Arc<Self>> {
         let cluster = config.cluster.name.clone();
-        let me = config.node.name.clone();
-        let loaded = load(&files, &config.tls, &cluster, &me).map_err(|why| anyhow!("TLS can't be set up: {why}"))?;
-        let held = read_tokens(&config.tls).map_err(|why| anyhow!("tokens can't be read: {why}"))?;
-        let loaded = ArcSwap::from_pointee(loaded);
-        let tokens = ArcSwap::from_pointee(held);
-        let errors = Mutex::default();
-        let tls = Self { cluster, me, files, settings: config.tls.clone(), loaded, tokens, errors };
-        tls.tell();
+        let node_name = config.node.name.clone();
+        let loaded =
+            load(&files, &config.tls, &cluster, &node_name).map_err(|why| anyhow!("TLS can't be set up: {why}"))?;
+        let tokens = read_tokens(&config.tls).map_err(|why| anyhow!("tokens can't be read: {why}"))?;
+        let tls = Self {
+            cluster,
+            node_name,
+            files,
+            settings: config.tls.clone(),
+            loaded: ArcSwap::from_pointee(loaded),
+            tokens: ArcSwap::from_pointee(tokens),
+            errors: Mutex::default(),
+        };
+        tls.log_loaded();
         Ok(Arc::new(tls))
     }
 
@@ -156,11 +167,12 @@ impl NodeTls {
             return Ok(false);
         }
         // A valid certificate is not replaced by one that no peer would accept.
-        if let Some(why) = wrong_at(&newer, now_s()).filter(|_| wrong_at(&loaded.material, now_s()).is_none()) {
+        let is_loaded_valid = wrong_at(&loaded.material, now_s()).is_none();
+        if is_loaded_valid && let Some(why) = wrong_at(&newer, now_s()) {
             return Err(format!("{}: {why}", self.files.certificate.display()));
         }
-        self.loaded.store(Arc::new(made_of(newer, &self.settings, &self.cluster, &self.me)?));
-        self.tell();
+        self.loaded.store(Arc::new(build_configs(newer, &self.settings, &self.cluster, &self.node_name)?));
+        self.log_loaded();
         Ok(true)
     }
 
@@ -170,14 +182,14 @@ impl NodeTls {
         let old = self.tokens.load();
         let is_same =
             |(one, other): (&TokenFile, &TokenFile)| one.name == other.name && one.tokens.is_same_as(&other.tokens);
-        let is_old = newer.files.len() == old.files.len() && newer.files.iter().zip(&old.files).all(is_same);
-        if !is_old {
-            self.tokens.store(Arc::new(Held { number: old.number + 1, ..newer }));
+        if newer.files.len() == old.files.len() && newer.files.iter().zip(&old.files).all(is_same) {
+            return Ok(false);
         }
-        Ok(!is_old)
+        self.tokens.store(Arc::new(AcceptedTokens { generation: old.generation + 1, ..newer }));
+        Ok(true)
     }
 
-    fn tell(&self) {
+    fn log_loaded(&self) {
         let report = self.report();
         tracing::info!(
             certificate = report.certificate,
@@ -201,12 +213,12 @@ impl NodeTls {
     }
 
     /// Reports a problem, or with an empty text that it is solved.
-    fn note(&self, error: TlsError, what: &str) {
+    fn set_error(&self, error: TlsError, what: &str) {
         let mut errors = self.errors.lock();
-        // Gossip spreads the text, so it is kept short.
-        errors[error as usize] = what.chars().take(300).collect();
+        errors[error as usize] = what.chars().take(PROBLEM_CHARS_MAX).collect();
     }
 
+    /// All current problems as one text.
     fn problem(&self, certificate: Option<&str>) -> String {
         let errors = self.errors.lock();
         let all = certificate.into_iter().chain(errors.iter().map(String::as_str));
@@ -214,19 +226,19 @@ impl NodeTls {
     }
 
     /// Opens connections to one node, or to any node of the cluster.
-    pub fn connector(self: &Arc<Self>, whom: Option<NodeId>) -> Connector {
+    pub fn connector(self: &Arc<Self>, peer: Option<NodeId>) -> Connector {
         let tls = self.clone();
         let cluster = self.cluster.clone();
-        let is_whom = move |name: &str| whom.is_none_or(|whom| NodeId::initial(&cluster, name) == whom);
+        let is_peer = move |name: &str| peer.is_none_or(|peer| NodeId::initial(&cluster, name) == peer);
         let cluster = self.cluster.clone();
         let check = move |names: &[Name]| {
-            if names.iter().any(|name| name.is_node(&cluster, &is_whom)) {
+            if names.iter().any(|name| name.is_node(&cluster, &is_peer)) {
                 return Ok(());
             }
-            let shown: Vec<String> = names.iter().map(Name::to_string).collect();
-            let wanted = whom.map_or_else(|| "a node".to_owned(), |whom| format!("node {whom}"));
+            let names: Vec<String> = names.iter().map(Name::to_string).collect();
+            let wanted = peer.map_or_else(|| "a node".to_owned(), |peer| format!("node {peer}"));
             Err(format!(
-                "the peer at this address shows a certificate for {shown:?}, not one for {wanted} of cluster \
+                "the peer at this address shows a certificate for {names:?}, not one for {wanted} of cluster \
                  {cluster:?}: nothing was exchanged; check whether another node has taken the address, or the peer has \
                  the wrong certificate"
             ))
@@ -235,17 +247,18 @@ impl NodeTls {
     }
 }
 
-fn load(files: &Files, settings: &TlsConfig, cluster: &str, me: &str) -> Result<Loaded, String> {
-    made_of(Material::load(files).map_err(|error| error.to_string())?, settings, cluster, me)
+fn load(files: &Files, settings: &TlsConfig, cluster: &str, node_name: &str) -> Result<Loaded, String> {
+    build_configs(Material::load(files).map_err(|error| error.to_string())?, settings, cluster, node_name)
 }
 
-fn made_of(material: Material, settings: &TlsConfig, cluster: &str, me: &str) -> Result<Loaded, String> {
-    if !material.names.iter().any(|name| name.is_node(cluster, |name| name == me)) {
-        let shown: Vec<String> = material.names.iter().map(Name::to_string).collect();
+/// Checks that the certificate is this node's, and builds the configurations of rustls from it.
+fn build_configs(material: Material, settings: &TlsConfig, cluster: &str, node_name: &str) -> Result<Loaded, String> {
+    if !material.names.iter().any(|name| name.is_node(cluster, |name| name == node_name)) {
+        let names: Vec<String> = material.names.iter().map(Name::to_string).collect();
         return Err(format!(
-            "the certificate is for {shown:?}, and this is node {me:?} of cluster {cluster:?}: it needs the URI {} \
-             among its names",
-            Name::new(cluster, Role::Node, me)
+            "the certificate is for {names:?}, and this is node {node_name:?} of cluster {cluster:?}: it needs the \
+             URI {} among its names",
+            Name::new(cluster, Role::Node, node_name)
         ));
     }
     let certificates = match settings.client_auth {
@@ -279,8 +292,8 @@ pub fn now_s() -> i64 {
 
 /// Reads all files of the folder. Names that begin with a dot are skipped: kubelet uses them when it replaces a
 /// Secret.
-fn read_tokens(settings: &TlsConfig) -> Result<Held, String> {
-    let Some(dir) = &settings.tokens_dir else { return Ok(Held::default()) };
+fn read_tokens(settings: &TlsConfig) -> Result<AcceptedTokens, String> {
+    let Some(dir) = &settings.tokens_dir else { return Ok(AcceptedTokens::default()) };
     let failed = |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let mut files = Vec::new();
     for entry in fs::read_dir(dir).map_err(|error| failed(dir, &error))? {
@@ -296,7 +309,7 @@ fn read_tokens(settings: &TlsConfig) -> Result<Held, String> {
         files.push(TokenFile { name, right, tokens });
     }
     files.sort_by(|one, other| one.name.cmp(&other.name));
-    Ok(Held { files, number: 0 })
+    Ok(AcceptedTokens { files, generation: 0 })
 }
 
 const NO_RIGHT: &str = "its name says no right: call it metrics, read, client, list, backup, restore or admin, \

@@ -43,7 +43,7 @@ const NEW_FILE: &str = "node.pem.new";
 /// stand for the node's name and zone.
 const HOSTS_FILE: &str = "signer.hosts";
 /// The time limit for one request to the signer.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pauses between requests.
 const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_secs(1))
@@ -58,7 +58,7 @@ const RESPONSE_BYTES_MAX: usize = 256 << 10;
 pub struct Signer {
     dir: PathBuf,
     url: Uri,
-    url_trust: PathBuf,
+    signer_trust: PathBuf,
     token: PathBuf,
     bundle: PathBuf,
     name: Name,
@@ -66,11 +66,11 @@ pub struct Signer {
     hosts: Vec<String>,
 }
 
-/// When a certificate should be renewed: after two thirds of its validity, and up to a twentieth of it later. `lot` is
-/// a random number for that delay, so that nodes that were started together do not all ask at once.
-fn due_s((from_s, until_s): (i64, i64), lot: u16) -> i64 {
+/// When a certificate should be renewed: after two thirds of its validity, and up to a twentieth of it later. `jitter`
+/// is a random number for that delay, so that nodes that were started together do not all ask at once.
+fn due_s(from_s: i64, until_s: i64, jitter: u16) -> i64 {
     let lifetime = until_s.saturating_sub(from_s).max(0);
-    from_s + lifetime / 3 * 2 + lifetime / 20 * i64::from(lot) / i64::from(u16::MAX)
+    from_s + lifetime / 3 * 2 + lifetime / 20 * i64::from(jitter) / i64::from(u16::MAX)
 }
 
 impl Signer {
@@ -81,19 +81,19 @@ impl Signer {
         let url: Uri = url.parse().with_context(|| format!("tls.signer_url: {url:?} is no address"))?;
         url.host().ok_or_else(|| anyhow!("tls.signer_url: {url} names no host"))?;
         let path = |path: &Option<PathBuf>| path.clone().unwrap_or_default();
-        let me = config.this_node();
+        let node = config.this_node();
         let mut hosts: Vec<String> =
-            [&me.address, &me.client_address].into_iter().filter_map(|address| host_of(address)).collect();
+            [&node.address, &node.client_address].into_iter().filter_map(|address| host_of(address)).collect();
         hosts.sort();
         hosts.dedup();
         Ok(Some(Self {
             dir: config.node.data_dir.join(DIR),
             url,
-            url_trust: path(&tls.signer_trust_file),
+            signer_trust: path(&tls.signer_trust_file),
             token: path(&tls.signer_token_file),
             bundle: path(&tls.trust_file),
-            name: Name::new(&config.cluster.name, Role::Node, &me.name),
-            zone: me.zone.clone(),
+            name: Name::new(&config.cluster.name, Role::Node, &node.name),
+            zone: node.zone.clone(),
             hosts,
         }))
     }
@@ -113,7 +113,7 @@ impl Signer {
         let attempt = || async {
             let now_s = now_s();
             let why = match Material::load(&self.files()) {
-                Ok(material) if self.is_mine(&material) && material.not_after_s > now_s => return Ok(()),
+                Ok(material) if self.names_this_node(&material) && material.not_after_s > now_s => return Ok(()),
                 Ok(_) => "the certificate on the disk has expired, or is another node's".to_owned(),
                 Err(error) => error.to_string(),
             };
@@ -129,11 +129,11 @@ impl Signer {
     /// Renews the certificate when it is time, until `stop` turns true. A new one is loaded at once.
     pub async fn run(self, tls: Arc<NodeTls>, mut stop: watch::Receiver<bool>) {
         describe_counter!("dynamo_tls_renewals_total", "Certificate requests, by outcome");
-        let mut lot = rand::random();
+        let mut jitter = rand::random();
         let mut pauses = PAUSES.with_jitter().build();
         let mut pause = Duration::ZERO;
         loop {
-            let wait = match self.due_in_s(&tls, lot) {
+            let wait = match self.due_in_s(&tls, jitter) {
                 0 => pause,
                 seconds => POLL_INTERVAL.min(Duration::from_secs(seconds)),
             };
@@ -141,13 +141,13 @@ impl Signer {
                 _ = stop.wait_for(|stop| *stop) => return,
                 () = tokio::time::sleep(wait) => {}
             }
-            if self.due_in_s(&tls, lot) > 0 {
+            if self.due_in_s(&tls, jitter) > 0 {
                 continue;
             }
             match self.renew().await {
                 Ok(()) => {
                     counter!("dynamo_tls_renewals_total", "outcome" => "renewed").increment(1);
-                    tls.note(TlsError::Renewal, "");
+                    tls.set_error(TlsError::Renewal, "");
                     let reader = tls.clone();
                     let _ = tokio::task::spawn_blocking(move || reader.reload_files()).await;
                 }
@@ -157,13 +157,13 @@ impl Signer {
                         signer = %self.url,
                         "the certificate could not be renewed, and is good until it expires: {error:#}"
                     );
-                    tls.note(TlsError::Renewal, &format!("the certificate could not be renewed: {error:#}"));
+                    tls.set_error(TlsError::Renewal, &format!("the certificate could not be renewed: {error:#}"));
                 }
             }
-            lot = rand::random();
+            jitter = rand::random();
             // Even a new certificate may be due for renewal: the signer has not switched to the first authority in the
             // bundle yet.
-            if self.due_in_s(&tls, lot) == 0 {
+            if self.due_in_s(&tls, jitter) == 0 {
                 pause = pauses.next().expect("the pauses have no end");
             } else {
                 pauses = PAUSES.with_jitter().build();
@@ -173,25 +173,26 @@ impl Signer {
     }
 
     /// The seconds until the loaded certificate should be renewed.
-    fn due_in_s(&self, tls: &NodeTls, lot: u16) -> u64 {
+    fn due_in_s(&self, tls: &NodeTls, jitter: u16) -> u64 {
         let loaded = tls.loaded.load();
         let material = &loaded.material;
         if material.signed_by != material.trust.first()
-            || !self.listed_hosts().iter().all(|its| material.lists_host(its))
+            || !self.listed_hosts().iter().all(|host| material.lists_host(host))
         {
             return 0;
         }
-        let due_s = due_s((material.not_before_s, material.not_after_s), lot);
+        let due_s = due_s(material.not_before_s, material.not_after_s, jitter);
         u64::try_from(due_s - now_s()).unwrap_or_default()
     }
 
+    /// The hosts in [`HOSTS_FILE`], which may be missing.
     fn listed_hosts(&self) -> Vec<String> {
-        let text = fs::read_to_string(self.url_trust.with_file_name(HOSTS_FILE)).unwrap_or_default();
+        let text = fs::read_to_string(self.signer_trust.with_file_name(HOSTS_FILE)).unwrap_or_default();
         let text = text.replace("{pod}", &self.name.name).replace("{zone}", &self.zone);
         text.split_whitespace().map(str::to_owned).collect()
     }
 
-    fn is_mine(&self, material: &Material) -> bool {
+    fn names_this_node(&self, material: &Material) -> bool {
         material.names.contains(&self.name)
     }
 
@@ -199,9 +200,9 @@ impl Signer {
     async fn renew(&self) -> anyhow::Result<()> {
         let key = KeyPair::generate().context("making a key")?;
         let request = self.request(&key)?;
-        let signed = tokio::time::timeout(TIMEOUT, self.ask(request)).await;
+        let signed = tokio::time::timeout(REQUEST_TIMEOUT, self.send(request)).await;
         let signed = signed.map_err(|_| anyhow!("the signer did not answer in time"))??;
-        self.keep(&key.serialize_pem(), &signed)
+        self.install(&key.serialize_pem(), &signed)
     }
 
     /// The certificate request. The signer decides by the token what it signs. The names in the request are only a
@@ -216,23 +217,24 @@ impl Signer {
     }
 
     /// Sends the request as PEM in a `POST`, with the token. Returns the chain as PEM.
-    async fn ask(&self, request: String) -> anyhow::Result<String> {
+    async fn send(&self, request: String) -> anyhow::Result<String> {
         let host = self.url.host().unwrap_or_default();
         let port = self.url.port_u16().unwrap_or(443);
-        let trust = fs::read(&self.url_trust).with_context(|| self.url_trust.display().to_string())?;
-        let trust = Trust::read(&self.url_trust, &trust)?;
+        let trust = fs::read(&self.signer_trust).with_context(|| self.signer_trust.display().to_string())?;
+        let trust = Trust::read(&self.signer_trust, &trust)?;
         let mut config = client::of_client(&trust, None).map_err(|why| anyhow!("{why}"))?;
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         let config = Arc::new(config);
         // Read each time, because bound tokens are replaced on the disk from time to time.
         let token = fs::read_to_string(&self.token).with_context(|| self.token.display().to_string())?;
         let connector = Connector::new(move || Ok(config.clone()), Dial::Host(None));
-        let bare = host.trim_start_matches('[').trim_end_matches(']');
-        let stream = connector.connect(bare, port).await.map_err(|error| {
+        let unbracketed_host = host.trim_start_matches('[').trim_end_matches(']');
+        let stream = connector.connect(unbracketed_host, port).await.map_err(|error| {
             anyhow!("the signer can't be reached: {}", dynamo_tls::refusal(&error).unwrap_or_else(|| error.to_string()))
         })?;
+
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.context("the signer")?;
-        let driving = tokio::spawn(connection);
+        let connection_task = tokio::spawn(connection);
         let path = self.url.path_and_query().map_or("/", |path| path.as_str());
         let request = Request::post(path)
             .header(HOST, format!("{host}:{port}"))
@@ -243,7 +245,8 @@ impl Signer {
         let response = sender.send_request(request).await.context("the signer was lost")?;
         let status = response.status();
         let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
-        driving.abort();
+        connection_task.abort();
+
         let body = body.map_err(|error| anyhow!("the signer's answer: {error}"))?.to_bytes();
         let text = String::from_utf8_lossy(&body).into_owned();
         match status {
@@ -255,13 +258,13 @@ impl Signer {
     }
 
     /// Checks the new certificate, and replaces the old file.
-    fn keep(&self, key: &str, chain: &str) -> anyhow::Result<()> {
+    fn install(&self, key: &str, chain: &str) -> anyhow::Result<()> {
         let new = self.dir.join(NEW_FILE);
         let failed = || new.display().to_string();
         write(&self.dir, &new, &format!("{key}{chain}")).with_context(failed)?;
         let material =
             Material::load(&self.files_at(NEW_FILE)).context("the certificate from the signer can't be used")?;
-        if !self.is_mine(&material) {
+        if !self.names_this_node(&material) {
             return Err(anyhow!("the signer gave a certificate for {:?}, not for {}", material.names, self.name));
         }
         if let Some(why) = wrong_at(&material, now_s()) {
@@ -276,6 +279,7 @@ impl Signer {
                 self.bundle.display()
             ));
         }
+
         fs::rename(&new, self.dir.join(FILE)).with_context(failed)?;
         File::open(&self.dir).and_then(|dir| dir.sync_all()).with_context(failed)
     }
@@ -289,11 +293,12 @@ fn write(dir: &Path, file: &Path, text: &str) -> io::Result<()> {
     file.sync_all()
 }
 
+/// The host of `host:port`, unless it stands for all addresses.
 fn host_of(address: &str) -> Option<String> {
     let (host, _) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let is_any = host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified());
-    (!host.is_empty() && !is_any).then(|| host.to_owned())
+    if host.is_empty() || is_any { None } else { Some(host.to_owned()) }
 }
 
 #[cfg(test)]
@@ -303,21 +308,25 @@ mod tests {
     #[test]
     fn a_certificate_is_renewed_after_two_thirds_of_its_lifetime_and_not_by_all_at_once() {
         let day = 24 * 3600;
-        let lifetime = (1000, 1000 + 30 * day);
-        assert_eq!(due_s(lifetime, 0), 1000 + 20 * day);
-        let last = due_s(lifetime, u16::MAX);
+        let until = 1000 + 30 * day;
+        assert_eq!(due_s(1000, until, 0), 1000 + 20 * day);
+        let last = due_s(1000, until, u16::MAX);
         assert_eq!(last, 1000 + 20 * day + 30 * day / 20);
-        assert!((0..u16::MAX).step_by(997).all(|lot| (due_s(lifetime, 0)..=last).contains(&due_s(lifetime, lot))));
+        assert!(
+            (0..u16::MAX)
+                .step_by(997)
+                .all(|jitter| (due_s(1000, until, 0)..=last).contains(&due_s(1000, until, jitter)))
+        );
         // This is long before it expires, so there is time for more attempts.
-        assert!(lifetime.1 - last > 8 * day);
+        assert!(until - last > 8 * day);
     }
 
     #[test]
     fn a_lifetime_that_makes_no_sense_is_over_and_none_overflows() {
-        assert_eq!(due_s((500, 400), 7), 500);
-        assert_eq!(due_s((500, 500), u16::MAX), 500);
+        assert_eq!(due_s(500, 400, 7), 500);
+        assert_eq!(due_s(500, 500, u16::MAX), 500);
         let four_thousand = 4096 * 366 * 24 * 3600;
-        assert!(due_s((0, four_thousand), u16::MAX) < four_thousand);
+        assert!(due_s(0, four_thousand, u16::MAX) < four_thousand);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use tonic::Status;
 use super::{NodeTls, Socket};
 
 /// A connection that has not finished the handshake by then is no client of ours.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a refused caller may take to read the reason.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
@@ -29,15 +29,15 @@ impl TlsPeer {
     ///
     /// # Errors
     /// The certificate belongs to another node.
-    pub fn check(&self, cluster: &str, says: NodeId) -> Result<(), Status> {
+    pub fn check(&self, cluster: &str, claimed: NodeId) -> Result<(), Status> {
         let Some(names) = &self.names else { return Ok(()) };
-        let is_it = |name: &str| NodeId::initial(cluster, name) == says;
-        if names.iter().any(|name| name.is_node(cluster, is_it)) {
+        let is_claimed = |name: &str| NodeId::initial(cluster, name) == claimed;
+        if names.iter().any(|name| name.is_node(cluster, is_claimed)) {
             return Ok(());
         }
-        let shown: Vec<String> = names.iter().map(Name::to_string).collect();
+        let names: Vec<String> = names.iter().map(Name::to_string).collect();
         Err(Status::failed_precondition(format!(
-            "the caller says that it is node {says} of cluster {cluster:?}, and shows a certificate for {shown:?}: \
+            "the caller says that it is node {claimed} of cluster {cluster:?}, and shows a certificate for {names:?}: \
              nothing was exchanged; give each node a certificate of its own name"
         )))
     }
@@ -87,9 +87,9 @@ impl Acceptor {
         Self { config: Arc::new(config), nodes_of: None, on_refusal: None }
     }
 
-    /// `note` gets the address of each caller with which the credentials did not fit.
-    pub fn on_refusal(self, note: impl Fn(Option<SocketAddr>) + Send + Sync + 'static) -> Self {
-        Self { on_refusal: Some(Arc::new(note)), ..self }
+    /// `callback` gets the address of each caller with which the credentials did not fit.
+    pub fn on_refusal(self, callback: impl Fn(Option<SocketAddr>) + Send + Sync + 'static) -> Self {
+        Self { on_refusal: Some(Arc::new(callback)), ..self }
     }
 
     /// Does the handshake. Returns the connection inside TLS, and its caller.
@@ -98,32 +98,34 @@ impl Acceptor {
     /// Why the connection was not accepted.
     pub async fn accept(&self, stream: TcpStream) -> Result<(Socket, TlsPeer), NotIn> {
         let address = stream.peer_addr().ok();
-        let accepted = self.shake(stream, address).await;
-        if let (Err(NotIn::Refused(_)), Some(note)) = (&accepted, &self.on_refusal) {
-            note(address);
+        let accepted = self.handshake(stream, address).await;
+        if let (Err(NotIn::Refused(_)), Some(callback)) = (&accepted, &self.on_refusal) {
+            callback(address);
         }
         accepted
     }
 
-    async fn shake(&self, stream: TcpStream, address: Option<SocketAddr>) -> Result<(Socket, TlsPeer), NotIn> {
-        let shaking = TlsAcceptor::from((self.config)()).accept(stream).into_fallible();
-        let shaken = tokio::time::timeout(TIMEOUT, shaking).await;
-        let shaken = shaken.map_err(|_| NotIn::Left("no handshake in time".to_owned()))?;
-        let stream = match shaken {
+    async fn handshake(&self, stream: TcpStream, address: Option<SocketAddr>) -> Result<(Socket, TlsPeer), NotIn> {
+        let accepting = TlsAcceptor::from((self.config)()).accept(stream).into_fallible();
+        let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, accepting).await;
+        let accepted = accepted.map_err(|_| NotIn::Left("no handshake in time".to_owned()))?;
+        let stream = match accepted {
             Ok(stream) => stream,
             Err((error, stream)) => {
-                part(stream).await;
-                let left = || NotIn::Left(error.to_string());
-                return Err(dynamo_tls::refusal(&error).map_or_else(left, NotIn::Refused));
+                close_gracefully(stream).await;
+                let gone = || NotIn::Left(error.to_string());
+                return Err(dynamo_tls::refusal(&error).map_or_else(gone, NotIn::Refused));
             }
         };
-        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let names: Arc<[Name]> = shown.map(names_of).unwrap_or_default().into();
+
+        let (_, session) = stream.get_ref();
+        let certificate = session.peer_certificates().and_then(|chain| chain.first());
+        let names: Arc<[Name]> = certificate.map(names_of).unwrap_or_default().into();
         if let Some(cluster) = &self.nodes_of
             && !names.iter().any(|name| name.is_node(cluster, |_| true))
         {
-            let shown: Vec<String> = names.iter().map(Name::to_string).collect();
-            let why = format!("a certificate for {shown:?} does not belong to a node of cluster {cluster:?}");
+            let names: Vec<String> = names.iter().map(Name::to_string).collect();
+            let why = format!("a certificate for {names:?} does not belong to a node of cluster {cluster:?}");
             return Err(NotIn::Refused(why));
         }
         Ok((Socket::Tls(Box::new(stream.into())), TlsPeer { names: Some(names), address }))
@@ -133,7 +135,7 @@ impl Acceptor {
 /// Closes the connection so that the caller learns the reason. Its handshake ends before ours, so it may already have
 /// sent its first request. If the connection were closed with unread data, it would be reset, and the alert with the
 /// reason would be lost.
-async fn part(mut stream: TcpStream) {
+async fn close_gracefully(mut stream: TcpStream) {
     let closing = async {
         stream.shutdown().await?;
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await

@@ -220,6 +220,7 @@ fn a_profile_that_can_t_be_followed_leads_to_no_other_identity() {
         ("role_arn = a\nsource_profile = b\n[profile b]\nrole_arn = b\nsource_profile = work", "leads back to it"),
         ("role_arn = reader\ncredential_source = Environment", "Set the variables for it"),
         ("role_arn = reader\ncredential_source = Laptop", "unknown credential_source"),
+        ("role_arn = a\nsource_profile = b\n[profile b]\nsso_role_name = b\nsso_session = c", "[sso-session c]"),
     ] {
         user.write(".aws/config", format!("[profile work]\n{config}\n"));
         user.with("AWS_PROFILE", "work").refused(BACKUP, says);

@@ -98,7 +98,8 @@ mod tests {
         let error = probe_for(&format!("{base}/starting"), short).await.unwrap_err().to_string();
         assert!(error.contains("503") && error.contains("starting"), "{error}");
         assert!(probe_for(&format!("{base}/nothing"), short).await.unwrap_err().to_string().contains("404"));
-        let error = probe_for("http://127.0.0.1:1/readyz", short).await.unwrap_err().to_string();
+        let closed = format!("http://{}/readyz", dynamo_test_support::ports::reserve());
+        let error = probe_for(&closed, short).await.unwrap_err().to_string();
         assert!(error.contains("connecting"), "{error}");
     }
 

@@ -225,6 +225,9 @@ impl ProfileChain<'_> {
     fn sso(&self, profile: &AwsProfile) -> Result<Source, Error> {
         let session_name = profile.get("SSO_SESSION");
         let session = session_name.as_ref().and_then(|name| profile.section("sso-session", name));
+        if let (Some(name), None) = (&session_name, session) {
+            return Err(invalid(profile, &format!("has an unknown sso_session. Add the section [sso-session {name}]")));
+        }
         let session_setting = |name: &str| match session.and_then(|session| session.get(name)) {
             Some(value) => Ok(value.clone()),
             None => required(profile, name),

@@ -90,7 +90,9 @@ async fn damaged_files_are_read_or_refused() {
     let table = TableDefinition { items: paths.to_vec(), ..read(SERVICE, 0).unwrap().tables.remove(0) };
     for sample in stored.iter().map(String::as_str).chain([SERVICE, &table.manifest("shop")]) {
         let accepted = (0..SEEDS).filter(|seed| read(sample, *seed).is_ok()).count();
-        assert!(accepted < SEEDS as usize, "{sample}");
+        // A file of items defines no table, and its damage is found only when it is imported.
+        let has_only_items = read(sample, 0).is_ok_and(|definitions| definitions.tables.is_empty());
+        assert!(has_only_items || accepted < SEEDS as usize, "{sample}");
     }
     for sample in ITEMS {
         let mut counts = Vec::new();

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use dynamo_client::{Client, Code};
+use dynamo_dynamodb_client::DynamoDb;
 use dynamo_dynamodb_server::Operation;
 use dynamo_process::signals::Stop;
 use dynamo_wire::v1;

@@ -2,6 +2,7 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use dynamo_dynamodb_client::{DynamoDb, Error};
 use dynamo_dynamodb_server::Operation;
 use dynamo_load_generator::{
     RequestError,
@@ -64,7 +65,7 @@ impl Store for TableStore {
 
 fn request_error(error: CallError) -> RequestError {
     let code = match &error.0 {
-        dynamo_copy_and_trigger::Error::Api { name, .. } => name.clone(),
+        Error::Api { name, .. } => name.clone(),
         _ => "Unreachable".to_owned(),
     };
     RequestError { code, message: Failure::from(error).message().to_owned() }

@@ -81,7 +81,7 @@ pub(super) async fn run<W: Future<Output = ()> + Send + 'static>(
     }
     read.map_err(|error| {
         if error.get_ref().is_some_and(|why| why.is::<NotText>()) {
-            Failure::usage(format!("the input can't be used: {error}. Nothing was read from it"))
+            Failure::usage(format!("the input can't be read to its end: {error}"))
         } else {
             Failure::file("can't read the input to its end", &error)
         }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use dynamo_store::engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
+use dynamo_engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
 use dynamo_test_cluster::{
     nodes::Nodes,
     released::{

@@ -70,7 +70,7 @@ impl Drop for Soak {
         for disk in self.disks.iter().filter(|_| std::thread::panicking()) {
             let log = std::fs::read_to_string(disk.join("log")).unwrap_or_default();
             log.lines()
-                .filter(|line| line.contains("dynamo_store") || line.contains("ERROR"))
+                .filter(|line| ["dynamo_store", "dynamo_engine", "ERROR"].iter().any(|word| line.contains(word)))
                 .for_each(|line| println!("{line}"));
         }
     }

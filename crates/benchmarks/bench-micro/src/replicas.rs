@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
+use dynamo_engine::MemoryEngine;
 use dynamo_item::{Error, Request, Response, codec::Codec};
 use dynamo_maintenance::{Kept, Limits, Maintenance};
 use dynamo_merkle::Shape;
 use dynamo_ring::{NodeId, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_store::{
-    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError, engine::MemoryEngine,
-    tables::TableOutcome,
+    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError, tables::TableOutcome,
 };
 use dynamo_table_replication::{
     ClockReading, Effect, Fitness, Settings, Tables,

@@ -3,13 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use dynamo_engine::MemoryEngine;
 use dynamo_files::{Readers, write_atomically};
 use dynamo_maintenance::Started;
 use dynamo_ring::NodeId;
-use dynamo_store::{
-    DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
-    engine::MemoryEngine,
-};
+use dynamo_store::{DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings};
 
 use crate::{
     config::{Config, DurabilityKind, EngineKind},

@@ -12,13 +12,13 @@ use std::{
     },
 };
 
+use dynamo_engine::{Batch, Engine, EngineError, Scan, Space};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
 use tracing::{error, info, warn};
 
 use crate::{
     counters::{self, Counters, Totals},
-    engine::{Batch, Engine, EngineError, Scan, Space},
     epochs::{self, Epochs},
     error::StoreError,
     fences::Fences,

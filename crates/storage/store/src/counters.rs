@@ -10,9 +10,8 @@ use std::{
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use dynamo_engine::{Batch, EngineError, Page, Reading, Scan, Space};
 use dynamo_ring::NodeId;
-
-use crate::engine::{Batch, EngineError, Page, Reading, Scan, Space};
 
 pub(crate) const TOTALS_KEY: &[u8] = b"store/totals";
 const HINTS_PREFIX: &[u8] = b"store/hints/";

@@ -8,8 +8,7 @@
 //! its newer dots had left the node. So the node mints nothing more under a key epoch below the watermark.
 
 use bytes::Bytes;
-
-use crate::engine::{Batch, EngineError, Reading, Space};
+use dynamo_engine::{Batch, EngineError, Reading, Space};
 
 pub(crate) const KEY: &[u8] = b"store/epochs";
 /// Key epochs to reserve at a time. Each reservation costs one extra sync.

@@ -2,7 +2,9 @@
 
 use std::{io, path::PathBuf};
 
-use crate::{engine::EngineError, key::RecordKey};
+use dynamo_engine::EngineError;
+
+use crate::key::RecordKey;
 
 /// Why an operation, or the opening of a store, failed.
 #[derive(Clone, Debug, thiserror::Error)]

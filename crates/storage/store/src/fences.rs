@@ -13,12 +13,10 @@ use std::{
 };
 
 use bytes::Bytes;
+use dynamo_engine::{Batch, EngineError, Page, Reading, Scan, Space};
 use dynamo_ring::Partition;
 
-use crate::{
-    engine::{Batch, EngineError, Page, Reading, Scan, Space},
-    per_partition::PerPartition,
-};
+use crate::per_partition::PerPartition;
 
 const PREFIX: &[u8] = b"store/fence/";
 /// This key does not begin with the prefix of the fences.

@@ -1,8 +1,7 @@
-//! What a node stores on its disk: replicas, hints and book-keeping.
+//! What a node stores on its disk: replicas, hints and book-keeping. The ordered map below is [`dynamo_engine`].
 //!
 //! | module | what it does |
 //! | --- | --- |
-//! | [`engine`] | the ordered map under everything, on disk or in memory |
 //! | [`key`], [`record`] | the layout on disk |
 //! | [`apply`] | the read-modify-write of a record (§4.4), as pure functions |
 //! | `plan` | turns operations into one atomic batch |
@@ -24,7 +23,7 @@ pub mod apply;
 mod core;
 pub mod counters;
 mod directory;
-pub mod engine;
+
 pub mod epochs;
 mod error;
 mod facts;

@@ -6,11 +6,11 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
+use dynamo_engine::{Engine, EngineError};
 use parking_lot::Mutex;
 
 use crate::{
     counters::Counters,
-    engine::{Engine, EngineError},
     fences::Fences,
     per_partition::PerPartition,
     tables::{history::History, state::TableStates},

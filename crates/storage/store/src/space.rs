@@ -28,8 +28,5 @@ impl<F: FnMut() -> io::Result<u64> + Send + 'static> SpaceProbe for F {
 /// Asks the file system on which `path` is.
 pub fn disk_probe(path: &Path) -> impl SpaceProbe + use<> {
     let path = path.to_path_buf();
-    move || {
-        let about = rustix::fs::statvfs(&path)?;
-        Ok(about.f_bavail.saturating_mul(about.f_frsize))
-    }
+    move || dynamo_engine::free_bytes(&path)
 }

@@ -11,11 +11,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_store::{
-    Room,
-    engine::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space},
-    tables::HistoryInMemory,
-};
+use dynamo_engine::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
+use dynamo_store::{Room, tables::HistoryInMemory};
 use parking_lot::Mutex;
 
 use crate::chance::Chance;

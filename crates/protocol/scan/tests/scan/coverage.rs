@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use dynamo_bucket_requests::Standing;
-use dynamo_store::{
-    Core, CoreSettings, Identity, LEAF_NOTES, OpenFacts,
-    engine::{Batch, Engine, MemoryEngine, Space},
-};
+use dynamo_engine::{Batch, Engine, MemoryEngine, Space};
+use dynamo_store::{Core, CoreSettings, Identity, LEAF_NOTES, OpenFacts};
 use dynamo_wire::v1::{Coverage, ErrorCode};
 
 use super::*;

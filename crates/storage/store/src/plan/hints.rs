@@ -1,12 +1,12 @@
 //! Operations on hints (§4.6): remember that another replica misses a record, and delete a hint that was delivered.
 
 use bytes::Bytes;
+use dynamo_engine::Space;
 use dynamo_ring::NodeId;
 
 use super::{Planner, apply_error, decode};
 use crate::{
     apply,
-    engine::Space,
     error::StoreError,
     key::{RecordKey, hint_key},
     record::Record,

@@ -15,6 +15,7 @@ mod upkeep;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use dynamo_engine::{Batch, Space};
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::Minter;
 
@@ -23,7 +24,6 @@ pub use self::sweeps::Sweeps;
 use crate::{
     apply::{self, ApplyError, MergeInput, WriteInput},
     counters::Totals,
-    engine::{Batch, Space},
     epochs::Epochs,
     error::StoreError,
     fences::{fence_key, fence_value, watermark_key},

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use dynamo_engine::{EngineError, Scan, Space};
 use dynamo_merkle::Tree;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::{Actor, DecodeError, SiblingSet};
@@ -15,7 +16,6 @@ use dynamo_version::{Actor, DecodeError, SiblingSet};
 use super::{Planner, apply_error};
 use crate::{
     apply::{self, ApplyError},
-    engine::{EngineError, Scan, Space},
     error::StoreError,
     key::{RecordKey, hint_key, leaf_range, partition_prefix, tree_hash},
     record::{Head, Record, RecordError},

@@ -7,13 +7,13 @@ mod records;
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 
 use bytes::Bytes;
+use dynamo_engine::{EngineError, Reading, Scan, Space};
 use dynamo_ring::{NodeId, Partition};
 use dynamo_version::{Mode, SiblingSet};
 pub use range::RangeRead;
 
 use crate::{
     counters::Totals,
-    engine::{EngineError, Reading, Scan, Space},
     error::StoreError,
     key::{RecordKey, hint_key, partition_of_hint, split_hint_key, target_partition_prefix, target_prefix},
     live::Live,

@@ -1,12 +1,12 @@
 //! Reads a range of a partition's keys from the records and from the hints for all targets.
 
 use bytes::Bytes;
+use dynamo_engine::{EngineError, Reading, Scan, Space};
 use dynamo_ring::Partition;
 
 use super::{damaged_key, records::count_corrupt};
 use crate::{
     counters::{Counters, Totals},
-    engine::{EngineError, Reading, Scan, Space},
     error::StoreError,
     key::{ENCODED_BYTES_MAX, RecordKey, partition_prefix, target_prefix},
     plan::corrupt,

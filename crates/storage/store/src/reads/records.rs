@@ -4,13 +4,13 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use dynamo_engine::{Reading, Scan, Space};
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
 
 use super::{damaged_key, own};
 use crate::{
     counters::Counters,
-    engine::{Reading, Scan, Space},
     error::StoreError,
     key::{RecordKey, leaf_range, partition_prefix},
     plan::{corrupt, decode},

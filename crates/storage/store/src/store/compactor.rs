@@ -14,6 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use dynamo_engine::{Allowance, Compacted, EngineError, Files, FjallEngine, Pace};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
@@ -23,11 +24,7 @@ use super::{
     headroom::{Headroom, book_keeping_bytes},
     peak::Peak,
 };
-use crate::{
-    counters::DiskState,
-    directory::DataDir,
-    engine::{Allowance, Compacted, EngineError, Files, FjallEngine, Pace},
-};
+use crate::{counters::DiskState, directory::DataDir};
 
 const TICK: Duration = Duration::from_millis(100);
 /// A compaction has to free at least this much, and a sixteenth of what it rewrites.

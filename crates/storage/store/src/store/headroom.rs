@@ -11,8 +11,10 @@
 
 use std::io;
 
+use dynamo_engine::Needs;
+
 use super::Shared;
-use crate::{engine::Needs, space::Room};
+use crate::space::Room;
 
 /// The end of the reserve is an eighth of it, but no more than this.
 const BOOK_KEEPING_BYTES_MAX: u64 = 32 << 20;

@@ -6,10 +6,10 @@ use std::{
     time::Duration,
 };
 
+use dynamo_engine::{Allowance, EngineError, FjallEngine, Pace};
 use tracing::warn;
 
 use super::{Shared, headroom::book_keeping_bytes};
-use crate::engine::{Allowance, EngineError, FjallEngine, Pace};
 
 /// The deepest drain takes hours. The second thread keeps the levels above it small meanwhile.
 pub(super) const DRAINING_THREADS: usize = 2;

@@ -4,7 +4,7 @@
 //! The threads:
 //!
 //! - One applies operations: it makes one batch of all that wait, and commits it.
-//! - With many processors, one [commits](crate::engine::Pipeline) the batches of tables meanwhile.
+//! - With many processors, one [commits](dynamo_engine::Pipeline) the batches of tables meanwhile.
 //! - One syncs the disk. Meanwhile more batches are applied, and the next sync covers them all. If the disk is fast
 //!   and every operation waits for it, the applying thread syncs by itself.
 //! - A few read, and more while reads wait for the disk. One more takes the reads that meet many deleted keys.
@@ -39,6 +39,7 @@ use std::{
 
 use bytes::Bytes;
 pub use compactor::{CompactionPhase, CompactionStatus};
+use dynamo_engine::{EngineStats, FjallEngine, Reading, RecordCacheStats, Space};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use flume::{Sender, TrySendError};
@@ -49,7 +50,6 @@ use parking_lot::Mutex;
 use crate::{
     counters::Counters,
     directory::DataDir,
-    engine::{EngineStats, FjallEngine, Reading, RecentStats, Space},
     error::StoreError,
     highwater::HighWaterFile,
     key::ENCODED_BYTES_MAX,
@@ -278,7 +278,7 @@ impl<C: Completion> Store<C> {
     }
 
     /// Figures of the records that are kept in memory. Never waits.
-    pub fn recent(&self) -> RecentStats {
+    pub fn recent(&self) -> RecordCacheStats {
         self.shared.live.engine.recent()
     }
 

@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use dynamo_engine::{Engine, FjallEngine, FjallSettings, MemoryEngine, Pipeline, RecordCache, clear_unfinished};
 use dynamo_merkle::Shape;
 use flume::bounded;
 use parking_lot::Mutex;
@@ -28,9 +29,9 @@ use super::{
 use crate::{
     core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, check_shape},
     directory::DataDir,
-    engine::{Engine, FjallEngine, FjallSettings, MemoryEngine, Pipeline, Recent, clear_unfinished},
     error::StoreError,
     highwater::{HighWater, HighWaterFile},
+    record,
     space::{SpaceProbe, disk_probe},
     tables::history::HistoryFolder,
 };
@@ -171,9 +172,9 @@ impl<C: Completion> Store<C> {
         let cached: Arc<dyn Engine> = if settings.has_many_processors() {
             let pipeline =
                 Pipeline::new(engine.clone()).map_err(|error| StoreError::opening(dir.path(), error.into()))?;
-            Arc::new(Recent::of_records(pipeline, settings.records_bytes))
+            Arc::new(RecordCache::new(pipeline, settings.records_bytes).keeping_only(record::is_intact))
         } else {
-            Arc::new(Recent::of_records(engine.clone(), settings.records_bytes))
+            Arc::new(RecordCache::new(engine.clone(), settings.records_bytes).keeping_only(record::is_intact))
         };
         start(cached, Some((Arc::new(dir), engine)), file, settings, identity, Box::new(probe))
     }

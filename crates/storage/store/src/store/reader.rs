@@ -15,10 +15,11 @@ use std::{
     time::Duration,
 };
 
+use dynamo_engine::Effort;
 use flume::{Receiver, Sender};
 
 use super::{Completion, OpOutcome, Read, ReadRequest, Shared};
-use crate::{engine::Effort, error::StoreError, reads::answer};
+use crate::{error::StoreError, reads::answer};
 
 /// The helpers of one reading thread.
 const HELPERS_MAX: usize = 7;

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use dynamo_engine::{EngineError, FjallEngine};
 use flume::{Receiver, RecvTimeoutError, Sender};
 use tracing::{error, info, warn};
 
@@ -21,7 +22,6 @@ use super::{
 use crate::{
     core::{Core, Uncommitted},
     counters::DiskState,
-    engine::{EngineError, FjallEngine},
     error::StoreError,
     highwater::HighWater,
     plan::Bounds,

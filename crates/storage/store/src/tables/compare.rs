@@ -7,18 +7,18 @@
 use std::{collections::BTreeSet, ops::Range, sync::atomic::Ordering};
 
 use bytes::Bytes;
+use dynamo_engine::{Page, Reading, Scan, Space};
 use dynamo_item::{
     Count, Error, TableId,
     random_seek::{Probe, RandomSeek},
 };
 use dynamo_merkle::entry_sum;
 
-use super::{Change, Chunk, Detail, Difference, Extent, Failure, ScrubFrom, checked, history, layout};
+use super::{Change, Chunk, Detail, Difference, Extent, Failure, ItemRecord, ScrubFrom, checked, history, layout};
 use crate::{
-    engine::{Page, Reading, Scan, Space},
     key::{ENCODED_BYTES_MAX, tree_hash},
     live::Live,
-    record::{Head, Record},
+    record::Head,
 };
 
 const CHUNK_ITEMS: usize = 2048;
@@ -55,7 +55,7 @@ impl Reader<'_> {
         let mut bytes = 0;
         let end = self.walk(leaves, after, None, |storage_key, stored| {
             bytes += storage_key.len() + stored.len();
-            let sum = Record::decode(storage_key, stored)
+            let sum = ItemRecord::decode(storage_key, stored)
                 .map_or(0, |record| entry_sum(tree_hash(storage_key), record.digest));
             items.push((Bytes::copy_from_slice(storage_key), sum));
             Ok(items.len() < CHUNK_ITEMS && bytes < CHUNK_BYTES)
@@ -75,8 +75,8 @@ impl Reader<'_> {
             let head = Head::decode(storage_key, &stored).map_err(|_| Failure::Damaged(storage_key.clone()))?;
             if !unmatched.remove(&entry_sum(tree_hash(storage_key), head.digest)) {
                 bytes += storage_key.len() + stored.len();
-                let Record { set, digest, .. } = checked(storage_key, stored)?;
-                changes.push(Change { storage_key: storage_key.clone(), record: Some((set, digest)) });
+                let record = checked(storage_key, stored)?;
+                changes.push(Change { storage_key: storage_key.clone(), record: Some(record.into_parts()) });
             }
             Ok(changes.len() < CHUNK_ITEMS && bytes < CHUNK_BYTES)
         })?;
@@ -102,8 +102,7 @@ impl Reader<'_> {
             }
             let record =
                 self.engine.get(Space::Data, storage_key)?.map(|stored| checked(storage_key, stored)).transpose()?;
-            let change =
-                Change { storage_key: storage_key.clone(), record: record.map(|record| (record.set, record.digest)) };
+            let change = Change { storage_key: storage_key.clone(), record: record.map(ItemRecord::into_parts) };
             read.items += 1;
             read.bytes += change.bytes() as u64;
             difference.changes.push(change);

@@ -11,6 +11,7 @@
 
 mod compare;
 pub(crate) mod history;
+mod item_record;
 pub(crate) mod layout;
 pub(crate) mod quarantine;
 mod query;
@@ -18,22 +19,19 @@ pub(crate) mod state;
 pub(crate) mod undo;
 
 use bytes::Bytes;
+use dynamo_engine::{EngineError, Reading, Space};
 use dynamo_item::{
     Action, Ballot, Count, Error, Evaluate, Item, LogPosition, PartitionRun, Request, Response, TableId, WallClock,
     log, struct_codec,
     transaction::{Lock, Pending},
 };
 pub use history::{HistoryCursor, HistoryFiles, HistoryInMemory, HistoryPage, Transition};
+pub(crate) use item_record::ItemRecord;
 pub use layout::key_at;
 pub use quarantine::QuarantinedItem;
 pub use state::ReplicaState;
 
-use crate::{
-    Room, StoreError,
-    engine::{EngineError, Reading, Space},
-    live::Live,
-    record::Record,
-};
+use crate::{Room, StoreError, live::Live};
 
 /// A change of one partition's tables.
 #[derive(Clone, Debug)]
@@ -395,8 +393,8 @@ impl From<Error> for Failure {
     }
 }
 
-pub(crate) fn checked(storage_key: &Bytes, stored: Bytes) -> Result<Record, Failure> {
-    Record::decode(storage_key, stored).map_err(|_| Failure::Damaged(storage_key.clone()))
+pub(crate) fn checked(storage_key: &Bytes, stored: Bytes) -> Result<ItemRecord, Failure> {
+    ItemRecord::decode(storage_key, stored).map_err(|_| Failure::Damaged(storage_key.clone()))
 }
 
 /// Adds the partition's present state to a result.
@@ -446,8 +444,9 @@ pub(crate) fn at_hand(live: &Live, partition: u16, read: &TableRead) -> Option<R
         _ if live.tables.may_block(request) => return None,
         Action::Get(key) => {
             let storage_key = layout::storage_key(partition, request.table, key);
-            let record = Record::decode_checked(&storage_key, live.engine.at_hand(Space::Data, &storage_key)?).ok()?;
-            Ok(Response::Item(Some(Item::from_record(record.set).ok()?)))
+            let record =
+                ItemRecord::decode_unverified(&storage_key, live.engine.at_hand(Space::Data, &storage_key)?).ok()?;
+            Ok(Response::Item(Some(Item::from_record(record.body).ok()?)))
         }
         Action::Count | Action::CountAll => query::serve(&*live.engine, live, request),
         _ => return None,

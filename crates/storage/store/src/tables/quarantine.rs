@@ -4,15 +4,11 @@
 //! and removes each with [`Op::PutMeta`](crate::Op::PutMeta).
 
 use bytes::Bytes;
+use dynamo_engine::{Reading, Scan, Space};
 use dynamo_item::{Item, Key, TableId};
 
-use super::layout;
-use crate::{
-    StoreError,
-    engine::{Reading, Scan, Space},
-    plan::node_meta_key,
-    record::Record,
-};
+use super::{ItemRecord, layout};
+use crate::{StoreError, plan::node_meta_key};
 
 const PREFIX: &[u8] = b"aside/";
 
@@ -31,7 +27,7 @@ pub(crate) fn place_of(storage_key: &[u8]) -> Bytes {
 }
 
 pub(crate) fn item_in(storage_key: &[u8], stored: Bytes) -> Option<Item> {
-    Item::from_record(Record::decode(storage_key, stored).ok()?.set).ok()
+    Item::from_record(ItemRecord::decode(storage_key, stored).ok()?.body).ok()
 }
 
 pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<QuarantinedItem>, StoreError> {

@@ -1,13 +1,11 @@
 //! Reads items for clients: one item, a range of a partition key or of a local index, or a page of a table.
 
 use bytes::Bytes;
+use dynamo_engine::{Page, Reading, Scan, Space};
 use dynamo_item::{Action, Error, Item, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, transaction::Locked};
 
 use super::{Failure, checked, layout};
-use crate::{
-    engine::{Page, Reading, Scan, Space},
-    live::Live,
-};
+use crate::live::Live;
 
 /// Entries of an index to read at a time.
 const INDEX_PAGE: usize = 128;
@@ -71,7 +69,7 @@ fn get(engine: &dyn Reading, storage_key: &Bytes) -> Result<Option<Item>, Failur
 }
 
 fn item_of(storage_key: &Bytes, stored: Bytes) -> Result<Item, Failure> {
-    Ok(Item::from_record(checked(storage_key, stored)?.set)?)
+    Ok(Item::from_record(checked(storage_key, stored)?.body)?)
 }
 
 fn items_of(page: Page) -> Result<Response, Failure> {

@@ -10,16 +10,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use dynamo_engine::{EngineError, Reading, Scan, Space};
 use dynamo_item::{Ballot, Count, Error, LogPosition, PartitionRun, Request, TableId, codec::Codec};
 use dynamo_ring::Partition;
 use parking_lot::{Mutex, MutexGuard};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::undo;
-use crate::{
-    engine::{EngineError, Reading, Scan, Space},
-    per_partition::PerPartition,
-};
+use crate::per_partition::PerPartition;
 
 /// Followed by the partition for its state, and also by a table for that table's count.
 const PREFIX: &[u8] = b"tables/";

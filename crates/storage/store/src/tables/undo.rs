@@ -9,13 +9,10 @@
 //! `complete` moves on, however many there are.
 
 use bytes::Bytes;
+use dynamo_engine::{EngineError, Reading, Scan, Space};
 use dynamo_item::{LogPosition, codec::Codec};
 
-use super::Change;
-use crate::{
-    engine::{EngineError, Reading, Scan, Space},
-    record::Record,
-};
+use super::{Change, ItemRecord};
 
 const PREFIX: &[u8] = b"undo/";
 
@@ -33,9 +30,13 @@ pub(crate) fn back_to(partition: u16, complete: LogPosition) -> Vec<u8> {
 
 /// The change that restores an undo record. A damaged one gives a damaged item, which is never taken for a missing one.
 pub(crate) fn change_back(storage_key: Bytes, saved: Bytes) -> Change {
-    let decode =
-        || Record::decode(&storage_key, saved.clone()).map_or((Bytes::new(), 0), |record| (record.set, record.digest));
-    Change { record: (!saved.is_empty()).then(decode), storage_key }
+    if saved.is_empty() {
+        return Change { storage_key, record: None };
+    }
+    // No body has the digest 0, so the restored record fails its check.
+    let damaged = ItemRecord { body: Bytes::new(), digest: 0 };
+    let record = ItemRecord::decode(&storage_key, saved).unwrap_or(damaged);
+    Change { storage_key, record: Some(record.into_parts()) }
 }
 
 /// The partitions that have undo records.

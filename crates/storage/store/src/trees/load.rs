@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use dynamo_engine::{Batch, EngineError, Reading, Scan, Space};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
 
 use super::notes::{NOTES_PREFIX, Notes, PageId, decode_note, decode_page, put_page};
 use crate::{
-    engine::{Batch, EngineError, Reading, Scan, Space},
     key::{partition_prefix, tree_hash},
     record::{Head, RecordError},
 };

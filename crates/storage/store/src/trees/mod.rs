@@ -5,7 +5,7 @@
 //! readers see the changed tree once the batch is committed. So the trees always match the records, even after a
 //! crash. An opening loads the leaves ([`load`]), and rebuilds trees that can't be read.
 //!
-//! A tree covers the records of [`Space::Data`](crate::engine::Space::Data), tombstones included, by the digests in
+//! A tree covers the records of [`Space::Data`](dynamo_engine::Space::Data), tombstones included, by the digests in
 //! their heads. If a record's head is damaged later, the tree still counts the record. A rebuilt tree does not.
 
 pub(crate) mod load;

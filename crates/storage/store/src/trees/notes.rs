@@ -16,11 +16,11 @@ use std::{
 };
 
 use bytes::Bytes;
+use dynamo_engine::{Batch, Space};
 use dynamo_ring::Partition;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Trees, plan::PlannedLeaves};
-use crate::engine::{Batch, Space};
 
 /// Leaves in a page. A tree of the least depth has fewer.
 const PAGE_LEAVES: u32 = 256;

@@ -6,10 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use dynamo_engine::{Allowance, Batch, Engine, FjallEngine, FjallSettings, Pace, Space};
 use dynamo_ring::Partition;
 use dynamo_store::{
     CompactionPhase, DataDir, DiskState, Op, RecordKey, Settings, SpaceProbe, Store, StoreError, disk_probe,
-    engine::{Allowance, Batch, Engine, FjallEngine, FjallSettings, Pace, Space},
 };
 use dynamo_test_support::processes::{order, run_to_end, this_test};
 use dynamo_version::Causality;

@@ -4,9 +4,9 @@ use dynamo_test_long::long;
 
 use crate::support::*;
 use bytes::Bytes;
+use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
-use dynamo_store::engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
 use dynamo_store::{Core, CoreSettings, OpOutcome, OpenFacts, Opened, StoreError, tree_hash};
 use std::sync::Arc;
 

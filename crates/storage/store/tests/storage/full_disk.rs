@@ -10,7 +10,8 @@ use std::{
     time::Duration,
 };
 
-use dynamo_store::{Completion, DataDir, DiskState, Op, Settings, Store, StoreError, engine::MemoryEngine};
+use dynamo_engine::MemoryEngine;
+use dynamo_store::{Completion, DataDir, DiskState, Op, Settings, Store, StoreError};
 use dynamo_version::Causality;
 
 use crate::support::*;

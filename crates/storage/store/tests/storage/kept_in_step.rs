@@ -5,11 +5,11 @@ use dynamo_test_long::long;
 
 use crate::support::*;
 use bytes::Bytes;
-use dynamo_merkle::{Shape, Tree};
-use dynamo_ring::{NodeId, Partition};
-use dynamo_store::engine::{
+use dynamo_engine::{
     Batch, Engine, EngineError, EngineStats, FjallEngine, FjallSettings, MemoryEngine, Page, Reading, Scan, Space,
 };
+use dynamo_merkle::{Shape, Tree};
+use dynamo_ring::{NodeId, Partition};
 use dynamo_store::record::{HEAD_BYTES, Head, Record};
 use dynamo_store::{
     Core, CoreSettings, HighWater, HintCount, Op, OpOutcome, OpenFacts, Read, RecordKey, StoreError, tree_hash,

@@ -2,7 +2,8 @@
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use dynamo_store::{Applied, Completion, OpOutcome, Settings, Store, StoreError, engine::MemoryEngine};
+use dynamo_engine::MemoryEngine;
+use dynamo_store::{Applied, Completion, OpOutcome, Settings, Store, StoreError};
 
 use crate::support::*;
 

@@ -299,26 +299,6 @@ fn a_file_that_is_missing_is_noticed() {
     }
 }
 
-/// The records are flushed and the large values are not. The store's last commit is then there, without its value.
-#[test]
-fn a_cut_journal_is_noticed_if_only_the_large_values_needed_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let (store, _) = open(dir.path(), small());
-    let old = applied(&store, put(key("large"), &"a".repeat(5_000)));
-    let before = written(&journal(dir.path()));
-    let context = set_of(&(old.set, old.digest)).causality().clone();
-    applied(&store, put_over(key("large"), &"b".repeat(5_000), context));
-    drop(store);
-    let cut = journal(dir.path());
-    {
-        let database = fjall::Database::builder(dir.path().join("engine")).open().unwrap();
-        database.keyspace("records", Default::default).unwrap().rotate_memtable_and_wait().unwrap();
-    }
-    fs::write(cut, before).unwrap();
-    let refused = Store::<Tell>::open(DataDir::take(dir.path()).unwrap(), small(), ME).map(|_| ()).unwrap_err();
-    assert!(refused.to_string().contains("the large values have 1 batches and their keys 2"), "{refused}");
-}
-
 #[long]
 #[test]
 fn a_missing_tree_of_large_values_is_noticed() {

@@ -2,9 +2,9 @@
 //! records afterwards.
 
 use crate::support::*;
+use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
-use dynamo_store::engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
 use dynamo_store::record::HEAD_BYTES;
 use dynamo_store::{Hinted, Op, OpOutcome, Read, RecordKey, Store, StoreError};
 use dynamo_version::{Actor, Dot, Mode, Payload, SiblingSet, Timestamp};

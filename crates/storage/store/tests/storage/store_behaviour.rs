@@ -2,8 +2,8 @@
 
 use crate::support::*;
 use bytes::Bytes;
+use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Space};
 use dynamo_ring::Partition;
-use dynamo_store::engine::{Batch, Engine, MemoryEngine, Reading, Space};
 use dynamo_store::{
     Applied, Busy, Completion, DataDir, Durability, HintCount, Identity, Op, OpOutcome, Read, RecordKey, Settings,
     Store, StoreError,

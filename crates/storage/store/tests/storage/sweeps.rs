@@ -6,12 +6,12 @@ use std::{
 };
 
 use bytes::Bytes;
+use dynamo_engine::{Batch, Engine, EngineError, EngineStats, MemoryEngine, Page, Reading, Scan, Space};
 use dynamo_item::{Action, Ballot, Condition, Key, Mutation, Response, TableId};
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
 use dynamo_store::{
     Core, CoreSettings, LEAF_NOTES, Op, OpOutcome, OpenFacts, RecordKey,
-    engine::{Batch, Engine, EngineError, EngineStats, MemoryEngine, Page, Reading, Scan, Space},
     tables::{Detail, TableOp},
 };
 

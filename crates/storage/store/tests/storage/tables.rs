@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
 use dynamo_item::{
     Action, Ballot, Condition, Decision, Error, Evaluated, IndexKey, Item, Key, Mutation, PageSize, PartitionRun,
     Query, Request, Response, TableId,
 };
 use dynamo_store::{
     Durability, Op, OpOutcome, Read, Settings, Store,
-    engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space},
     tables::{Change, Chunk, Detail, TableOp, TableOutcome, TableRead},
 };
 use dynamo_test_long::long;

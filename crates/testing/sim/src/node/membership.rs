@@ -6,14 +6,12 @@ use dynamo_bucket_requests::{
     buckets::{BucketSettings, BucketTable},
     hinted_handoff,
 };
+use dynamo_engine::{Batch, Space};
 use dynamo_gossip::{
     Bucket as GossipBucket, BucketState, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase,
     Settings, Target,
 };
-use dynamo_store::{
-    DiskState, Op, OpOutcome, Read,
-    engine::{Batch, Space},
-};
+use dynamo_store::{DiskState, Op, OpOutcome, Read};
 
 use super::{Done, Identity, Node, store::Store};
 use crate::{

@@ -8,12 +8,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::Waiter;
+use dynamo_engine::{Engine, Reading, Space};
 use dynamo_merkle::{Shape as TreeShape, Tree};
 use dynamo_ring::{NodeId, Partition};
 use dynamo_store::{
     Applied, Core, CoreSettings, DiskState, Durability, HighWater, HintCount, Identity, Op, OpOutcome, OpenFacts,
     Opened, Read, RecordKey, Room, StoreError,
-    engine::{Engine, Reading, Space},
     record::Record,
     tables::{Detail, ReplicaState, TableOutcome},
 };

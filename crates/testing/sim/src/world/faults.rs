@@ -1,6 +1,6 @@
 //! Carries out the plan's faults.
 
-use dynamo_store::engine::Space;
+use dynamo_engine::Space;
 
 use super::{World, event::Event, kernel::say};
 use crate::{fault::Fault, network::Badness};

@@ -3,11 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dynamo_bucket_requests::{Class, Lost};
-use dynamo_store::{
-    HighWater,
-    engine::{Engine, Reading, Space},
-    record::Record,
-};
+use dynamo_engine::{Engine, Reading, Space};
+use dynamo_store::{HighWater, record::Record};
 use dynamo_version::SiblingSet;
 use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 

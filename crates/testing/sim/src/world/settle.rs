@@ -1,10 +1,8 @@
 //! What happens after the faults: waits until the cluster has settled by itself, and compares the replicas.
 
+use dynamo_engine::{Reading, Space};
 use dynamo_ring::Partition;
-use dynamo_store::{
-    engine::{Reading, Space},
-    record::Record,
-};
+use dynamo_store::record::Record;
 use dynamo_version::SiblingSet;
 use smallvec::SmallVec;
 

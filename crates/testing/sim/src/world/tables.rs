@@ -1,7 +1,7 @@
 //! The table's part of a run: switches tables on, begins the planned requests, and checks the end.
 
+use dynamo_engine::{Reading, Scan, Space};
 use dynamo_ring::{Partition, ring_config::TABLE_PARTITIONS_MAX};
-use dynamo_store::engine::{Reading, Scan, Space};
 
 use super::{Event, World};
 use crate::{

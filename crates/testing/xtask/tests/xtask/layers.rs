@@ -33,10 +33,34 @@ fn only_the_protocol_crates_that_answer_requests_know_the_messages() {
 }
 
 #[test]
+fn only_the_engine_knows_fjall_and_its_trees() {
+    let users_of = |library: &str| {
+        let mut manifests = files("crates/*/Cargo.toml");
+        // The dependencies of tests count, too.
+        manifests.retain(|manifest| text(manifest).lines().any(|line| line.split(['.', ' ']).next() == Some(library)));
+        manifests
+    };
+    let engine = Path::new("crates/storage/engine/Cargo.toml");
+    assert_eq!(users_of("lsm-tree"), [engine]);
+    // `dynamo copy` sorts its keys in a database of its own, which has nothing to do with a node's files.
+    assert_eq!(users_of("fjall"), [Path::new("crates/cli/Cargo.toml"), engine]);
+}
+
+#[test]
+fn the_stores_code_for_tables_does_not_use_the_versions_of_buckets() {
+    for file in files("crates/storage/store/src/*tables/*.rs") {
+        assert!(!text(&file).contains("dynamo_version"), "{file:?}");
+    }
+}
+
+#[test]
 fn protocol_crates_use_no_runtime_no_engine_and_no_grpc_service() {
     for manifest in files("crates/protocol/*/Cargo.toml") {
         for name in dependencies(&manifest) {
-            assert!(!["tokio", "tonic", "rand", "fjall"].contains(&name.as_str()), "{manifest:?} depends on {name}");
+            assert!(
+                !["tokio", "tonic", "rand", "dynamo-engine"].contains(&name.as_str()),
+                "{manifest:?} depends on {name}"
+            );
         }
     }
     for file in files("crates/protocol/*/src/*.rs") {
@@ -45,7 +69,7 @@ fn protocol_crates_use_no_runtime_no_engine_and_no_grpc_service() {
         let statements = paths.filter_map(|rest| rest.split(';').next());
         for word in statements.flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric() && letter != '_')) {
             let service = word.ends_with("_client") || word.ends_with("_server");
-            assert!(!service && !["Store", "Core", "DataDir", "engine"].contains(&word), "{file:?} uses {word}");
+            assert!(!service && !["Store", "Core", "DataDir"].contains(&word), "{file:?} uses {word}");
         }
     }
 }

@@ -1,10 +1,8 @@
 //! How a follower becomes equal to its leader.
 
+use dynamo_engine::{Batch, Space};
 use dynamo_item::{Action, Error};
-use dynamo_store::{
-    Room,
-    engine::{Batch, Space},
-};
+use dynamo_store::Room;
 use dynamo_table_replication::{
     Event,
     message::{PartitionRequest, ReplicationResponse},

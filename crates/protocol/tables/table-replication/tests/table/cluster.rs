@@ -9,6 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{Class, Lost};
+use dynamo_engine::{Engine, MemoryEngine, Scan, Space};
 use dynamo_item::{
     Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, PartitionRun, Request, Response, TableId,
     codec::Codec,
@@ -18,7 +19,6 @@ use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_store::{
     Core, CoreSettings, Identity, Op, OpOutcome, OpenFacts, Read, Room, StoreError,
-    engine::{Engine, MemoryEngine, Scan, Space},
     tables::{HistoryInMemory, TableOutcome},
 };
 use dynamo_table_replication::{

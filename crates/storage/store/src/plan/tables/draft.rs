@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use bytes::Bytes;
+use dynamo_engine::Space;
 use dynamo_item::{Count, Draft, IfDamaged, Item, Key, LogPosition, TableId, WallClock};
-use dynamo_version::SiblingSet;
 
 use crate::{
-    engine::Space,
     plan::Planner,
-    tables::{self, Change, Failure, layout},
+    tables::{self, Change, Failure, ItemRecord, layout},
 };
 
 pub(super) struct StoreDraft<'a, 'b> {
@@ -55,13 +54,13 @@ impl<'a, 'b> StoreDraft<'a, 'b> {
     /// Adds the changes to the batch, and returns them in key order.
     pub fn commit(self) -> Vec<Change> {
         let mut changes = Vec::with_capacity(self.opened.len());
-        for (storage_key, Opened { stored, changed_to }) in
-            self.opened.into_iter().filter(|(_, opened)| opened.is_changed())
-        {
-            let record = changed_to.flatten().map(|item| item.to_record());
-            let change =
-                Change { storage_key, record: record.map(|record| (record.clone(), SiblingSet::digest(&record))) };
-            self.planner.replace(self.partition, stored, &change);
+        for (storage_key, opened) in self.opened {
+            if !opened.is_changed() {
+                continue;
+            }
+            let record = opened.changed_to.flatten().map(|item| ItemRecord::of(&item).into_parts());
+            let change = Change { storage_key, record };
+            self.planner.replace(self.partition, opened.stored, &change);
             changes.push(change);
         }
         changes
@@ -91,7 +90,7 @@ impl Draft for StoreDraft<'_, '_> {
         }
         match opened.stored.clone().map(|stored| tables::checked(&storage_key, stored)) {
             Some(Err(_)) if if_damaged == IfDamaged::Ignore => Ok(None),
-            record => Ok(record.transpose()?.map(|record| Item::from_record(record.set)).transpose()?),
+            record => Ok(record.transpose()?.map(|record| Item::from_record(record.body)).transpose()?),
         }
     }
 

@@ -5,17 +5,16 @@ mod draft;
 mod undo;
 
 use bytes::Bytes;
+use dynamo_engine::{Effort, Scan, Space};
 use dynamo_item::{Ballot, IndexKey, LogPosition, Response, TableId};
-use dynamo_version::SiblingSet;
 
 use self::draft::StoreDraft;
 use super::Planner;
 use crate::{
     OpOutcome, StoreError,
-    engine::{Effort, Scan, Space},
     key::{ENCODED_BYTES_MAX, tree_hash},
-    record::Record,
-    tables::{self, Change, Detail, Failure, ReplicaState, TableOp, Transition, layout, quarantine, state},
+    record::digest_of,
+    tables::{self, Change, Detail, Failure, ItemRecord, ReplicaState, TableOp, Transition, layout, quarantine, state},
     trees::plan::PlannedLeaf,
 };
 
@@ -43,8 +42,8 @@ fn advance(state: &mut ReplicaState) {
 
 /// Whether a change brings the record that is stored. A follower fetches each item that may differ.
 fn is_same(change: &Change, stored: &Bytes) -> bool {
-    let stored = Record::decode(&change.storage_key, stored.clone()).ok();
-    stored.is_some_and(|stored| change.record == Some((stored.set, stored.digest)))
+    let stored = ItemRecord::decode(&change.storage_key, stored.clone()).ok();
+    stored.is_some_and(|stored| change.record == Some(stored.into_parts()))
 }
 
 impl Planner<'_> {
@@ -152,7 +151,7 @@ impl Planner<'_> {
             storage_key.starts_with(&layout::partition_prefix(partition))
                 && storage_key.len() <= ENCODED_BYTES_MAX
                 && layout::sort_key_at(storage_key).is_some()
-                && record.as_ref().is_none_or(|(record, digest)| SiblingSet::digest(record) == *digest)
+                && record.as_ref().is_none_or(|(record, digest)| digest_of(record) == *digest)
         };
         if !changes.iter().all(is_valid) || !changes.is_sorted_by(|one, next| one.storage_key < next.storage_key) {
             return Err(StoreError::BadState("an item has a wrong key or digest".into()).into());
@@ -226,8 +225,8 @@ impl Planner<'_> {
     /// Replaces what is stored for an item, even if that is damaged.
     fn replace(&mut self, partition: u16, stored: Option<Bytes>, Change { storage_key, record }: &Change) {
         let bytes_before = stored.as_ref().map(|stored| storage_key.len() + stored.len());
-        let old = stored.and_then(|stored| Record::decode_checked(storage_key, stored).ok());
-        let new = record.clone().map(|(set, digest)| Record { own_epoch: None, digest, set });
+        let old = stored.and_then(|stored| ItemRecord::decode_unverified(storage_key, stored).ok());
+        let new = record.clone().map(|(body, digest)| ItemRecord { body, digest });
         self.reindex(storage_key, old.as_ref(), new.as_ref());
 
         // Both copy the storage key, which may be a part of a large network buffer.
@@ -244,7 +243,7 @@ impl Planner<'_> {
             self.recount(partition, table, bytes_before, bytes);
         }
         let tree = layout::stored_as(partition);
-        let digest = |record: Option<Record>| record.map(|record| record.digest);
+        let digest = |record: Option<ItemRecord>| record.map(|record| record.digest);
         let head_was_damaged = bytes_before.is_some() && old.is_none();
         let PlannedLeaf { leaf, before, after, .. } =
             self.leaves.entry_changed(&self.live.trees, tree, tree_hash(storage_key), digest(old), digest(new));
@@ -263,12 +262,12 @@ impl Planner<'_> {
         }
     }
 
-    fn reindex(&mut self, storage_key: &[u8], old: Option<&Record>, new: Option<&Record>) {
-        let keys = |record: &Record| IndexKey::in_record(record.set.clone()).collect::<Vec<_>>();
+    fn reindex(&mut self, storage_key: &[u8], old: Option<&ItemRecord>, new: Option<&ItemRecord>) {
+        let keys = |record: &ItemRecord| IndexKey::in_record(record.body.clone()).collect::<Vec<_>>();
         let mut old_keys = old.map(keys).unwrap_or_default();
         let new_keys = new.map(keys).unwrap_or_default();
         // The keys in a damaged record might be those of other items.
-        if !old_keys.is_empty() && old.is_some_and(|old| SiblingSet::digest(&old.set) != old.digest) {
+        if !old_keys.is_empty() && old.is_some_and(|old| !old.is_intact()) {
             old_keys.clear();
         }
         for (these, others, present) in [(&old_keys, &new_keys, false), (&new_keys, &old_keys, true)] {

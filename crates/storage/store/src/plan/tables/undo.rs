@@ -4,12 +4,12 @@
 //! the last one before a crash.
 
 use bytes::Bytes;
+use dynamo_engine::Space;
 use dynamo_item::{Ballot, LogPosition};
 
 use super::DELETIONS_MAX;
 use crate::{
     StoreError,
-    engine::Space,
     plan::Planner,
     tables::{Change, Detail, Failure, undo},
 };

@@ -1,8 +1,8 @@
 //! Shared by the store's tests: keys, operations, and a completion for which a test can wait.
 
 use bytes::Bytes;
+use dynamo_engine::{Batch, Engine, FjallEngine, FjallSettings, MemoryEngine, Reading, Scan, Space};
 use dynamo_ring::{NodeId, Partition};
-use dynamo_store::engine::{Batch, Engine, FjallEngine, FjallSettings, MemoryEngine, Reading, Scan, Space};
 use dynamo_store::{
     Applied, Completion, DataDir, Identity, Op, OpOutcome, Opened, Read, RecordKey, Settings, Store, StoreError,
 };

@@ -69,7 +69,7 @@ pub(super) fn tree_of_records(folder: &Path) -> Option<PathBuf> {
 ///
 /// If the database has a batch, its creation had ended. A missing file is then an error here, too. An incomplete copy
 /// may lack any file, and fjall deletes the tables of a tree that has lost its manifest.
-pub(crate) fn clear_unfinished(folder: &Path) -> Result<(), EngineError> {
+pub fn clear_unfinished(folder: &Path) -> Result<(), EngineError> {
     if !folder.exists() {
         return Ok(());
     }

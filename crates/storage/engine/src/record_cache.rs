@@ -27,7 +27,6 @@ use quick_cache::{
 };
 
 use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space, read_permits::HUGE_BYTES};
-use crate::record::Record;
 
 /// Memory for a record beyond its key and value: two handles with their counts, an entry, and its slot in a table.
 /// Measured, records took half as much memory again, probably because the allocator rounds sizes up.
@@ -45,17 +44,17 @@ const ALL: u32 = 1 << 20;
 const COLD_SHARE: u32 = ALL / 8;
 
 /// An engine with a cache of records in front of it.
-pub struct Recent<E> {
+pub struct RecordCache<E> {
     engine: E,
     /// Whether a value from the engine is undamaged. Only such values are kept.
-    is_whole: fn(&[u8], &Bytes) -> bool,
+    is_intact: fn(&[u8], &[u8]) -> bool,
     records: Cache<Bytes, Option<Bytes>, Weight>,
     slow_share: AtomicU32,
 }
 
 /// How well the cache works.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RecentStats {
+pub struct RecordCacheStats {
     /// Bytes in the cache.
     pub bytes: u64,
     /// Lookups that found a record.
@@ -68,27 +67,28 @@ pub struct RecentStats {
 struct Weight;
 
 impl Weighter<Bytes, Option<Bytes>> for Weight {
+    #[inline]
     fn weight(&self, key: &Bytes, value: &Option<Bytes>) -> u64 {
         (key.len() + value.as_ref().map_or(0, Bytes::len)) as u64 + OVERHEAD_BYTES
     }
 }
 
-impl<E: Engine> Recent<E> {
-    /// Keeps up to this many bytes of records. A record is checked once, when it comes from the engine.
-    pub fn of_records(engine: E, bytes_max: u64) -> Recent<E> {
-        let is_whole = |key: &[u8], value: &Bytes| Record::decode(key, value.clone()).is_ok();
-        Recent { is_whole, ..Recent::new(engine, bytes_max) }
+impl<E: Engine> RecordCache<E> {
+    /// Keeps only the values that pass this check of key and value. A value is checked once, when it comes from the
+    /// engine.
+    pub fn keeping_only(self, is_intact: fn(&[u8], &[u8]) -> bool) -> RecordCache<E> {
+        RecordCache { is_intact, ..self }
     }
 
     /// Keeps up to this many bytes of values of any kind.
-    pub fn new(engine: E, bytes_max: u64) -> Recent<E> {
+    pub fn new(engine: E, bytes_max: u64) -> RecordCache<E> {
         let options = OptionsBuilder::new()
             .weight_capacity(bytes_max)
             .estimated_items_capacity((bytes_max / TYPICAL_BYTES) as usize)
             .build()
             .expect("both capacities are set");
         let records = Cache::with_options(options, Weight, DefaultHashBuilder::default(), Default::default());
-        Recent { engine, is_whole: |_, _| true, records, slow_share: AtomicU32::new(0) }
+        RecordCache { engine, is_intact: |_, _| true, records, slow_share: AtomicU32::new(0) }
     }
 
     /// Two calls at the same time may count as one, which is good enough for an estimate.
@@ -114,7 +114,7 @@ impl<E: Engine> Recent<E> {
                 let kept = |found: &Bytes| {
                     if found.len() > HUGE_BYTES { found.clone() } else { Bytes::copy_from_slice(found) }
                 };
-                if found.as_ref().map_or(is_ahead, |found| (self.is_whole)(key, found)) {
+                if found.as_ref().map_or(is_ahead, |found| (self.is_intact)(key, found)) {
                     let _ = place.insert(found.as_ref().map(kept));
                 }
                 Ok(found)
@@ -126,7 +126,7 @@ impl<E: Engine> Recent<E> {
     }
 }
 
-impl<E: Engine> Reading for Recent<E> {
+impl<E: Engine> Reading for RecordCache<E> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         if space == Space::Data { self.record(key, false) } else { self.engine.get(space, key) }
     }
@@ -141,7 +141,7 @@ impl<E: Engine> Reading for Recent<E> {
     }
 }
 
-impl<E: Engine> Engine for Recent<E> {
+impl<E: Engine> Engine for RecordCache<E> {
     fn commit(&self, batch: Batch) -> Result<(), EngineError> {
         let of_records = |batch: &Batch| batch.changes().iter().filter(|c| c.space == Space::Data).cloned().collect();
         let changes: Vec<super::Change> = of_records(&batch);
@@ -186,10 +186,10 @@ impl<E: Engine> Engine for Recent<E> {
         self.slow_share.load(Ordering::Relaxed) > COLD_SHARE
     }
 
-    fn recent(&self) -> RecentStats {
+    fn recent(&self) -> RecordCacheStats {
         let found = self.records.hits();
         let missed = self.records.misses();
-        RecentStats { bytes: self.records.weight(), found, missed }
+        RecordCacheStats { bytes: self.records.weight(), found, missed }
     }
 
     fn stats(&self) -> EngineStats {
@@ -210,7 +210,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::engine::MemoryEngine;
+    use crate::MemoryEngine;
 
     /// An engine that can pause a reader after it has read.
     struct Held {
@@ -280,13 +280,13 @@ mod tests {
 
     /// A reader reads `old` and is paused. Then `meanwhile` runs, and the reader goes on. Returns what the cache and a
     /// read give afterwards.
-    fn overtaken(meanwhile: impl FnOnce(&Recent<Held>)) -> (Option<Bytes>, Option<Bytes>) {
+    fn overtaken(meanwhile: impl FnOnce(&RecordCache<Held>)) -> (Option<Bytes>, Option<Bytes>) {
         let (found, has_found) = sync_channel(0);
         let (go_on, goes_on) = sync_channel(0);
         let memory = MemoryEngine::new();
         change(&memory, "k", Some("old")).unwrap();
         let holds = AtomicBool::new(true);
-        let recent = Recent::new(Held { engine: memory, holds, found, goes_on: goes_on.into() }, 1 << 20);
+        let recent = RecordCache::new(Held { engine: memory, holds, found, goes_on: goes_on.into() }, 1 << 20);
         std::thread::scope(|scope| {
             let reader = scope.spawn(|| recent.get(Space::Data, b"k").unwrap());
             has_found.recv().unwrap();
@@ -305,19 +305,19 @@ mod tests {
         assert_eq!(overtaken(|recent| change(recent, "k", Some("new")).unwrap()), (new.clone(), new));
         assert_eq!(overtaken(|recent| change(recent, "k", None).unwrap()), (None, None));
         assert_eq!(overtaken(|recent| recent.reopen().unwrap()), (None, Some(b("old"))));
-        let full = |recent: &Recent<Held>| {
+        let full = |recent: &RecordCache<Held>| {
             recent.engine.engine.set_capacity(Some(0));
             assert!(matches!(change(recent, "k", Some("new")), Err(EngineError::NoSpace)));
         };
         assert_eq!(overtaken(full), (None, Some(b("old"))), "nobody knows what came of it");
-        let nothing = |_: &Recent<Held>| {};
+        let nothing = |_: &RecordCache<Held>| {};
         assert_eq!(overtaken(nothing), (Some(b("old")), Some(b("old"))));
     }
 
     #[test]
     fn after_a_commit_that_failed_its_keys_are_asked_for_and_after_a_reopening_all_are() {
         let memory = MemoryEngine::new();
-        let recent = Recent::new(memory.clone(), 1 << 20);
+        let recent = RecordCache::new(memory.clone(), 1 << 20);
         change(&recent, "a", Some("1")).unwrap();
         change(&recent, "b", Some("1")).unwrap();
         memory.set_capacity(Some(0));
@@ -336,7 +336,7 @@ mod tests {
     #[test]
     fn it_takes_no_more_than_it_may_and_finds_what_it_let_go() {
         const MOST: u64 = 1 << 20;
-        let recent = Recent::new(MemoryEngine::new(), MOST);
+        let recent = RecordCache::new(MemoryEngine::new(), MOST);
         let value = "v".repeat(1_000);
         for key in 0..5_000 {
             change(&recent, &key.to_string(), Some(&value)).unwrap();
@@ -353,7 +353,7 @@ mod tests {
     fn a_damaged_record_is_given_as_it_is_each_time_and_not_kept() {
         let memory = MemoryEngine::new();
         change(&memory, "k", Some("no record")).unwrap();
-        let recent = Recent::of_records(memory, 1 << 20);
+        let recent = RecordCache::new(memory, 1 << 20).keeping_only(|_, value| value != b"no record");
         for _ in 0..2 {
             assert_eq!(recent.get(Space::Data, b"k").unwrap(), Some(b("no record")));
             assert_eq!(at_hand(&recent, "k"), None);
@@ -363,7 +363,7 @@ mod tests {
     #[test]
     fn a_record_that_was_found_missing_ahead_of_a_write_is_there_after_it() {
         let memory = MemoryEngine::new();
-        let recent = Recent::new(memory.clone(), 1 << 20);
+        let recent = RecordCache::new(memory.clone(), 1 << 20);
         recent.read_ahead(b"k");
         change(&memory, "k", Some("unseen")).unwrap();
         assert_eq!((at_hand(&recent, "k"), recent.get(Space::Data, b"k").unwrap()), (None, None));
@@ -373,7 +373,7 @@ mod tests {
 
     #[test]
     fn only_records_are_kept() {
-        let recent = Recent::new(MemoryEngine::new(), 1 << 20);
+        let recent = RecordCache::new(MemoryEngine::new(), 1 << 20);
         let mut batch = Batch::new();
         Space::ALL.into_iter().for_each(|space| batch.put(space, b("k"), b("v")));
         recent.commit(batch).unwrap();

@@ -6,7 +6,7 @@
 //! fjall hides, and `room` predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
 //!
 //! 1. Read the places in fjall and lsm-tree that are named here.
-//! 2. Run these tests and `tests/storage/{recovery,memtable_size,compaction,little_room,conversion}.rs`.
+//! 2. Run these tests and those of `crates/storage/engine/tests` and `crates/storage/store/tests`, the long ones too.
 //! 3. Change the versions in `Cargo.toml` and here together.
 //!
 //! Two more assumptions are tested where they are used: the format of a journal
@@ -57,9 +57,8 @@ fn the_engine_is_of_the_versions_that_were_read() {
     for (name, version) in READ {
         assert!(
             lock.contains(&format!("name = \"{name}\"\nversion = \"{version}\"\n")),
-            "Cargo.lock has another {name} than {version}. crates/storage/store/src/engine works on its files: read the text \
-             of \
-             crates/storage/store/src/engine/assumptions.rs before you take it"
+            "Cargo.lock has another {name} than {version}. The engine works on its files: read the header of \
+             crates/storage/engine/src/assumptions.rs before you take it"
         );
     }
 }

@@ -49,7 +49,7 @@ use super::{
     tombstone_run::Memtables,
     view::View,
 };
-use crate::space::{SpaceProbe, disk_probe};
+use crate::disk::free_bytes;
 
 const KEYSPACE: &str = "records";
 /// A key that belongs to no space, so no read finds it.
@@ -166,7 +166,7 @@ impl Open {
             write_outermost_keys(&records)?;
         }
         let may_flush = flushes_left(&records).is_some();
-        if was_there && may_flush && disk_probe(path).free_bytes()? > database.write_buffer_size() + OPENING_BYTES {
+        if was_there && may_flush && free_bytes(path)? > database.write_buffer_size() + OPENING_BYTES {
             new_journal::begin_new_journal(path, &records).map_err(damaged)?;
         }
         let creates = settings.compressed && may_flush && changed.is_ok() && has_room_to_flush(settings)?;
@@ -348,7 +348,7 @@ impl Open {
 /// Whether there is room for a whole journal, too. The keyspace for large values is created only then.
 fn has_room_to_flush(settings: &FjallSettings) -> Result<bool, EngineError> {
     let for_journal_and_table = (64 << 20) + 2 * settings.memtable_bytes;
-    Ok(disk_probe(&settings.path).free_bytes()? > for_journal_and_table)
+    Ok(free_bytes(&settings.path)? > for_journal_and_table)
 }
 
 /// How many more memtables can be flushed before commits have to wait. None if they have to wait now.

@@ -12,10 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_store::{
-    Settings,
-    engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace},
-};
+use dynamo_engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
 use dynamo_test_long::long;
 use rand::prelude::*;
 
@@ -116,29 +113,6 @@ fn a_barrier_keeps_the_merges_of_fjall_away_from_the_data_below_it() {
         until("it is flushed", || engine.files().flushes > flushes && engine.stats().flushes_waiting == 0);
     }
     assert!(large.len() >= 3 && large.iter().all(|file| file.exists()), "{large:?}");
-}
-
-#[long]
-#[test]
-fn overwritten_large_values_give_their_space_back_without_a_turn() {
-    let dir = tempfile::tempdir().unwrap();
-    let (store, _) = open(dir.path(), Settings { memtable_bytes: MIB, ..small() });
-    let mut random = StdRng::seed_from_u64(1);
-    // 40 MiB are live. Nearly all files have some of that, so they stay unless they are rewritten.
-    let mut turns = 0..;
-    let mut overwrite = |count| {
-        let write = |turn| submit(&store, set(key(&random.random_range(0..2_000).to_string()), turn, 20 << 10));
-        let told: Vec<_> = turns.by_ref().take(count).map(write).collect();
-        told.iter().for_each(|told| drop(end_of(told).1.unwrap()));
-    };
-    (0..200).for_each(|_| overwrite(50));
-    let blobs = dir.path().join("engine/keyspaces/2/blobs");
-    // A value counts as dead only after a merge, and fjall begins one only after a flush.
-    until("stale files are rewritten", || {
-        overwrite(1);
-        bytes_in(&blobs) < 110 * MIB
-    });
-    assert_eq!(store.compaction().completed, 0);
 }
 
 fn share_of_blob_files_that_fjall_rewrites(folder: &Path) -> f32 {

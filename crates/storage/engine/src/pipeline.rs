@@ -78,6 +78,7 @@ impl<E: Engine> Stage<E> {
 }
 
 /// The first change that is not below this key.
+#[inline]
 fn first_from<'a>(changes: &'a [Change], space: Space, key: &[u8]) -> Option<&'a Change> {
     let at = changes.partition_point(|change| (change.space, &change.key[..]) < (space, key));
     changes.get(at).filter(|change| change.space == space)

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_store::engine::{Effort, Engine, FjallEngine, FjallSettings, Page, Reading, Scan};
+use dynamo_engine::{Effort, Engine, FjallEngine, FjallSettings, Page, Reading, Scan};
 use dynamo_test_long::long;
 use rand::prelude::*;
 

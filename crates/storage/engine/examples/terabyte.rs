@@ -15,7 +15,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_store::engine::{Allowance, Batch, Engine, FjallEngine, FjallSettings, Pace, Reading, Space};
+use dynamo_engine::{Allowance, Batch, Engine, FjallEngine, FjallSettings, Pace, Reading, Space};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 const SCALE: u64 = 2048;

@@ -2,8 +2,9 @@
 //! relies on.
 
 use bytes::Bytes;
-use dynamo_store::engine::{
-    Batch, Engine, EngineError, FjallEngine, FjallSettings, MemoryEngine, Page, Pipeline, Reading, Recent, Scan, Space,
+use dynamo_engine::{
+    Batch, Engine, EngineError, FjallEngine, FjallSettings, MemoryEngine, Page, Pipeline, Reading, RecordCache, Scan,
+    Space,
 };
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -17,13 +18,13 @@ fn fjall(path: &Path) -> FjallEngine {
 /// Runs a test on a new engine of each kind.
 fn on_each(test: impl Fn(&dyn Engine)) {
     test(&MemoryEngine::new());
-    test(&Recent::new(MemoryEngine::new(), 1 << 20));
+    test(&RecordCache::new(MemoryEngine::new(), 1 << 20));
     test(&Pipeline::new(MemoryEngine::new()).unwrap());
     for cached in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let settings = FjallSettings { cache_bytes: 4 << 20, compressed: cached, ..FjallSettings::new(dir.path()) };
         let engine = FjallEngine::open(settings).unwrap();
-        if cached { test(&Recent::new(engine, 1 << 20)) } else { test(&engine) }
+        if cached { test(&RecordCache::new(engine, 1 << 20)) } else { test(&engine) }
     }
 }
 
@@ -277,7 +278,7 @@ proptest! {
     ) {
         let mut model: BTreeMap<(Space, Vec<u8>), u8> = BTreeMap::new();
         let dir = tempfile::tempdir().unwrap();
-        let cached: Box<dyn Engine> = Box::new(Recent::new(MemoryEngine::new(), 1 << 20));
+        let cached: Box<dyn Engine> = Box::new(RecordCache::new(MemoryEngine::new(), 1 << 20));
         let engines: [Box<dyn Engine>; 3] = [Box::new(MemoryEngine::new()), Box::new(fjall(dir.path())), cached];
         for changes in &batches {
             for engine in &engines {

@@ -3,8 +3,8 @@
 //!
 //! - [`FjallEngine`] stores on disk.
 //! - [`MemoryEngine`] is for tests and simulated nodes. One test suite checks that both keep the same promises
-//!   (`tests/storage/engine_suite.rs`).
-//! - [`Recent`] keeps records in memory, in front of either engine.
+//!   (`tests/engine/engine_suite.rs`).
+//! - [`RecordCache`] keeps records in memory, in front of either engine.
 //! - [`Pipeline`] commits on a thread of its own, in front of either engine.
 //!
 //! An engine knows no record format, checks no record checksums, and does not decide what happens on a full disk.
@@ -15,6 +15,7 @@ mod blob_files;
 mod checkpoint;
 mod compaction;
 mod database;
+mod disk;
 mod early_steps;
 mod effort;
 mod fjall;
@@ -41,12 +42,13 @@ use std::io;
 
 use bytes::Bytes;
 pub use compaction::{Allowance, Compacted, Files, Pace};
+pub use disk::free_bytes;
 pub use effort::Effort;
 pub use fjall::{FjallEngine, FjallSettings};
 pub use memory::MemoryEngine;
 pub use pipeline::Pipeline;
-pub(crate) use presence::clear_unfinished;
-pub use record_cache::{Recent, RecentStats};
+pub use presence::clear_unfinished;
+pub use record_cache::{RecordCache, RecordCacheStats};
 pub use room::Needs;
 use rustix::io::Errno;
 
@@ -94,54 +96,64 @@ pub struct Batch {
 
 impl Batch {
     /// An empty batch.
+    #[inline]
     pub fn new() -> Batch {
         Batch::default()
     }
 
     /// An empty batch with room for so many changes.
+    #[inline]
     pub fn with_capacity(changes: usize) -> Batch {
         Batch { changes: Vec::with_capacity(changes), ..Batch::default() }
     }
 
     /// Says that nothing relies on the batch before the next [`Engine::sync`]. Its commit may then return before the
     /// operating system has it.
+    #[inline]
     pub fn set_needs_sync(&mut self) {
         self.needs_sync = true;
     }
 
     /// Sets `key` to `value`.
+    #[inline]
     pub fn put(&mut self, space: Space, key: Bytes, value: Bytes) {
         self.bytes += key.len() + value.len();
         self.changes.push(Change { space, key, value: Some(value) });
     }
 
     /// Removes `key`, which need not exist.
+    #[inline]
     pub fn delete(&mut self, space: Space, key: Bytes) {
         self.bytes += key.len();
         self.changes.push(Change { space, key, value: None });
     }
 
     /// Number of changes.
+    #[inline]
     pub fn len(&self) -> usize {
         self.changes.len()
     }
 
     /// True if there is nothing to commit.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
     }
 
     /// Bytes of keys and values.
+    #[inline]
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// The changes in the order they were made.
+    #[inline]
     pub fn changes(&self) -> &[Change] {
         &self.changes
     }
 
     /// Returns the changes by value.
+    #[inline]
     pub fn into_changes(self) -> Vec<Change> {
         self.changes
     }
@@ -286,8 +298,8 @@ pub trait Engine: Reading + 'static {
     }
 
     /// Figures of the records in memory. All are 0 for an engine that keeps none.
-    fn recent(&self) -> RecentStats {
-        RecentStats::default()
+    fn recent(&self) -> RecordCacheStats {
+        RecordCacheStats::default()
     }
 
     /// True if the next commit may have to wait until earlier ones are flushed. A caller that has other work should do

@@ -17,7 +17,7 @@ use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Contex
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{compaction::Merging, database::COMPACTION_BARRIER_KEY, large_values};
-use crate::space::{SpaceProbe, disk_probe};
+use crate::disk::free_bytes;
 
 /// The work between two checkpoints.
 pub(super) const SLICE: Duration = Duration::from_millis(5);
@@ -111,7 +111,7 @@ impl Filter {
             CHECKPOINT.set(Some(checkpoint));
         } else if self.probed.elapsed() >= SLICE {
             self.probed = Instant::now();
-            if disk_probe(&self.shared.folder).free_bytes().is_ok_and(|free| free < self.shared.floor_bytes) {
+            if free_bytes(&self.shared.folder).is_ok_and(|free| free < self.shared.floor_bytes) {
                 return Err(io::Error::new(
                     io::ErrorKind::StorageFull,
                     "the merge was stopped: the disk is nearly full",

@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_store::engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
+use dynamo_engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
 use dynamo_test_long::long;
 use dynamo_test_support::processes::{order, run_to_end, this_test};
 use lsm_tree::compaction::MoveDown;

@@ -19,7 +19,7 @@ use super::{
     large_values::BLOB_FILE_BYTES,
     presence,
 };
-use crate::space::{SpaceProbe, disk_probe};
+use crate::disk::free_bytes;
 
 /// The size of the sorted files that fjall writes.
 pub(super) const TABLE_BYTES: u64 = 64 << 20;
@@ -139,13 +139,12 @@ pub(super) fn put_barrier_on(open: &Open, room: u64) -> Result<(), EngineError> 
 /// it opens.
 pub(super) fn put_barrier_on_closed(settings: &FjallSettings) -> lsm_tree::Result<()> {
     let Some(folder) = presence::tree_of_records(&settings.path) else { return Ok(()) };
-    let mut probe = disk_probe(&folder);
-    let mut room = || probe.free_bytes().map(|free| free.saturating_sub(settings.floor_bytes));
+    let room = || free_bytes(&folder).map(|free| free.saturating_sub(settings.floor_bytes));
     if room()? > bytes_in(&folder.join("tables"), Vec::new()).min(MERGE_BYTES_MAX) {
         return Ok(());
     }
     let compression = if settings.compressed { CompressionType::Lz4 } else { CompressionType::None };
-    let config = Config::new(folder, SequenceNumberCounter::default(), SequenceNumberCounter::default());
+    let config = Config::new(&folder, SequenceNumberCounter::default(), SequenceNumberCounter::default());
     // This deletes unfinished files.
     let tree = config.data_block_compression_policy(CompressionPolicy::all(compression)).open()?;
     let levels = level_sizes(&tree);

@@ -1,16 +1,16 @@
 //! What this engine relies on in fjall and lsm-tree, each as a test.
 //!
-//! [`journal`](super::journal), `preallocate`, `new_journal`, `gradual_sync`, `presence` and `stored_settings` work
-//! directly on fjall's files. Another version of fjall could change these files without changing its interface, and
-//! nodes would then lose acknowledged writes. `compaction`, `steps`, `blob_files` and `tombstone_run` use calls that
-//! fjall hides, and `room` predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
+//! [`journal`](super::journal), `journal_check`, `preallocate`, `new_journal`, `gradual_sync`, `presence` and
+//! `stored_settings` work directly on fjall's files. Another version of fjall could change these files without changing
+//! its interface, and nodes would then lose acknowledged writes. `compaction`, `steps`, `blob_files` and `scan_window`
+//! use calls that fjall hides, and `space_needs` predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
 //!
 //! 1. Read the places in fjall and lsm-tree that are named here.
 //! 2. Run these tests and those of `crates/storage/engine/tests` and `crates/storage/store/tests`, the long ones too.
 //! 3. Change the versions in `Cargo.toml` and here together.
 //!
 //! Two more assumptions are tested where they are used: the format of a journal
-//! (`journal::tests::a_journal_of_fjall_is_found_whole`), and that fjall skips a journal's entries of tree 0
+//! (`journal_check::tests::a_journal_of_fjall_is_found_whole`), and that fjall skips a journal's entries of tree 0
 //! (`new_journal::tests::what_is_written_behind_a_filling_is_found_again`).
 
 use std::{path::Path, sync::Arc};
@@ -134,7 +134,7 @@ fn tables_by_level(keyspace: &Keyspace) -> Vec<usize> {
     keyspace.tree.current_version().iter_levels().map(|level| level.table_count()).collect()
 }
 
-/// A tree with two keys in the last level, and in level 0 the marker of one of them.
+/// A tree with two keys in the last level, and in level 0 the tombstone of one of them.
 fn one_deleted(keyspace: &Keyspace, database: &Database) {
     write(keyspace, 0..2);
     flush(database, keyspace).unwrap();
@@ -217,7 +217,7 @@ fn a_filter_runs_on_the_merging_thread_without_locks_and_its_error_only_ends_the
     assert_eq!(files(), keyspace.table_count(), "until the next opening");
 }
 
-/// Why `Open::snapshot` may wait for a commit. In lsm-tree: `SuperVersions::upgrade_version`.
+/// Why `OpenDatabase::snapshot` may wait for a commit. In lsm-tree: `SuperVersions::upgrade_version`.
 #[test]
 fn a_merge_makes_all_earlier_sequence_numbers_visible() {
     let dir = tempfile::tempdir().unwrap();

@@ -12,10 +12,10 @@ use lsm_tree::{ValueType, blob_tree::FragmentationMap};
 
 use super::{
     EngineError,
-    checkpoint::MovedKeys,
-    compaction::{LAST_LEVEL, Run},
+    checkpoint::RelocatedKeys,
+    compaction::{Compaction, LAST_LEVEL, Shortfall},
     database::engine_error,
-    room::level_sizes,
+    file_stats::{level_sizes, tables_in},
 };
 
 /// The live values that one merge moves. It has the hashes of their keys in memory.
@@ -27,28 +27,31 @@ struct StaleFile {
     dead_share: f64,
 }
 
-/// The files in which at least this share of the bytes is dead, sorted by that share. A value counts as dead only after
-/// a merge has dropped its key.
-fn stale_files(keyspace: &Keyspace, share_min: f64) -> Vec<StaleFile> {
+/// The files in which at least this share of the bytes is dead, in ascending order of that share. A value counts as
+/// dead only after a merge has dropped its key.
+fn stale_files(keyspace: &Keyspace, dead_share_min: f64) -> Vec<StaleFile> {
     let version = keyspace.tree.current_version();
-    let stale = version.gc_stats().iter().filter_map(|(id, dead)| {
-        // The sum of a map is the only way to read an entry.
-        let mut alone = FragmentationMap::default();
-        alone.insert(*id, *dead);
-        let dead = alone.stale_bytes();
-        let bytes = version.blob_files.get(*id)?.path().metadata().ok()?.len();
-        Some(StaleFile { id: *id, live_bytes: bytes.saturating_sub(dead), dead_share: dead as f64 / bytes as f64 })
-    });
-    let mut stale: Vec<_> = stale.filter(|file| file.dead_share >= share_min).collect();
+    let mut stale = Vec::new();
+    for (&id, &garbage) in version.gc_stats().iter() {
+        // lsm-tree hides the fields of an entry. The sum of a map is the only way to read one.
+        let mut single = FragmentationMap::default();
+        single.insert(id, garbage);
+        let dead_bytes = single.stale_bytes();
+
+        let Some(metadata) = version.blob_files.get(id).and_then(|file| file.path().metadata().ok()) else { continue };
+        let dead_share = dead_bytes as f64 / metadata.len() as f64;
+        if dead_share >= dead_share_min {
+            stale.push(StaleFile { id, live_bytes: metadata.len().saturating_sub(dead_bytes), dead_share });
+        }
+    }
     stale.sort_by(|one, other| one.dead_share.total_cmp(&other.dead_share));
     stale
 }
 
 /// The keys of a level whose values are in these files. `None` if it has none.
-fn keys_in(keyspace: &Keyspace, level: u8, files: &BTreeSet<u64>) -> lsm_tree::Result<Option<MovedKeys>> {
-    let version = keyspace.tree.current_version();
-    let mut keys = None::<MovedKeys>;
-    for table in version.level(level.into()).into_iter().flat_map(|level| level.iter()).flat_map(|run| run.iter()) {
+fn keys_in(keyspace: &Keyspace, level: u8, files: &BTreeSet<u64>) -> lsm_tree::Result<Option<RelocatedKeys>> {
+    let mut keys: Option<RelocatedKeys> = None;
+    for table in tables_in(keyspace, level) {
         let linked = table.list_blob_file_references()?.unwrap_or_default();
         if !linked.iter().any(|file| files.contains(&file.blob_file_id)) {
             continue;
@@ -70,25 +73,29 @@ fn file_of(pointer: &[u8]) -> u64 {
     number.iter().rev().fold(0, |id, byte| id << 7 | u64::from(byte & 0x7f))
 }
 
-impl Run {
-    /// Rewrites the stale blob files. Returns the room for the next one, if it has none.
-    pub(super) fn rewrite_blob_files(self: &Rc<Run>, keyspace: &Keyspace) -> Result<Option<u64>, EngineError> {
+impl Compaction {
+    /// Rewrites the stale blob files, as far as there is room.
+    pub(super) fn rewrite_blob_files(self: &Rc<Compaction>, keyspace: &Keyspace) -> Result<Shortfall, EngineError> {
         if keyspace.fragmented_blob_bytes() == 0 {
             return Ok(None);
         }
         self.drop_dead_files(keyspace)?;
         let mut stale = stale_files(keyspace, self.allowance.dead_share);
         while let Some(first) = stale.pop() {
+            // The merges write all keys again, and the live values of the chosen files.
             let mut bytes = level_sizes(&keyspace.tree).iter().sum::<u64>() + first.live_bytes;
             if !self.has_room(bytes)? {
                 return Ok(Some(bytes));
             }
-            let most = self.allowance.ample().min(bytes + MOVED_BYTES_MAX);
+
+            // The keys are rewritten once for all files of a round, so it takes as many as fit.
+            let bytes_max = self.allowance.ample().min(bytes + MOVED_BYTES_MAX);
             let mut files = BTreeSet::from([first.id]);
-            while let Some(next) = stale.pop_if(|next| bytes + next.live_bytes <= most) {
+            while let Some(next) = stale.pop_if(|next| bytes + next.live_bytes <= bytes_max) {
                 bytes += next.live_bytes;
                 files.insert(next.id);
             }
+
             // The files of level 0 have not been in a merge, so none of their values is known to be dead.
             for level in 1..=LAST_LEVEL {
                 if let Some(keys) = keys_in(keyspace, level, &files).map_err(|error| engine_error(error.into()))? {
@@ -101,9 +108,9 @@ impl Run {
     }
 
     /// Any merge drops the files that were dead before it. Level 1 is empty or small.
-    fn drop_dead_files(self: &Rc<Run>, keyspace: &Keyspace) -> Result<(), EngineError> {
-        self.merge_level_in_place(keyspace, 1, &MovedKeys::default())?;
-        self.release(keyspace)
+    fn drop_dead_files(self: &Rc<Compaction>, keyspace: &Keyspace) -> Result<(), EngineError> {
+        self.merge_level_in_place(keyspace, 1, &RelocatedKeys::default())?;
+        self.flush_and_delete_replaced(keyspace)
     }
 }
 

@@ -1,8 +1,10 @@
 //! The compaction filter, which is our only way into a merge that is under way. It keeps every key of the data.
 //!
-//! In our own merges it calls a checkpoint, and moves the large values whose files are to go. In fjall's merges it
-//! watches the free space, and ends the merge before the disk is full. That is a last resort, because fjall then
-//! refuses writes until it is opened again. [`super::room`] keeps it from happening.
+//! In our own merges the filter calls a *checkpoint*: a function that can slow the merge down or stop it. It also moves
+//! large values out of the blob files that are to be deleted.
+//!
+//! In fjall's merges the filter watches the free space, and ends the merge before the disk is full. That is a last
+//! resort, because fjall then refuses writes until it is opened again. [`super::space_needs`] keeps it from happening.
 
 use std::{
     cell::{Cell, RefCell},
@@ -16,59 +18,60 @@ use std::{
 use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{compaction::Merging, database::COMPACTION_BARRIER_KEY, large_values};
+use super::{compaction::MergeState, database::COMPACTION_BARRIER_KEY, large_values};
 use crate::disk::free_bytes;
 
 /// The work between two checkpoints.
-pub(super) const SLICE: Duration = Duration::from_millis(5);
+pub(super) const WORK_SLICE: Duration = Duration::from_millis(5);
 /// The clock is read after this many entries.
-pub(super) const ENTRIES_AT_ONCE: u64 = 16;
+pub(super) const ENTRIES_PER_CHECK: u64 = 16;
 
 /// The keys whose values a merge writes into new blob files. It has only their hashes, so it may have a few more.
 #[derive(Clone, Default)]
-pub(super) struct MovedKeys(Arc<HashSet<u64>>);
+pub(super) struct RelocatedKeys(Arc<HashSet<u64>>);
 
-impl MovedKeys {
+impl RelocatedKeys {
     pub(super) fn add(&mut self, key: &[u8]) {
         Arc::make_mut(&mut self.0).insert(xxh3_64(key));
     }
 
-    fn has(&self, key: &[u8]) -> bool {
+    fn contains(&self, key: &[u8]) -> bool {
         !self.0.is_empty() && self.0.contains(&xxh3_64(key))
     }
 }
 
-/// What one of our merges changes.
+/// What the filter changes in one of our merges.
 #[derive(Default)]
-pub(super) struct Edits {
-    pub moved: MovedKeys,
+pub(super) struct MergeEdits {
+    pub relocated: RelocatedKeys,
+    /// Whether the merge drops [`COMPACTION_BARRIER_KEY`], which must not sink below level 1.
     pub drops_barrier_key: bool,
 }
 
 thread_local! {
     /// Set while this thread is in one of our merges, and outside the checkpoint itself.
     static CHECKPOINT: RefCell<Option<Box<dyn FnMut() -> bool>>> = const { RefCell::new(None) };
-    /// Set until fjall begins our merge. It does not say whether it has declined one.
-    static EDITS: Cell<Option<Edits>> = const { Cell::new(None) };
+    /// Set until fjall makes the filter for our merge. This is the only sign that fjall has not declined the merge.
+    static EDITS: Cell<Option<MergeEdits>> = const { Cell::new(None) };
 }
 
 /// Runs `merge` with a checkpoint, which returns whether the merge goes on. Also returns whether fjall has begun it.
-pub(super) fn watched<T>(
+pub(super) fn with_checkpoint<T>(
     checkpoint: impl FnMut() -> bool + 'static,
-    edits: Edits,
+    edits: MergeEdits,
     merge: impl FnOnce() -> T,
 ) -> (T, bool) {
     CHECKPOINT.set(Some(Box::new(checkpoint)));
     EDITS.set(Some(edits));
-    let _end = EndOfWatch;
+    let _clear = ClearCheckpoint;
     let result = merge();
     (result, EDITS.take().is_none())
 }
 
 /// The checkpoint has a handle of the database, so it must not outlive a merge that panics.
-struct EndOfWatch;
+struct ClearCheckpoint;
 
-impl Drop for EndOfWatch {
+impl Drop for ClearCheckpoint {
     fn drop(&mut self) {
         CHECKPOINT.set(None);
     }
@@ -76,8 +79,8 @@ impl Drop for EndOfWatch {
 
 /// fjall makes a filter for each merge, on the thread that merges.
 #[derive(Clone)]
-pub(super) struct Checkpoints {
-    pub merging: Arc<Merging>,
+pub(super) struct FilterFactory {
+    pub merges: Arc<MergeState>,
     pub folder: PathBuf,
     /// See [`FjallSettings::floor_bytes`](super::FjallSettings::floor_bytes).
     pub floor_bytes: u64,
@@ -85,37 +88,40 @@ pub(super) struct Checkpoints {
 
 /// fjall calls it only for keys that stay. So a long run of deleted keys has no checkpoint.
 struct Filter {
-    shared: Checkpoints,
-    edits: Edits,
+    factory: FilterFactory,
+    edits: MergeEdits,
     entries: u64,
-    probed: Instant,
+    probed_at: Instant,
 }
 
-impl Factory for Checkpoints {
+impl Factory for FilterFactory {
     fn name(&self) -> &str {
         "checkpoints"
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
         let edits = EDITS.take().unwrap_or_default();
-        Box::new(Filter { shared: self.clone(), edits, entries: 0, probed: Instant::now() })
+        Box::new(Filter { factory: self.clone(), edits, entries: 0, probed_at: Instant::now() })
     }
 }
 
 impl Filter {
+    /// An error ends the merge.
     fn check(&mut self) -> io::Result<()> {
+        // The checkpoint is taken out while it runs, because it may begin another merge on this thread.
         if let Some(mut checkpoint) = CHECKPOINT.take() {
             if !checkpoint() {
                 return Err(io::Error::other("the compaction was stopped"));
             }
             CHECKPOINT.set(Some(checkpoint));
-        } else if self.probed.elapsed() >= SLICE {
-            self.probed = Instant::now();
-            if free_bytes(&self.shared.folder).is_ok_and(|free| free < self.shared.floor_bytes) {
-                return Err(io::Error::new(
-                    io::ErrorKind::StorageFull,
-                    "the merge was stopped: the disk is nearly full",
-                ));
+            return Ok(());
+        }
+
+        if self.probed_at.elapsed() >= WORK_SLICE {
+            self.probed_at = Instant::now();
+            if free_bytes(&self.factory.folder).is_ok_and(|free| free < self.factory.floor_bytes) {
+                let message = "the merge was stopped: the disk is nearly full";
+                return Err(io::Error::new(io::ErrorKind::StorageFull, message));
             }
         }
         Ok(())
@@ -125,24 +131,26 @@ impl Filter {
 impl CompactionFilter for Filter {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
         self.entries += 1;
-        if self.entries.is_multiple_of(ENTRIES_AT_ONCE) {
+        if self.entries.is_multiple_of(ENTRIES_PER_CHECK) {
             self.check()?;
         }
         if self.edits.drops_barrier_key && **item.key() == COMPACTION_BARRIER_KEY {
             return Ok(Verdict::Destroy);
         }
-        if !self.edits.moved.has(item.key()) {
+        if !self.edits.relocated.contains(item.key()) {
             return Ok(Verdict::Keep);
         }
         // A damaged value stays in its file until the node has mended the record.
-        match large_values::found(item.value().map(Some).map_err(fjall::Error::from)) {
-            Ok(value) => Ok(value.map_or(Verdict::Keep, |value| Verdict::ReplaceValue(value.into()))),
+        match large_values::unless_damaged(item.value().map(Some).map_err(fjall::Error::from)) {
+            // lsm-tree writes a replaced value into a new blob file.
+            Ok(Some(value)) => Ok(Verdict::ReplaceValue(value.into())),
+            Ok(None) => Ok(Verdict::Keep),
             Err(error) => Err(io::Error::other(error).into()),
         }
     }
 
     fn finish(self: Box<Self>) {
-        self.shared.merging.entries.fetch_add(self.entries, Ordering::Relaxed);
-        self.shared.merging.has_ended.store(true, Ordering::Release);
+        self.factory.merges.entries.fetch_add(self.entries, Ordering::Relaxed);
+        self.factory.merges.has_ended.store(true, Ordering::Release);
     }
 }

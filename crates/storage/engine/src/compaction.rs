@@ -1,7 +1,7 @@
 //! Rewrites the engine's files without what was deleted. fjall by itself compacts only as far as new writes push it.
 //!
 //! Each keyspace is merged from the top, one level into the next. Only neighbouring levels can be merged safely beside
-//! fjall's own compactions, and only a merge into the last level removes the markers of deleted keys. Each merge is
+//! fjall's own compactions, and only a merge into the last level removes tombstones. Each merge is
 //! atomic, so a crash costs only the one that was under way. A merge begins only if the disk has room for it. Levels
 //! that are too large for that are merged [in steps](super::steps), and so is a [large tree](super::large_tree).
 //!
@@ -18,30 +18,35 @@ use std::{
     time::{Duration, Instant},
 };
 
-use fjall::{AbstractTree, CompressionType, Database, Keyspace};
+use fjall::{AbstractTree, Database, Keyspace};
 use lsm_tree::compaction::{CompactionStrategy, MoveDown, PullDown};
 
 use super::{
     EngineError,
-    checkpoint::{ENTRIES_AT_ONCE, Edits, MovedKeys, SLICE, watched},
-    database::{LEVEL_0_RUNS_MERGED, Open, engine_error},
+    checkpoint::{ENTRIES_PER_CHECK, MergeEdits, RelocatedKeys, WORK_SLICE, with_checkpoint},
+    database::{LEVEL_0_RUNS_MERGED, OpenDatabase, engine_error},
+    file_stats::{level_bytes, level_sizes, tables_in},
     large_tree,
     large_values::DEAD_SHARE,
-    room::{TABLE_BYTES, level_sizes},
+    space_needs::TABLE_BYTES,
 };
 
 pub(super) const LAST_LEVEL: u8 = 6;
-pub(super) const WAIT: Duration = Duration::from_millis(20);
+/// How long to wait if fjall has declined a merge, or a level is locked.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Deleted files give their space back [gradually](super::gradual_sync). Some of it comes within this time.
-const FREEING: Duration = Duration::from_millis(100);
+const FREEING_TIME: Duration = Duration::from_millis(100);
 /// Each flush that waits for a snapshot's end leaves a small file, so they are seldom.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
 /// With this many runs in level 0, fjall's own compactions are held up by ours.
-const CROWDED: usize = LEVEL_0_RUNS_MERGED as usize + 3;
+const LEVEL_0_RUNS_CROWDED: usize = LEVEL_0_RUNS_MERGED as usize + 3;
 /// What was written during a long merge is brought down by further passes. Each is shorter than the one before.
 const PASSES_MAX: usize = 8;
 /// A level counts as merged if steps have left no more entries than this, or than a quarter.
 const LEFT_ENTRIES_MAX: u64 = 512;
+
+/// `Some` if work was left undone for lack of space. The number is the room that the next merge needs.
+pub(super) type Shortfall = Option<u64>;
 
 /// The disk space that a compaction may use.
 pub struct Allowance {
@@ -58,22 +63,30 @@ pub struct Allowance {
 }
 
 impl Default for Allowance {
-    /// For a disk without an end.
+    /// For a disk with unlimited space.
     fn default() -> Allowance {
-        let free = Box::new(|| 1 << 60);
-        Allowance { free, floor_bytes: 0, reserve_bytes: 0, live_share: 1.0, dead_share: DEAD_SHARE }
+        Allowance {
+            free: Box::new(|| 1 << 60),
+            floor_bytes: 0,
+            reserve_bytes: 0,
+            live_share: 1.0,
+            dead_share: DEAD_SHARE,
+        }
     }
 }
 
 impl Allowance {
+    /// The most that a merge may write.
     fn room(&self) -> u64 {
         (self.free)().saturating_sub(self.floor_bytes)
     }
 
-    /// What a merge may take if smaller ones would do as well.
+    /// What a merge may write if smaller merges would do as well.
     pub(super) fn ample(&self) -> u64 {
-        let spare = (self.free)().saturating_sub(self.reserve_bytes.max(self.floor_bytes));
-        (spare / 4 * 3).max((self.room() / 2).min(TABLE_BYTES))
+        let above_reserve = (self.free)().saturating_sub(self.reserve_bytes.max(self.floor_bytes));
+        // A merge of about one file may use the reserve.
+        let small_merge = (self.room() / 2).min(TABLE_BYTES);
+        (above_reserve / 4 * 3).max(small_merge)
     }
 }
 
@@ -102,7 +115,7 @@ pub enum Pace {
 
 /// What the threads that merge share with the others.
 #[derive(Default)]
-pub(super) struct Merging {
+pub(super) struct MergeState {
     /// Our compaction has to stop, and drop its handles.
     pub is_closing: AtomicBool,
     /// One of our merges, or one of fjall's, has ended.
@@ -113,269 +126,286 @@ pub(super) struct Merging {
     pub joined_levels: AtomicU64,
     /// Our merges that are under way.
     pub running: AtomicUsize,
-    /// Those below level 1.
-    deep: AtomicUsize,
+    /// Those of them that take files from below level 1.
+    running_deep: AtomicUsize,
     /// Level 0 was merged into level 1 meanwhile.
     has_relieved: AtomicBool,
 }
 
-/// The engine's files, without the journals.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Files {
-    /// Bytes of the sorted files. A compaction rewrites all of them.
-    pub table_bytes: u64,
-    /// Bytes of the files with large values. A compaction rewrites only the files with many dead values.
-    pub blob_bytes: u64,
-    /// The part of [`Files::table_bytes`] that has the keys of the large values.
-    pub blob_key_bytes: u64,
-    /// The part of [`Files::blob_bytes`] that merges have found to be dead.
-    pub dead_blob_bytes: u64,
-    /// What a compaction would save by compressing files that were written before the conversion, roughly.
-    pub avoidable_bytes: u64,
-    /// The sorted files of the records in each level.
-    pub by_level: [usize; LAST_LEVEL as usize + 1],
-    /// It changes with each flush.
-    pub flushes: u64,
-    /// Whether the database was converted.
-    pub is_compressed: bool,
-}
-
-pub(super) fn files(open: &Open) -> Files {
-    let mut files = Files { is_compressed: open.large_values.is_some(), ..Files::default() };
-    files.by_level = std::array::from_fn(|level| open.records.tree.level_table_count(level).unwrap_or(0));
-    for keyspace in open.keyspaces() {
-        let version = keyspace.tree.current_version();
-        files.table_bytes += version.iter_levels().map(|level| level.size()).sum::<u64>();
-        files.flushes += keyspace.tree.active_memtable().id();
-        files.blob_bytes += version.blob_files.on_disk_size();
-    }
-    if let Some(large) = &open.large_values {
-        let version = open.records.tree.current_version();
-        let plain = version.iter_tables().map(|table| &table.metadata);
-        let plain = plain.filter(|table| table.data_block_compression == CompressionType::None);
-        files.avoidable_bytes = plain.map(|table| table.file_size).sum::<u64>() / 2;
-        files.blob_key_bytes = level_sizes(&large.keyspace.tree).iter().sum();
-        files.dead_blob_bytes = large.keyspace.fragmented_blob_bytes();
-    }
-    files
-}
-
-/// Runs one compaction of fjall's on this thread. It does nothing if its files are in another one.
+/// Runs one merge on this thread. fjall declines it without an error if one of its files is in another merge.
 pub(super) fn merge(
     database: &Database,
     keyspace: &Keyspace,
     strategy: Arc<dyn CompactionStrategy>,
 ) -> Result<(), EngineError> {
-    let unseen_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
-    keyspace.tree.compact(strategy, unseen_below).map_err(|error| engine_error(error.into()))
+    let safe_to_drop_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
+    keyspace.tree.compact(strategy, safe_to_drop_below).map_err(|error| engine_error(error.into()))
 }
 
-/// Makes room in level 0 if our compaction keeps fjall from it. fjall merges level 0 into the highest level with files,
-/// and that one is busy. So this gives it a higher one.
-pub(super) fn relieve(open: &Open, keyspace: &Keyspace) -> Result<(), EngineError> {
-    if keyspace.tree.l0_run_count() < CROWDED || open.merging.deep.load(Ordering::Acquire) == 0 {
+/// Empties level 0 if our compaction keeps fjall from doing so. fjall merges level 0 into the highest level with files,
+/// and our compaction holds that level. So this merges level 0 into level 1.
+pub(super) fn relieve_level_0(open: &OpenDatabase, keyspace: &Keyspace) -> Result<(), EngineError> {
+    if keyspace.tree.l0_run_count() < LEVEL_0_RUNS_CROWDED || open.merges.running_deep.load(Ordering::Acquire) == 0 {
         return Ok(());
     }
-    open.merging.has_relieved.store(true, Ordering::Release);
+    open.merges.has_relieved.store(true, Ordering::Release);
     merge(&open.database, keyspace, Arc::new(PullDown(0, 1)))
 }
 
-/// The entries that all merges of a keyspace will write, if each marker removes one.
+/// Estimates the entries that all merges of a keyspace will write. It assumes that each tombstone removes one.
 fn planned_entries(keyspace: &Keyspace) -> u64 {
-    let version = keyspace.tree.current_version();
-    let mut above = 0u64;
-    let merged = version.iter_levels().map(|level| {
-        let tables = level.iter().flat_map(|run| run.iter());
-        above += tables.map(|table| table.metadata.item_count - table.tombstone_count()).sum::<u64>();
-        above
-    });
-    let markers = keyspace.tree.tombstone_count();
-    merged.skip(1).map(|entries| entries.saturating_sub(markers)).sum()
+    let tombstones = keyspace.tree.tombstone_count();
+    let mut values_so_far = 0;
+    let mut planned = 0;
+    for level in 0..=LAST_LEVEL {
+        for table in tables_in(keyspace, level) {
+            values_so_far += table.metadata.item_count - table.tombstone_count();
+        }
+        // The merge into a level writes its values, and those of all levels above it.
+        if level > 0 {
+            planned += values_so_far.saturating_sub(tombstones);
+        }
+    }
+    planned
 }
 
 /// The entries of a level.
 fn entries_in(keyspace: &Keyspace, level: u8) -> u64 {
-    let version = keyspace.tree.current_version();
-    let runs = version.level(level.into()).into_iter().flat_map(|level| level.iter());
-    runs.flat_map(|run| run.iter()).map(|table| table.metadata.item_count).sum()
+    tables_in(keyspace, level).iter().map(|table| table.metadata.item_count).sum()
 }
 
 /// One compaction. After an error, unfinished files stay until the database is opened again.
-pub(super) struct Run {
-    pub open: Arc<Open>,
+///
+/// It is shared through an [`Rc`], because the checkpoint of each merge needs a handle of it.
+pub(super) struct Compaction {
+    pub open: Arc<OpenDatabase>,
     pub allowance: Allowance,
-    /// It gets the progress in percent.
+    /// Gets the progress in percent, and says how to go on.
     pace: Box<dyn Fn(u8) -> Pace>,
+    /// The entries that all merges will write, roughly.
     planned: Cell<u64>,
-    state: RefCell<RunState>,
+    progress: RefCell<Progress>,
 }
 
 #[derive(Default)]
-struct RunState {
+struct Progress {
+    /// The entries that were written so far.
     entries: u64,
     /// Why a checkpoint has ended the merge.
     ended_by: Option<EngineError>,
 }
 
-/// The calls that return an `Option<u64>` return the room that they have lacked, if they have left something undone.
-impl Run {
-    pub(super) fn new(open: Arc<Open>, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Rc<Run> {
+impl Compaction {
+    pub(super) fn new(
+        open: Arc<OpenDatabase>,
+        allowance: Allowance,
+        pace: impl Fn(u8) -> Pace + 'static,
+    ) -> Rc<Compaction> {
         let planned = Cell::new(open.keyspaces().map(planned_entries).sum());
-        Rc::new(Run { open, allowance, pace: Box::new(pace), planned, state: RefCell::default() })
+        Rc::new(Compaction { open, allowance, pace: Box::new(pace), planned, progress: RefCell::default() })
     }
 
     /// Compacts all keyspaces.
-    pub(super) fn compact(self: &Rc<Run>) -> Result<Compacted, EngineError> {
-        let mut lacked = Vec::new();
+    pub(super) fn compact(self: &Rc<Compaction>) -> Result<Compacted, EngineError> {
+        let mut shortfalls = Vec::new();
         // The large values go first. They free the most, and need the least room.
         if let Some(large) = &self.open.large_values {
-            lacked.extend(self.merge_all_levels(&large.keyspace)?);
-            lacked.extend(self.rewrite_blob_files(&large.keyspace)?);
+            shortfalls.extend(self.merge_all_levels(&large.keyspace)?);
+            shortfalls.extend(self.rewrite_blob_files(&large.keyspace)?);
         }
-        let mut lacked_for_records = None;
+
+        let mut shortfall_of_records = None;
         if large_tree::is_large(&self.open) {
-            lacked_for_records = self.compact_large_tree()?;
+            shortfall_of_records = self.compact_large_tree()?;
         }
         // A tree that has become small gets fjall's small files back.
         if !large_tree::is_large(&self.open) {
             let _all = self.lock(1..=LAST_LEVEL)?;
-            lacked_for_records = self.merge_all_levels(&self.open.records)?;
+            shortfall_of_records = self.merge_all_levels(&self.open.records)?;
         }
-        lacked.extend(lacked_for_records);
-        Ok(lacked.into_iter().min().map_or(Compacted::Fully, |needs_bytes| Compacted::Partly { needs_bytes }))
+        shortfalls.extend(shortfall_of_records);
+        Ok(match shortfalls.into_iter().min() {
+            None => Compacted::Fully,
+            Some(needs_bytes) => Compacted::Partly { needs_bytes },
+        })
     }
 
     /// Only rewrites the blob files that are known to be stale.
-    pub(super) fn collect(self: &Rc<Run>) -> Result<(), EngineError> {
-        self.open.large_values.iter().try_for_each(|large| self.rewrite_blob_files(&large.keyspace).map(|_| ()))
+    pub(super) fn rewrite_blob_files_only(self: &Rc<Compaction>) -> Result<(), EngineError> {
+        if let Some(large) = &self.open.large_values {
+            self.rewrite_blob_files(&large.keyspace)?;
+        }
+        Ok(())
     }
 
-    fn merge_all_levels(self: &Rc<Run>, keyspace: &Keyspace) -> Result<Option<u64>, EngineError> {
-        // The plan can't see the markers in the memtable.
-        let of_others = self.planned.get().saturating_sub(planned_entries(keyspace));
-        self.release(keyspace)?;
-        self.planned.set(of_others + planned_entries(keyspace));
-        let mut lacked = self.pass(keyspace, LAST_LEVEL)?;
-        if lacked.is_some() {
+    fn merge_all_levels(self: &Rc<Compaction>, keyspace: &Keyspace) -> Result<Shortfall, EngineError> {
+        // The estimate could not see the tombstones in the memtable, so it is made again after a flush.
+        let planned_for_others = self.planned.get().saturating_sub(planned_entries(keyspace));
+        self.flush_and_delete_replaced(keyspace)?;
+        self.planned.set(planned_for_others + planned_entries(keyspace));
+
+        let mut shortfall = self.pass(keyspace, LAST_LEVEL)?;
+        if shortfall.is_some() {
             // The deeper merges may have made room, or have emptied a level.
-            lacked = self.pass(keyspace, LAST_LEVEL)?;
+            shortfall = self.pass(keyspace, LAST_LEVEL)?;
         }
+
+        // If level 0 was relieved meanwhile, new files are in level 1. These passes bring them down, but do not
+        // rewrite the last level again.
         for _ in 1..PASSES_MAX {
-            if !self.open.merging.has_relieved.swap(false, Ordering::AcqRel) {
+            if !self.open.merges.has_relieved.swap(false, Ordering::AcqRel) {
                 break;
             }
             self.pass(keyspace, LAST_LEVEL - 1)?;
         }
-        Ok(lacked)
+        Ok(shortfall)
     }
 
-    fn pass(self: &Rc<Run>, keyspace: &Keyspace, down_to: u8) -> Result<Option<u64>, EngineError> {
-        let lacked: Vec<_> = (0..down_to).map(|level| self.empty_level(keyspace, level)).collect::<Result<_, _>>()?;
-        Ok(lacked.into_iter().flatten().min())
+    /// Merges each level into the next one, from level 0 on.
+    fn pass(self: &Rc<Compaction>, keyspace: &Keyspace, down_to: u8) -> Result<Shortfall, EngineError> {
+        let mut shortfalls = Vec::new();
+        for level in 0..down_to {
+            shortfalls.extend(self.empty_level(keyspace, level)?);
+        }
+        Ok(shortfalls.into_iter().min())
     }
 
     /// Brings a level into the next one, in the cheapest way that the disk has room for.
-    fn empty_level(self: &Rc<Run>, keyspace: &Keyspace, level: u8) -> Result<Option<u64>, EngineError> {
-        let sizes = || <[u64; 2]>::try_from(&level_sizes(&keyspace.tree)[level.into()..][..2]).expect("two levels");
-        let [upper, lower] = sizes();
-        if level <= 1 && lower > 0 || level == 0 || upper == 0 || upper + lower <= self.allowance.ample() {
+    fn empty_level(self: &Rc<Compaction>, keyspace: &Keyspace, level: u8) -> Result<Shortfall, EngineError> {
+        let sizes = || {
+            let all = level_sizes(&keyspace.tree);
+            (all[usize::from(level)], all[usize::from(level) + 1])
+        };
+        let (upper, lower) = sizes();
+
+        // The first way: one merge of both levels. Steps can only begin below level 1.
+        let is_top = level == 0 || (level == 1 && lower > 0);
+        if is_top || upper == 0 || upper + lower <= self.allowance.ample() {
             return self.merge_levels(keyspace, level, level + 1);
         }
+
+        // The second way: moving the files, which needs no room. Not into the last level, where tombstones must go.
         if lower == 0 && level + 1 < LAST_LEVEL {
-            while matches!(sizes(), [upper, 0] if upper > 0) {
-                self.merge(keyspace, level, Arc::new(MoveDown(level, level + 1)), &MovedKeys::default())?;
-                self.wait(WAIT)?;
+            while matches!(sizes(), (upper, 0) if upper > 0) {
+                self.merge(keyspace, level, Arc::new(MoveDown(level, level + 1)), &RelocatedKeys::default())?;
+                self.wait(RETRY_INTERVAL)?;
             }
             return Ok(None);
         }
-        let before = entries_in(keyspace, level);
-        let lacked = if lower == 0 { None } else { self.merge_in_steps(keyspace, level)? };
-        if lower > 0 && entries_in(keyspace, level) <= LEFT_ENTRIES_MAX.max(before / 4) {
+
+        // The third way: steps of a few files.
+        let mut shortfall = None;
+        if lower > 0 {
+            let entries_before = entries_in(keyspace, level);
+            shortfall = self.merge_in_steps(keyspace, level)?;
+            if entries_in(keyspace, level) <= LEFT_ENTRIES_MAX.max(entries_before / 4) {
+                return Ok(None);
+            }
+        }
+
+        // The last way: one merge after all, since it writes only what is not deleted. That amount is a guess, and the
+        // checkpoints stop the merge if the guess was wrong.
+        let (upper, lower) = sizes();
+        let bytes = ((upper + lower) as f64 * self.allowance.live_share) as u64;
+        if self.has_room(bytes)? {
+            self.pull_down(keyspace, level, level + 1)?;
             return Ok(None);
         }
-        // The last way is a guess, and the checkpoints stop a wrong one. A merge writes only what is not deleted.
-        let bytes = (sizes().iter().sum::<u64>() as f64 * self.allowance.live_share) as u64;
-        if self.has_room(bytes)? {
-            return self.pull_down(keyspace, level, level + 1).map(|()| None);
-        }
-        Ok(Some(lacked.unwrap_or(bytes).min(bytes)))
+        Ok(Some(shortfall.unwrap_or(bytes).min(bytes)))
     }
 
     /// Merges two whole levels, if the disk has room for a copy of both.
     pub(super) fn merge_levels(
-        self: &Rc<Run>,
+        self: &Rc<Compaction>,
         keyspace: &Keyspace,
         upper: u8,
         lower: u8,
-    ) -> Result<Option<u64>, EngineError> {
-        let sizes = level_sizes(&keyspace.tree);
-        let bytes = sizes[usize::from(upper)] + sizes[usize::from(lower)];
-        if sizes[usize::from(upper)] > 0 && !self.has_room(bytes)? {
+    ) -> Result<Shortfall, EngineError> {
+        let upper_bytes = level_bytes(keyspace, upper);
+        let bytes = upper_bytes + level_bytes(keyspace, lower);
+        if upper_bytes > 0 && !self.has_room(bytes)? {
             return Ok(Some(bytes));
         }
-        self.pull_down(keyspace, upper, lower).map(|()| None)
+        self.pull_down(keyspace, upper, lower)?;
+        Ok(None)
     }
 
-    fn pull_down(self: &Rc<Run>, keyspace: &Keyspace, upper: u8, lower: u8) -> Result<(), EngineError> {
-        if self.merge_whole(keyspace, upper, lower)? { self.release(keyspace) } else { Ok(()) }
+    /// Merges two whole levels without a look at the free space, and deletes their old files.
+    fn pull_down(self: &Rc<Compaction>, keyspace: &Keyspace, upper: u8, lower: u8) -> Result<(), EngineError> {
+        if self.merge_whole_level(keyspace, upper, lower)? {
+            self.flush_and_delete_replaced(keyspace)?;
+        }
+        Ok(())
     }
 
     /// Returns false if the upper level is empty. The old files stay until the next flush.
-    pub(super) fn merge_whole(self: &Rc<Run>, keyspace: &Keyspace, upper: u8, lower: u8) -> Result<bool, EngineError> {
+    pub(super) fn merge_whole_level(
+        self: &Rc<Compaction>,
+        keyspace: &Keyspace,
+        upper: u8,
+        lower: u8,
+    ) -> Result<bool, EngineError> {
+        assert_eq!(lower, upper + 1, "only neighbouring levels can be merged beside fjall's own merges");
         while keyspace.tree.level_table_count(upper.into()) > Some(0) {
-            if self.merge(keyspace, upper, Arc::new(PullDown(upper, lower)), &MovedKeys::default())? {
+            if self.merge(keyspace, upper, Arc::new(PullDown(upper, lower)), &RelocatedKeys::default())? {
                 return Ok(true);
             }
-            self.wait(WAIT)?;
+            self.wait(RETRY_INTERVAL)?;
         }
         Ok(false)
     }
 
     /// Rewrites a level, which may be empty. The values of these keys go into new blob files.
     pub(super) fn merge_level_in_place(
-        self: &Rc<Run>,
+        self: &Rc<Compaction>,
         keyspace: &Keyspace,
         level: u8,
-        moved: &MovedKeys,
+        relocated: &RelocatedKeys,
     ) -> Result<(), EngineError> {
-        while !self.merge(keyspace, level, Arc::new(PullDown(level, level)), moved)? {
-            self.wait(WAIT)?;
+        while !self.merge(keyspace, level, Arc::new(PullDown(level, level)), relocated)? {
+            self.wait(RETRY_INTERVAL)?;
         }
         Ok(())
     }
 
-    /// Returns whether fjall has merged. It declines files that are in another merge.
+    /// Runs one merge that takes files from level `upper`. Returns false if fjall has declined it, because one of the
+    /// files is in another merge.
     pub(super) fn merge(
-        self: &Rc<Run>,
+        self: &Rc<Compaction>,
         keyspace: &Keyspace,
         upper: u8,
         strategy: Arc<dyn CompactionStrategy>,
-        moved: &MovedKeys,
+        relocated: &RelocatedKeys,
     ) -> Result<bool, EngineError> {
         self.join_runs(keyspace)?;
-        self.merge_unchecked(keyspace, upper, strategy, moved)
+        self.merge_unchecked(keyspace, upper, strategy, relocated)
     }
 
     /// The same for a strategy that copes with [several runs](super::runs) in a level.
     pub(super) fn merge_unchecked(
-        self: &Rc<Run>,
+        self: &Rc<Compaction>,
         keyspace: &Keyspace,
         upper: u8,
         strategy: Arc<dyn CompactionStrategy>,
-        moved: &MovedKeys,
+        relocated: &RelocatedKeys,
     ) -> Result<bool, EngineError> {
         self.pace()?;
-        let run = self.clone();
-        let merged = keyspace.clone();
-        let mut began = Instant::now();
-        self.open.merging.deep.fetch_add(usize::from(upper > 1), Ordering::AcqRel);
-        let checkpoint = move || run.checkpoint(&merged, upper, &mut began);
-        let edits = Edits { moved: moved.clone(), drops_barrier_key: upper > 0 };
-        self.open.merging.running.fetch_add(1, Ordering::AcqRel);
-        let (result, has_begun) = watched(checkpoint, edits, || merge(&self.open.database, keyspace, strategy));
-        self.open.merging.running.fetch_sub(1, Ordering::AcqRel);
-        self.open.merging.deep.fetch_sub(usize::from(upper > 1), Ordering::AcqRel);
-        result.map_err(|error| self.state.borrow_mut().ended_by.take().unwrap_or(error))?;
+        let compaction = self.clone();
+        let merged_keyspace = keyspace.clone();
+        let mut slice_began = Instant::now();
+        let checkpoint = move || compaction.checkpoint(&merged_keyspace, upper, &mut slice_began);
+        let edits = MergeEdits { relocated: relocated.clone(), drops_barrier_key: upper > 0 };
+
+        let merges = &self.open.merges;
+        let deep = usize::from(upper > 1);
+        merges.running_deep.fetch_add(deep, Ordering::AcqRel);
+        merges.running.fetch_add(1, Ordering::AcqRel);
+        let (result, has_begun) = with_checkpoint(checkpoint, edits, || merge(&self.open.database, keyspace, strategy));
+        merges.running.fetch_sub(1, Ordering::AcqRel);
+        merges.running_deep.fetch_sub(deep, Ordering::AcqRel);
+
+        // If the checkpoint has ended the merge, fjall only reports an I/O error. The checkpoint knows the reason.
+        result.map_err(|error| self.progress.borrow_mut().ended_by.take().unwrap_or(error))?;
         Ok(has_begun)
     }
 
@@ -383,8 +413,10 @@ impl Run {
     pub(super) fn has_room(&self, bytes: u64) -> Result<bool, EngineError> {
         let mut room = self.allowance.room();
         while room < bytes {
-            self.wait(FREEING)?;
-            if std::mem::replace(&mut room, self.allowance.room()) >= room {
+            self.wait(FREEING_TIME)?;
+            let room_before = room;
+            room = self.allowance.room();
+            if room <= room_before {
                 return Ok(false);
             }
         }
@@ -392,10 +424,10 @@ impl Run {
     }
 
     /// Flushes the keyspace, and waits until no snapshot is older. The files that were replaced are then deleted.
-    pub(super) fn release(&self, keyspace: &Keyspace) -> Result<(), EngineError> {
+    pub(super) fn flush_and_delete_replaced(&self, keyspace: &Keyspace) -> Result<(), EngineError> {
         let supervisor = &self.open.database.supervisor;
         let now = supervisor.seqno.get();
-        let mut wait = WAIT;
+        let mut wait = RETRY_INTERVAL;
         loop {
             self.open.flush(keyspace)?;
             if supervisor.snapshot_tracker.get_seqno_safe_to_gc() >= now {
@@ -406,48 +438,54 @@ impl Run {
         }
     }
 
+    /// Sleeps, unless the compaction is stopped meanwhile.
     pub(super) fn wait(&self, time: Duration) -> Result<(), EngineError> {
         let began = Instant::now();
         while began.elapsed() < time {
             self.pace()?;
-            std::thread::sleep(WAIT);
+            std::thread::sleep(RETRY_INTERVAL);
         }
         Ok(())
     }
 
+    /// Reports the progress, and asks how to go on. [`Pace::Stop`] becomes an error.
     pub(super) fn pace(&self) -> Result<Pace, EngineError> {
-        let percent = (self.state.borrow().entries * 100 / self.planned.get().max(1)).min(99) as u8;
-        let pace = if self.open.merging.is_closing.load(Ordering::Acquire) { Pace::Stop } else { (self.pace)(percent) };
-        if pace == Pace::Stop { Err(EngineError::GaveUp) } else { Ok(pace) }
+        if self.open.merges.is_closing.load(Ordering::Acquire) {
+            return Err(EngineError::GaveUp);
+        }
+        let percent = (self.progress.borrow().entries * 100 / self.planned.get().max(1)).min(99) as u8;
+        match (self.pace)(percent) {
+            Pace::Stop => Err(EngineError::GaveUp),
+            pace => Ok(pace),
+        }
     }
 
-    /// Returns whether the merge goes on.
+    /// The filter calls this during a merge. It rests after each slice of work, and returns whether the merge goes on.
     fn checkpoint(&self, keyspace: &Keyspace, upper: u8, began: &mut Instant) -> bool {
-        self.state.borrow_mut().entries += ENTRIES_AT_ONCE;
+        self.progress.borrow_mut().entries += ENTRIES_PER_CHECK;
         let worked = began.elapsed();
-        if worked >= SLICE {
+        if worked >= WORK_SLICE {
             let rested = self.rest(keyspace, upper, worked);
-            self.state.borrow_mut().ended_by = rested.err();
+            self.progress.borrow_mut().ended_by = rested.err();
             *began = Instant::now();
         }
-        self.state.borrow().ended_by.is_none()
+        self.progress.borrow().ended_by.is_none()
     }
 
     fn rest(&self, keyspace: &Keyspace, upper: u8, worked: Duration) -> Result<(), EngineError> {
         loop {
             let pace = self.pace()?;
-            // Merges at the top are short, and end first.
-            if upper <= 1 && keyspace.tree.l0_run_count() >= CROWDED {
+            // A merge at the top holds the levels that relief would need. It is short, so it ends without a rest.
+            if upper <= 1 && keyspace.tree.l0_run_count() >= LEVEL_0_RUNS_CROWDED {
                 return Ok(());
             }
-            relieve(&self.open, keyspace)?;
-            match pace {
-                Pace::Rest(times) => {
-                    std::thread::sleep(worked.min(20 * SLICE) * times);
-                    return Ok(());
-                }
-                _ => std::thread::sleep(WAIT),
+            relieve_level_0(&self.open, keyspace)?;
+            if let Pace::Rest(times) = pace {
+                // A run of deleted keys has no checkpoint, so a slice can be very long.
+                std::thread::sleep(worked.min(20 * WORK_SLICE) * times);
+                return Ok(());
             }
+            std::thread::sleep(RETRY_INTERVAL);
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The engine on disk, built on fjall. This module opens, reopens and closes the [database](super::database).
+//! The engine on disk, built on fjall. This module has its public calls, and opens, reopens and closes the
+//! [database](super::database).
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -15,15 +16,17 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use super::{
-    Allowance, Batch, Compacted, Engine, EngineError, EngineStats, Files, Needs, Pace, Page, Reading, Scan, Space,
-    compaction::{self, Run},
-    database::{OPENING_BYTES, Open},
+    Allowance, Batch, Compacted, Engine, EngineError, EngineStats, FileStats, Pace, Page, Reading, Scan, Space,
+    SpaceNeeds, barrier,
+    compaction::Compaction,
+    database::{OPENING_BYTES, OpenDatabase},
     early_steps::early_step,
-    journal, large_tree, room, runs,
+    journal, journal_check, large_tree, runs, space_needs,
     view::View,
 };
 
-/// How long a reload waits for fjall's compactions to end. Closing waits for them, too, but reads stop meanwhile.
+/// A reload first waits up to ten seconds for fjall's merges to end. Closing would wait for them, too, but reads stop
+/// during that.
 const QUIET_POLLS: usize = 1000;
 const QUIET_POLL: Duration = Duration::from_millis(10);
 
@@ -77,7 +80,7 @@ impl FjallSettings {
             sync_failed_before: false,
             compressed: false,
             floor_bytes: 0,
-            table_bytes: room::TABLE_BYTES,
+            table_bytes: space_needs::TABLE_BYTES,
         }
     }
 }
@@ -89,13 +92,14 @@ pub struct FjallEngine(Arc<Shared>);
 struct Shared {
     settings: Mutex<FjallSettings>,
     /// `None` once closed. Each read holds the read lock for one call. Only reopening and closing take the write lock.
-    open: RwLock<Option<Arc<Open>>>,
-    /// Shared by our merges, which have handles of the database but not the read lock.
+    open: RwLock<Option<Arc<OpenDatabase>>>,
+    /// Our merges hold this for reading. They have handles of the database without the lock on `open`, so closing waits
+    /// here for them.
     compacting: RwLock<()>,
     /// Counts reopenings. A snapshot from before a reopening can't be used any more.
     generation: AtomicU64,
     /// A sync has failed, and the journal was not rewritten since.
-    to_rewrite: AtomicBool,
+    must_rewrite_journal: AtomicBool,
 }
 
 impl FjallEngine {
@@ -105,43 +109,44 @@ impl FjallEngine {
     /// journals. The caller's own counters show whether anything was lost by that.
     pub fn open(settings: FjallSettings) -> Result<FjallEngine, EngineError> {
         if settings.sync_failed_before {
-            journal::rewrite_active(&settings.path)?;
+            journal_check::rewrite_active(&settings.path)?;
         }
         Ok(FjallEngine(Arc::new(Shared {
-            open: RwLock::new(Some(Arc::new(Open::new(&settings)?))),
+            open: RwLock::new(Some(Arc::new(OpenDatabase::new(&settings)?))),
             settings: Mutex::new(FjallSettings { must_exist: true, ..settings }),
             compacting: RwLock::default(),
             generation: AtomicU64::new(0),
-            to_rewrite: AtomicBool::new(false),
+            must_rewrite_journal: AtomicBool::new(false),
         })))
     }
 
     /// The sizes of the files. All are 0 while the engine is closed.
-    pub fn files(&self) -> Files {
-        self.with(|open| Ok(compaction::files(open))).unwrap_or_default()
+    pub fn files(&self) -> FileStats {
+        self.with(|open| Ok(FileStats::of(open))).unwrap_or_default()
     }
 
     /// The free space that the engine needs. All is 0 while the engine is closed.
-    pub fn needs(&self) -> Needs {
-        self.with(|open| Ok(room::needs(open))).unwrap_or_default()
+    pub fn space_needs(&self) -> SpaceNeeds {
+        self.with(|open| Ok(SpaceNeeds::of(open))).unwrap_or_default()
     }
 
     /// The bytes of files that merges are writing, have replaced, or have left unfinished. It lists the folders.
     pub fn stray_bytes(&self) -> u64 {
-        self.with(|open| Ok(room::stray_bytes(open))).unwrap_or_default()
+        self.with(|open| Ok(space_needs::stray_bytes(open))).unwrap_or_default()
     }
 
-    /// The free space that [`Engine::reopen`] needs. If it fails, reads fail too.
+    /// The free space that [`Engine::reopen`] needs. If a reopening fails, reads fail too.
     pub fn reopening_bytes(&self) -> u64 {
-        let rewrites = self.with(|open| Ok(open.journal.failed())).unwrap_or(false);
-        let journal = if rewrites { journal::newest_bytes(&self.path()) } else { 0 };
-        (OPENING_BYTES + self.needs().flush_bytes).saturating_sub(self.stray_bytes()) + journal
+        let rewrites_journal = self.with(|open| Ok(open.journal.failed())).unwrap_or(false);
+        let journal_bytes = if rewrites_journal { journal::newest_bytes(&self.path()) } else { 0 };
+        // An opening deletes the stray files before it flushes.
+        (OPENING_BYTES + self.space_needs().flush_bytes).saturating_sub(self.stray_bytes()) + journal_bytes
     }
 
     /// Checks that the engine takes writes. Without this call only a commit finds out that a thread of it has died.
     ///
     /// # Errors
-    /// It needs [`Engine::reopen`].
+    /// The engine needs [`Engine::reopen`].
     pub fn check(&self) -> Result<(), EngineError> {
         self.with(|open| open.check())
     }
@@ -152,16 +157,20 @@ impl FjallEngine {
     /// # Errors
     /// It was stopped, or the disk failed. Nothing is lost. Unfinished files stay until [`FjallEngine::reload`].
     pub fn compact(&self, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Result<Compacted, EngineError> {
-        self.run(allowance, pace, Run::compact)
+        self.with_compaction(allowance, pace, Compaction::compact)
     }
 
-    /// The part of [`FjallEngine::compact`] that rewrites the blob files with [`Files::dead_blob_bytes`]. Nothing else
-    /// gives back the space of a file that still has live values.
+    /// The part of [`FjallEngine::compact`] that rewrites the blob files with [`FileStats::dead_blob_bytes`]. Nothing
+    /// else gives back the space of a file that still has live values.
     ///
     /// # Errors
     /// As for [`FjallEngine::compact`].
-    pub fn collect(&self, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Result<(), EngineError> {
-        self.run(allowance, pace, Run::collect)
+    pub fn rewrite_blob_files(
+        &self,
+        allowance: Allowance,
+        pace: impl Fn(u8) -> Pace + 'static,
+    ) -> Result<(), EngineError> {
+        self.with_compaction(allowance, pace, Compaction::rewrite_blob_files_only)
     }
 
     /// Whether [`FjallEngine::drain`] may have work.
@@ -179,17 +188,18 @@ impl FjallEngine {
     /// # Errors
     /// As for [`FjallEngine::compact`].
     pub fn drain(&self, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Result<bool, EngineError> {
-        self.run(allowance, pace, |run| {
-            for keyspace in run.open.keyspaces() {
-                if run.join_runs(keyspace)? {
+        self.with_compaction(allowance, pace, |compaction| {
+            for keyspace in compaction.open.keyspaces() {
+                if compaction.join_runs(keyspace)? {
                     return Ok(true);
                 }
             }
-            Ok(run.drain_due_level()? || run.take_early_step()?)
+            Ok(compaction.drain_due_level()? || compaction.take_early_step()?)
         })
     }
 
-    /// Flushes the records, and returns when fjall has no more merges to make. A model keeps its pace with this.
+    /// Flushes the records, and returns when fjall has no more merges to make. Models of large stores use it, so that
+    /// their writes do not outrun the merges.
     ///
     /// # Errors
     /// The disk failed.
@@ -204,14 +214,14 @@ impl FjallEngine {
 
     /// The values that merges have rewritten since the engine was opened.
     pub fn merged_entries(&self) -> u64 {
-        self.with(|open| Ok(open.merging.entries.load(Ordering::Relaxed))).unwrap_or(0)
+        self.with(|open| Ok(open.merges.entries.load(Ordering::Relaxed))).unwrap_or(0)
     }
 
     /// How often the files of a level below level 0 have overlapped since the engine was opened, or do now.
     pub fn overlaps(&self) -> u64 {
         self.with(|open| {
             let present = open.keyspaces().filter_map(runs::overlapping_level).count() as u64;
-            Ok(present + open.merging.joined_levels.load(Ordering::Relaxed))
+            Ok(present + open.merges.joined_levels.load(Ordering::Relaxed))
         })
         .unwrap_or(0)
     }
@@ -221,23 +231,24 @@ impl FjallEngine {
         self.0.generation.load(Ordering::Acquire)
     }
 
-    fn run<T>(
+    /// Runs one of our compactions on this thread. It does not hold the lock on the database, so closing can stop it.
+    fn with_compaction<T>(
         &self,
         allowance: Allowance,
         pace: impl Fn(u8) -> Pace + 'static,
-        act: impl FnOnce(&Rc<Run>) -> Result<T, EngineError>,
+        act: impl FnOnce(&Rc<Compaction>) -> Result<T, EngineError>,
     ) -> Result<T, EngineError> {
         let (open, _compacting) = self.with(|open| Ok((open.clone(), self.0.compacting.read())))?;
-        surviving(move || act(&Run::new(open, allowance, pace)))
+        catching_panics(move || act(&Compaction::new(open, allowance, pace)))
     }
 
-    /// Makes [`Needs::merge_bytes`] smaller, if it can with this much room. Until the next compaction, overwritten data
-    /// then keeps its space.
+    /// Makes [`SpaceNeeds::merge_bytes`] smaller, if it can with this much room. Until the next compaction, overwritten
+    /// data then keeps its space.
     ///
     /// # Errors
     /// The disk failed.
     pub fn keep_merges_small(&self, room_bytes: u64) -> Result<(), EngineError> {
-        self.with(|open| room::put_barrier_on(open, room_bytes))
+        self.with(|open| barrier::put_on(open, room_bytes))
     }
 
     /// Deletes the old journals, by flushing what they have. If the newest one has `worth_bytes`, it goes too, by a
@@ -246,12 +257,18 @@ impl FjallEngine {
     /// # Errors
     /// As for [`FjallEngine::reload`].
     pub fn delete_journals(&self, worth_bytes: u64) -> Result<(), EngineError> {
-        let is_worth_it = journal::newest_bytes(&self.path()) >= worth_bytes;
-        let has_reloaded =
-            is_worth_it && !self.with(|open| Ok(open.is_read()))? && self.reload_unless(Open::is_read)?;
-        self.with(|open| match has_reloaded || open.database.journal_count() > 1 {
-            true => open.keyspaces().try_for_each(|keyspace| open.flush(keyspace)),
-            false => Ok(()),
+        let is_worth_a_reload = journal::newest_bytes(&self.path()) >= worth_bytes;
+        // A reload would end the snapshots. The second check is under the lock, and the first one saves its wait.
+        let has_reloaded = is_worth_a_reload
+            && !self.with(|open| Ok(open.has_open_snapshots()))?
+            && self.reload_unless(OpenDatabase::has_open_snapshots)?;
+        self.with(|open| {
+            if has_reloaded || open.database.journal_count() > 1 {
+                for keyspace in open.keyspaces() {
+                    open.flush(keyspace)?;
+                }
+            }
+            Ok(())
         })
     }
 
@@ -265,9 +282,11 @@ impl FjallEngine {
     /// The disk failed.
     pub fn delete_replaced_files(&self) -> Result<(), EngineError> {
         self.with(|open| {
-            let is_quiet = open.database.active_compactions() == 0 && !open.is_read();
-            let is_due = is_quiet && open.merging.has_ended.swap(false, Ordering::AcqRel);
-            if is_due { open.flush(&open.records) } else { Ok(()) }
+            let is_quiet = open.database.active_compactions() == 0 && !open.has_open_snapshots();
+            if is_quiet && open.merges.has_ended.swap(false, Ordering::AcqRel) {
+                open.flush(&open.records)?;
+            }
+            Ok(())
         })
     }
 
@@ -277,58 +296,61 @@ impl FjallEngine {
     /// # Errors
     /// The disk failed, or a journal is damaged. The engine then needs [`Engine::reopen`].
     pub fn reload(&self) -> Result<(), EngineError> {
-        self.reload_unless(|_| false).map(|_| ())
+        self.reload_unless(|_| false)?;
+        Ok(())
     }
 
     /// Returns whether it has reloaded.
-    fn reload_unless(&self, must_stay: impl Fn(&Open) -> bool) -> Result<bool, EngineError> {
+    fn reload_unless(&self, must_stay: impl Fn(&OpenDatabase) -> bool) -> Result<bool, EngineError> {
         for _ in 0..QUIET_POLLS {
             if self.with(|open| Ok(open.database.active_compactions() == 0))? {
                 break;
             }
             std::thread::sleep(QUIET_POLL);
         }
-        let mut storage_key = self.0.open.write();
-        let open = storage_key.as_ref().ok_or(EngineError::Broken)?;
+
+        let mut current = self.0.open.write();
+        let open = current.as_ref().ok_or(EngineError::Broken)?;
         if must_stay(open) {
             return Ok(false);
         }
+        // The callers keep their state, so no batch may be missing afterwards. A mark behind all of them proves that.
         let mark = open.mark_end()?;
-        self.open_again(&mut storage_key)?;
-        // The callers keep their state, so nothing may be missing.
-        let found = storage_key.as_ref().map(|open| open.has_mark(mark));
-        if let Some(Ok(true)) = found {
+        self.open_again(&mut current)?;
+        if current.as_ref().is_some_and(|open| open.has_mark(mark).unwrap_or(false)) {
             return Ok(true);
         }
-        self.drop_database(&mut storage_key);
+        self.drop_database(&mut current);
         Err(EngineError::Damaged("the journal has lost its last batches".into()))
     }
 
-    fn open_again(&self, storage_key: &mut Option<Arc<Open>>) -> Result<(), EngineError> {
-        if storage_key.as_ref().is_some_and(|open| open.journal.failed()) {
-            self.0.to_rewrite.store(true, Ordering::Release);
+    fn open_again(&self, current: &mut Option<Arc<OpenDatabase>>) -> Result<(), EngineError> {
+        if current.as_ref().is_some_and(|open| open.journal.failed()) {
+            self.0.must_rewrite_journal.store(true, Ordering::Release);
         }
-        self.drop_database(storage_key);
+        self.drop_database(current);
         let settings = self.0.settings.lock().clone();
         // If the rewrite fails, the next attempt has to do it.
-        if self.0.to_rewrite.load(Ordering::Acquire) {
-            journal::rewrite_active(&settings.path)?;
-            self.0.to_rewrite.store(false, Ordering::Release);
+        if self.0.must_rewrite_journal.load(Ordering::Acquire) {
+            journal_check::rewrite_active(&settings.path)?;
+            self.0.must_rewrite_journal.store(false, Ordering::Release);
         }
-        *storage_key = Some(Arc::new(Open::new(&settings)?));
+        *current = Some(Arc::new(OpenDatabase::new(&settings)?));
         Ok(())
     }
 
-    fn drop_database(&self, storage_key: &mut Option<Arc<Open>>) {
+    fn drop_database(&self, current: &mut Option<Arc<OpenDatabase>>) {
         self.0.generation.fetch_add(1, Ordering::AcqRel);
-        if let Some(open) = storage_key.take() {
-            open.merging.is_closing.store(true, Ordering::Release);
+        if let Some(open) = current.take() {
+            open.merges.is_closing.store(true, Ordering::Release);
+            // This waits until our merges have stopped, and have dropped their handles.
             drop(self.0.compacting.write());
         }
     }
 
-    fn with<T>(&self, act: impl FnOnce(&Arc<Open>) -> Result<T, EngineError>) -> Result<T, EngineError> {
-        surviving(|| self.0.open.read().as_ref().ok_or(EngineError::Broken).and_then(act))
+    /// Runs one call on the database. It fails if the database is closed.
+    fn with<T>(&self, act: impl FnOnce(&Arc<OpenDatabase>) -> Result<T, EngineError>) -> Result<T, EngineError> {
+        catching_panics(|| self.0.open.read().as_ref().ok_or(EngineError::Broken).and_then(act))
     }
 
     /// Acts as if the disk had refused an `fdatasync`.
@@ -340,10 +362,11 @@ impl FjallEngine {
 
 /// If a thread of fjall panics while it holds a lock, each later call panics, too. The caller's thread must live on,
 /// and open the engine again.
-fn surviving<T>(act: impl FnOnce() -> Result<T, EngineError>) -> Result<T, EngineError> {
+fn catching_panics<T>(act: impl FnOnce() -> Result<T, EngineError>) -> Result<T, EngineError> {
     catch_unwind(AssertUnwindSafe(act)).unwrap_or(Err(EngineError::Broken))
 }
 
+/// A snapshot. Its reads fail once the engine was opened again.
 struct FjallView {
     engine: FjallEngine,
     generation: u64,
@@ -351,7 +374,7 @@ struct FjallView {
 }
 
 impl FjallView {
-    fn with<T>(&self, act: impl FnOnce(&Open) -> Result<T, EngineError>) -> Result<T, EngineError> {
+    fn with<T>(&self, act: impl FnOnce(&OpenDatabase) -> Result<T, EngineError>) -> Result<T, EngineError> {
         let is_current = || self.engine.0.generation.load(Ordering::Acquire) == self.generation;
         self.engine.with(|open| if is_current() { act(open) } else { Err(EngineError::Broken) })
     }
@@ -411,7 +434,7 @@ impl Engine for FjallEngine {
     }
 
     fn stats(&self) -> EngineStats {
-        let stats = |open: &Arc<Open>| EngineStats {
+        let stats = |open: &Arc<OpenDatabase>| EngineStats {
             bytes: open.database.disk_space().unwrap_or(0),
             flushes_waiting: open.keyspaces().map(|keyspace| keyspace.sealed_memtable_count()).sum(),
             journals: open.database.journal_count(),

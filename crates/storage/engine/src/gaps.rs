@@ -21,13 +21,14 @@ use parking_lot::Mutex;
 
 /// Beyond this, the half of the gaps that was used least recently is forgotten. It suffices for 20,000 queues.
 const BYTES_MAX: usize = 4 << 20;
+/// What a gap takes beside its two keys, roughly.
 const OVERHEAD_BYTES: usize = 128;
 
 /// The keys that were stored since a read began.
 pub(super) type Watch = Arc<Mutex<Vec<Bytes>>>;
 
-/// The first key behind this one.
-pub(super) fn behind(key: &[u8]) -> Bytes {
+/// The least key that is greater than this one.
+pub(super) fn successor(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
@@ -37,6 +38,7 @@ pub(super) struct Gaps {
     gaps: BTreeMap<Bytes, Gap>,
     bytes: usize,
     watches: Vec<Weak<Mutex<Vec<Bytes>>>>,
+    /// Counts the jumps. It is the clock for [`Gap::last_use`].
     uses: u64,
 }
 
@@ -44,12 +46,13 @@ pub(super) struct Gaps {
 struct Gap {
     /// The first key behind the gap.
     end: Bytes,
+    /// The sequence number of the first snapshot in which the gap is known to be empty.
     since: u64,
     last_use: u64,
 }
 
 impl Gaps {
-    /// No commit may be under way.
+    /// Begins to collect the keys that are stored. No commit may be under way.
     pub(super) fn watch(&mut self) -> Watch {
         let watch = Watch::default();
         self.watches.retain(|watch| watch.strong_count() > 0);
@@ -57,11 +60,17 @@ impl Gaps {
         watch
     }
 
-    /// Call it before the keys become visible.
+    /// Splits the gaps at the keys of a commit. Call it before the keys become visible.
     pub(super) fn on_storing<'a>(&mut self, keys: impl Iterator<Item = &'a Bytes> + Clone) {
-        self.watches.retain(|watch| watch.upgrade().map(|watch| watch.lock().extend(keys.clone().cloned())).is_some());
+        self.watches.retain(|watch| {
+            let Some(watch) = watch.upgrade() else { return false };
+            watch.lock().extend(keys.clone().cloned());
+            true
+        });
         if !self.gaps.is_empty() {
-            keys.for_each(|key| self.split(key));
+            for key in keys {
+                self.split(key);
+            }
         }
     }
 
@@ -72,6 +81,8 @@ impl Gaps {
         if start >= gap.end {
             return;
         }
+
+        // The new gap absorbs all that it touches. Their union is known to be empty only from the latest snapshot on.
         while let Some((first, other)) = self.gaps.range(..=gap.end.clone()).next_back()
             && other.end >= start
         {
@@ -82,7 +93,10 @@ impl Gaps {
             start = start.min(first);
         }
         self.insert(start, gap);
-        watch.lock().iter().for_each(|key| self.split(key));
+        // The snapshot did not see the keys that were stored since the watch began.
+        for key in watch.lock().iter() {
+            self.split(key);
+        }
     }
 
     /// If the range begins in a gap, shortens it to what lies behind. With `backward`, it begins at its end.
@@ -90,21 +104,24 @@ impl Gaps {
         let up_to = if backward { Bound::Excluded(&range.end[..]) } else { Bound::Included(&range.start[..]) };
         let found = self.gaps.range_mut::<[u8], _>((Bound::Unbounded, up_to)).next_back();
         let Some((start, gap)) = found.filter(|(_, gap)| gap.since <= snapshot) else { return };
-        match backward {
-            false if gap.end > range.start => range.start = gap.end.clone(),
-            true if gap.end >= range.end => range.end = start.clone(),
-            _ => return,
+        if !backward && gap.end > range.start {
+            range.start = gap.end.clone();
+        } else if backward && gap.end >= range.end {
+            range.end = start.clone();
+        } else {
+            return;
         }
         self.uses += 1;
         gap.last_use = self.uses;
     }
 
+    /// Takes a key out of the gap that covers it, if there is one.
     fn split(&mut self, key: &[u8]) {
         let found = self.gaps.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
         let Some(start) = found.filter(|(_, gap)| *gap.end > *key).map(|(start, _)| start.clone()) else { return };
         let gap = self.remove(&start);
         self.insert(start, Gap { end: Bytes::copy_from_slice(key), ..gap });
-        self.insert(behind(key), gap);
+        self.insert(successor(key), gap);
     }
 
     fn insert(&mut self, start: Bytes, gap: Gap) {
@@ -115,7 +132,8 @@ impl Gaps {
             self.forget_half();
         }
         self.bytes += bytes_of(&start, &gap);
-        self.gaps.insert(start, gap);
+        let replaced = self.gaps.insert(start, gap);
+        assert!(replaced.is_none(), "gaps do not overlap");
     }
 
     fn remove(&mut self, start: &Bytes) -> Gap {

@@ -30,22 +30,22 @@ use parking_lot::Mutex;
 /// About 3 ms for a disk that writes 350 MB a second.
 const SLICE_BYTES: u64 = 1 << 20;
 /// Time between two checks while a file grows or is being shortened.
-const BUSY: Duration = Duration::from_millis(3);
+const BUSY_TICK: Duration = Duration::from_millis(3);
 /// Time between two checks of folders in which nothing happens.
-const IDLE: Duration = Duration::from_millis(20);
+const IDLE_TICK: Duration = Duration::from_millis(20);
 /// A file that has not grown for this many checks counts as complete.
-const COMPLETE_AFTER_LOOKS: u32 = 100;
+const COMPLETE_AFTER_TICKS: u32 = 100;
 /// Each deleted file that waits keeps a handle and its space. Further ones go at once.
-const LEAVING_MAX: usize = 128;
+const DELETED_MAX: usize = 128;
 
 /// The thread. It ends when this is dropped.
 pub(super) struct GradualSync {
     thread: Option<(SyncSender<()>, JoinHandle<()>)>,
-    expected: Expected,
+    expected: ExpectedDeletions,
 }
 
 /// Old files that a merge is about to replace.
-type Expected = Arc<Mutex<BTreeMap<PathBuf, File>>>;
+type ExpectedDeletions = Arc<Mutex<BTreeMap<PathBuf, File>>>;
 
 impl GradualSync {
     /// Follows the files in these folders that have a number as their name. Newer files have higher numbers. In each
@@ -53,13 +53,13 @@ impl GradualSync {
     /// a file handle.
     pub(super) fn follow(folders: impl IntoIterator<Item = PathBuf>, held_max: usize) -> io::Result<GradualSync> {
         let folders = folders.into_iter().map(|folder| Folder::new(folder, held_max)).collect();
-        let expected = Expected::default();
-        let mut followed = Followed { folders, expected: expected.clone(), leaving: VecDeque::new() };
+        let expected = ExpectedDeletions::default();
+        let mut follower = Follower { folders, expected: expected.clone(), deleted: VecDeque::new() };
         let (stop, stopped) = sync_channel(0);
         let thread = std::thread::Builder::new().name("store-slices".to_owned()).spawn(move || {
-            let mut wait = IDLE;
+            let mut wait = IDLE_TICK;
             while stopped.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
-                wait = if followed.look() { BUSY } else { IDLE };
+                wait = if follower.tick() { BUSY_TICK } else { IDLE_TICK };
             }
         })?;
         Ok(GradualSync { thread: Some((stop, thread)), expected })
@@ -67,7 +67,7 @@ impl GradualSync {
 
     /// Holds these files until fjall has deleted them. It does so under its lock, and freeing gigabytes takes seconds.
     pub(super) fn expect_deletion(&self, paths: &[PathBuf]) {
-        let opened = paths.iter().filter_map(|path| Some((path.clone(), Held::open(path)?.file)));
+        let opened = paths.iter().filter_map(|path| Some((path.clone(), FollowedFile::open(path)?.file)));
         self.expected.lock().extend(opened);
     }
 }
@@ -82,49 +82,53 @@ impl Drop for GradualSync {
     }
 }
 
-struct Followed {
+struct Follower {
     folders: Vec<Folder>,
-    expected: Expected,
+    expected: ExpectedDeletions,
     /// Deleted files that still have some of their bytes. The first one is being shortened.
-    leaving: VecDeque<File>,
+    deleted: VecDeque<File>,
 }
 
 struct Folder {
     path: PathBuf,
     /// When a file last appeared or disappeared.
     changed: Option<SystemTime>,
-    held: BTreeMap<u64, Held>,
+    /// The newest files, by their numbers.
+    held: BTreeMap<u64, FollowedFile>,
     held_max: usize,
 }
 
-struct Held {
+struct FollowedFile {
     file: File,
     length: u64,
     /// The length that this thread last synced.
     synced: u64,
-    looks_since_growth: u32,
+    ticks_since_growth: u32,
 }
 
-impl Followed {
+impl Follower {
     /// Does one round of work. Returns whether there will soon be more.
-    fn look(&mut self) -> bool {
+    fn tick(&mut self) -> bool {
         let mut grows = false;
         for folder in &mut self.folders {
-            folder.update(&mut self.leaving);
+            folder.update(&mut self.deleted);
             grows |= folder.sync_what_grows();
         }
-        self.leaving.extend(self.expected.lock().extract_if(.., |_, file| is_deleted(file)).map(|(_, file)| file));
-        self.leaving.truncate(LEAVING_MAX);
+        let mut expected = self.expected.lock();
+        self.deleted.extend(expected.extract_if(.., |_, file| is_deleted(file)).map(|(_, file)| file));
+        drop(expected);
+        self.deleted.truncate(DELETED_MAX);
         self.shorten();
-        grows || !self.leaving.is_empty()
+        grows || !self.deleted.is_empty()
     }
 
+    /// Frees one slice of the oldest deleted file.
     fn shorten(&mut self) {
-        let Some(file) = self.leaving.front() else { return };
+        let Some(file) = self.deleted.front() else { return };
         let length = file.metadata().map_or(0, |metadata| metadata.len()).saturating_sub(SLICE_BYTES);
         // If a file can't be shortened, dropping its handle deletes it at once.
         if length == 0 || file.set_len(length).is_err() {
-            self.leaving.pop_front();
+            self.deleted.pop_front();
         }
     }
 }
@@ -134,29 +138,37 @@ impl Folder {
         Folder { path, changed: None, held: BTreeMap::new(), held_max }
     }
 
-    /// Opens new files, and moves deleted ones to `leaving`.
-    fn update(&mut self, leaving: &mut VecDeque<File>) {
+    /// Opens new files, and moves deleted ones to `deleted`.
+    fn update(&mut self, deleted: &mut VecDeque<File>) {
         let changed = fs::metadata(&self.path).and_then(|metadata| metadata.modified()).ok();
         if changed == self.changed {
             return;
         }
-        // The folder's time is coarse. A file that appears in the same tick after this check must be found by the next
-        // one.
-        let is_over = changed.and_then(|at| at.elapsed().ok()).is_some_and(|since| since > IDLE);
-        self.changed = changed.filter(|_| is_over);
-        let newest = newest(&self.path, self.held_max);
-        let mut held = std::mem::take(&mut self.held);
-        for (number, path) in newest {
-            if let Some(held) = held.remove(&number).or_else(|| Held::open(&path)) {
-                self.held.insert(number, held);
+        // The folder's time is coarse, so a file may still appear without changing it. The time is remembered only
+        // when it is old enough, and until then each tick lists the folder.
+        let is_settled = changed.and_then(|at| at.elapsed().ok()).is_some_and(|since| since > IDLE_TICK);
+        self.changed = if is_settled { changed } else { None };
+
+        let mut held_before = std::mem::take(&mut self.held);
+        for (number, path) in newest(&self.path, self.held_max) {
+            if let Some(file) = held_before.remove(&number).or_else(|| FollowedFile::open(&path)) {
+                self.held.insert(number, file);
             }
         }
-        leaving.extend(held.into_values().map(|held| held.file).filter(is_deleted));
+        // The others were deleted, or are no longer among the newest.
+        deleted.extend(held_before.into_values().map(|held| held.file).filter(is_deleted));
     }
 
+    /// Returns whether any file may still grow.
     fn sync_what_grows(&mut self) -> bool {
-        let growing = self.held.values_mut().filter(|held| held.looks_since_growth < COMPLETE_AFTER_LOOKS);
-        growing.map(Held::sync_when_due).count() > 0
+        let mut any_grows = false;
+        for file in self.held.values_mut() {
+            if file.ticks_since_growth < COMPLETE_AFTER_TICKS {
+                file.sync_when_due();
+                any_grows = true;
+            }
+        }
+        any_grows
     }
 }
 
@@ -165,23 +177,23 @@ fn is_deleted(file: &File) -> bool {
 }
 
 /// The files with the highest numbers.
-fn newest(folder: &Path, most: usize) -> Vec<(u64, PathBuf)> {
+fn newest(folder: &Path, count_max: usize) -> Vec<(u64, PathBuf)> {
     let paths = fs::read_dir(folder).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path()));
     let mut files: Vec<_> = paths.filter_map(|path| Some((path.file_stem()?.to_str()?.parse().ok()?, path))).collect();
     files.sort_unstable();
-    files.split_off(files.len().saturating_sub(most))
+    files.split_off(files.len().saturating_sub(count_max))
 }
 
-impl Held {
+impl FollowedFile {
     /// None if the file is gone, or no file handle is left. The file is then not followed, which does no harm.
-    fn open(path: &Path) -> Option<Held> {
+    fn open(path: &Path) -> Option<FollowedFile> {
         let file = File::options().write(true).open(path).ok()?;
-        Some(Held { file, length: 0, synced: 0, looks_since_growth: 0 })
+        Some(FollowedFile { file, length: 0, synced: 0, ticks_since_growth: 0 })
     }
 
     fn sync_when_due(&mut self) {
         let length = self.file.metadata().map_or(0, |metadata| metadata.len());
-        self.looks_since_growth = if length > self.length { 0 } else { self.looks_since_growth + 1 };
+        self.ticks_since_growth = if length > self.length { 0 } else { self.ticks_since_growth + 1 };
         self.length = length;
         if length >= self.synced + SLICE_BYTES {
             // fjall gets the same error at its own sync.
@@ -197,11 +209,11 @@ mod tests {
 
     const HELD_MAX: usize = 64;
 
-    fn followed(folder: &Path) -> Followed {
-        Followed {
+    fn follower(folder: &Path) -> Follower {
+        Follower {
             folders: vec![Folder::new(folder.to_owned(), HELD_MAX)],
-            expected: Expected::default(),
-            leaving: VecDeque::new(),
+            expected: ExpectedDeletions::default(),
+            deleted: VecDeque::new(),
         }
     }
 
@@ -209,22 +221,22 @@ mod tests {
         fs::write(path, vec![1; (slices * SLICE_BYTES) as usize]).unwrap();
     }
 
-    fn held(followed: &Followed) -> Vec<u64> {
-        followed.folders[0].held.keys().copied().collect()
+    fn held(follower: &Follower) -> Vec<u64> {
+        follower.folders[0].held.keys().copied().collect()
     }
 
     #[test]
     fn what_grows_is_synced_slice_by_slice_until_it_is_complete() {
         let dir = tempfile::tempdir().unwrap();
-        let mut followed = followed(dir.path());
-        assert!(!followed.look(), "nothing is there");
+        let mut follower = follower(dir.path());
+        assert!(!follower.tick(), "nothing is there");
         for slices in 1..4 {
             write(&dir.path().join("7"), slices);
-            assert!(followed.look());
-            assert_eq!(followed.folders[0].held[&7].synced, slices * SLICE_BYTES);
+            assert!(follower.tick());
+            assert_eq!(follower.folders[0].held[&7].synced, slices * SLICE_BYTES);
         }
-        let looks = (0..1000).take_while(|_| followed.look()).count();
-        assert_eq!(looks, COMPLETE_AFTER_LOOKS as usize);
+        let ticks = (0..1000).take_while(|_| follower.tick()).count();
+        assert_eq!(ticks, COMPLETE_AFTER_TICKS as usize);
     }
 
     #[test]
@@ -235,18 +247,18 @@ mod tests {
         write(&path, 3);
         write(&dir.path().join("2.jnl"), 3);
         fs::hard_link(dir.path().join("2.jnl"), &kept).unwrap();
-        let mut followed = followed(dir.path());
-        followed.look();
-        assert_eq!(held(&followed), [1, 2]);
+        let mut follower = follower(dir.path());
+        follower.tick();
+        assert_eq!(held(&follower), [1, 2]);
         let seen = File::open(&path).unwrap();
         fs::remove_file(&path).unwrap();
         fs::remove_file(dir.path().join("2.jnl")).unwrap();
         let mut lengths = vec![];
-        while followed.look() {
+        while follower.tick() {
             lengths.push(seen.metadata().unwrap().len() / SLICE_BYTES);
         }
         assert_eq!(lengths, [2, 1], "the last goes with its handle");
-        assert_eq!((held(&followed), fs::metadata(&kept).unwrap().len()), (vec![], 3 * SLICE_BYTES));
+        assert_eq!((held(&follower), fs::metadata(&kept).unwrap().len()), (vec![], 3 * SLICE_BYTES));
     }
 
     #[test]
@@ -254,12 +266,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("old");
         write(&path, 3);
-        let mut followed = followed(dir.path());
-        GradualSync { thread: None, expected: followed.expected.clone() }.expect_deletion(std::slice::from_ref(&path));
+        let mut follower = follower(dir.path());
+        GradualSync { thread: None, expected: follower.expected.clone() }.expect_deletion(std::slice::from_ref(&path));
         let seen = File::open(&path).unwrap();
-        assert!(!followed.look());
+        assert!(!follower.tick());
         fs::remove_file(&path).unwrap();
-        assert!(followed.look());
+        assert!(follower.tick());
         assert_eq!(seen.metadata().unwrap().len(), 2 * SLICE_BYTES);
     }
 
@@ -267,15 +279,15 @@ mod tests {
     fn files_that_are_deleted_faster_than_they_shrink_do_not_use_up_the_handles() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("old");
-        let mut followed = followed(dir.path());
-        let owner = GradualSync { thread: None, expected: followed.expected.clone() };
-        for _ in 0..2 * LEAVING_MAX {
+        let mut follower = follower(dir.path());
+        let owner = GradualSync { thread: None, expected: follower.expected.clone() };
+        for _ in 0..2 * DELETED_MAX {
             File::create(&path).unwrap().set_len(1000 * SLICE_BYTES).unwrap();
             owner.expect_deletion(std::slice::from_ref(&path));
             fs::remove_file(&path).unwrap();
-            followed.look();
+            follower.tick();
         }
-        assert_eq!((followed.leaving.len(), followed.expected.lock().len()), (LEAVING_MAX, 0));
+        assert_eq!((follower.deleted.len(), follower.expected.lock().len()), (DELETED_MAX, 0));
     }
 
     #[test]
@@ -284,9 +296,9 @@ mod tests {
         let last = HELD_MAX as u64 + 9;
         (0..=last).for_each(|number| write(&dir.path().join(number.to_string()), 0));
         ["lock", "version", "keyspaces"].iter().for_each(|name| write(&dir.path().join(name), 0));
-        let mut followed = followed(dir.path());
-        followed.look();
-        assert_eq!(held(&followed), (10..=last).collect::<Vec<_>>());
+        let mut follower = follower(dir.path());
+        follower.tick();
+        assert_eq!(held(&follower), (10..=last).collect::<Vec<_>>());
     }
 
     #[test]
@@ -294,7 +306,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let slices = GradualSync::follow([dir.path().to_owned()], HELD_MAX).unwrap();
         write(&dir.path().join("1"), 2);
-        std::thread::sleep(IDLE * 3);
+        std::thread::sleep(IDLE_TICK * 3);
         drop(slices);
         fs::remove_file(dir.path().join("1")).unwrap();
     }

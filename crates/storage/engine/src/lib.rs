@@ -1,27 +1,41 @@
-//! The engine trait: an ordered, durable map with atomic batches. An engine only keeps bytes in order. Records, hints,
-//! counters and group commit are written once, on top of the trait.
+//! The storage engine: an ordered, durable map with atomic batches. `docs/internals/ENGINE.md` describes it.
 //!
-//! - [`FjallEngine`] stores on disk.
+//! - [`Engine`] is the trait. `dynamo-store` builds records, hints, counters and group commit on top of it.
+//! - [`FjallEngine`] stores on disk. No other part of a node knows fjall.
 //! - [`MemoryEngine`] is for tests and simulated nodes. One test suite checks that both keep the same promises
 //!   (`tests/engine/engine_suite.rs`).
 //! - [`RecordCache`] keeps records in memory, in front of either engine.
 //! - [`Pipeline`] commits on a thread of its own, in front of either engine.
 //!
+//! The engine on disk has these parts:
+//!
+//! | job | modules |
+//! | --- | --- |
+//! | opening and committing | `fjall`, `database`, `presence`, `stored_settings`, `large_values` |
+//! | the journal | `journal`, `journal_check`, `new_journal`, `preallocate`, `gradual_sync` |
+//! | reading | `view`, `scan_window`, `gaps`, `read_effort`, `read_permits` |
+//! | merging | `compaction`, `checkpoint`, `steps`, `early_steps`, `large_tree`, `blob_files`, `runs` |
+//! | free space | `space_needs`, `barrier`, `file_stats`, `disk` |
+//!
+//! A *tombstone* is the entry that fjall keeps for a deleted key, and a *table* is one of its sorted files.
+//!
 //! An engine knows no record format, checks no record checksums, and does not decide what happens on a full disk.
 
 #[cfg(test)]
 mod assumptions;
+mod barrier;
 mod blob_files;
 mod checkpoint;
 mod compaction;
 mod database;
 mod disk;
 mod early_steps;
-mod effort;
+mod file_stats;
 mod fjall;
 mod gaps;
 mod gradual_sync;
 mod journal;
+mod journal_check;
 mod large_tree;
 mod large_values;
 mod memory;
@@ -29,34 +43,36 @@ mod new_journal;
 mod pipeline;
 mod preallocate;
 mod presence;
+mod read_effort;
 mod read_permits;
 mod record_cache;
-mod room;
 mod runs;
+mod scan_window;
+mod space_needs;
 mod steps;
 mod stored_settings;
-mod tombstone_run;
 mod view;
 
 use std::io;
 
 use bytes::Bytes;
-pub use compaction::{Allowance, Compacted, Files, Pace};
+pub use compaction::{Allowance, Compacted, Pace};
 pub use disk::free_bytes;
-pub use effort::Effort;
+pub use file_stats::FileStats;
 pub use fjall::{FjallEngine, FjallSettings};
 pub use memory::MemoryEngine;
 pub use pipeline::Pipeline;
 pub use presence::clear_unfinished;
+pub use read_effort::ReadEffort;
 pub use record_cache::{RecordCache, RecordCacheStats};
-pub use room::Needs;
 use rustix::io::Errno;
+pub use space_needs::SpaceNeeds;
 
 /// The key spaces of a node. A batch is atomic across all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Space {
-    /// Replicas: the records of keys for which this node is a replica.
+    /// The records of the keys for which this node is a replica.
     Data = b'd',
     /// Hints: what this node keeps for other nodes (§4.6).
     Hints = b'h',
@@ -177,6 +193,14 @@ pub struct Scan<'a> {
     pub bytes_max: usize,
 }
 
+impl<'a> Scan<'a> {
+    /// All keys with a prefix, without any limit.
+    #[inline]
+    pub fn all(space: Space, prefix: &'a [u8]) -> Scan<'a> {
+        Scan { space, prefix, after: None, until: None, limit: usize::MAX, bytes_max: usize::MAX }
+    }
+}
+
 /// A page of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
@@ -186,7 +210,15 @@ pub struct Page {
     pub end: bool,
 }
 
-/// An engine's own figures.
+impl Page {
+    /// The last key, behind which the next page begins. `None` if the range has no more entries.
+    #[inline]
+    pub fn resume_after(&self) -> Option<&Bytes> {
+        if self.end { None } else { self.entries.last().map(|(key, _)| key) }
+    }
+}
+
+/// Statistics of an engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {
     /// Bytes on disk, journals included. For the memory engine, bytes in memory.
@@ -218,7 +250,7 @@ pub enum EngineError {
     /// Another process uses the files.
     #[error("in use by another process")]
     InUse,
-    /// A read has used up its [`Effort`], or a compaction was stopped.
+    /// A read has used up its [`ReadEffort`], or a compaction was stopped.
     #[error("it was given up")]
     GaveUp,
 }
@@ -283,9 +315,9 @@ pub trait Engine: Reading + 'static {
     /// still there.
     fn reopen(&self) -> Result<(), EngineError>;
 
-    /// The value of a key if it is known without waiting. None does not mean that the key is missing. A record that is
-    /// returned here was checked before.
-    fn at_hand(&self, _space: Space, _key: &[u8]) -> Option<Bytes> {
+    /// The value of a key if it is in the record cache. `None` does not mean that the key is missing. The value has
+    /// passed the [cache's check](RecordCache::keeping_only).
+    fn cached(&self, _space: Space, _key: &[u8]) -> Option<Bytes> {
         None
     }
 
@@ -297,8 +329,8 @@ pub trait Engine: Reading + 'static {
         false
     }
 
-    /// Figures of the records in memory. All are 0 for an engine that keeps none.
-    fn recent(&self) -> RecordCacheStats {
+    /// Statistics of the record cache. All are 0 for an engine without one.
+    fn cache_stats(&self) -> RecordCacheStats {
         RecordCacheStats::default()
     }
 
@@ -308,7 +340,7 @@ pub trait Engine: Reading + 'static {
         false
     }
 
-    /// Figures for status pages.
+    /// Statistics for status pages.
     fn stats(&self) -> EngineStats;
 
     /// Closes the files. Every later call fails with [`EngineError::Broken`].

@@ -12,6 +12,9 @@ use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space}
 
 type Map = BTreeMap<(Space, Bytes), Bytes>;
 
+/// Limits the memory of callers that never sync: beyond this many batches, all count as synced.
+const UNSYNCED_BATCHES_MAX: usize = 500_000;
+
 /// Keeps everything in one ordered map.
 #[derive(Clone, Default)]
 pub struct MemoryEngine {
@@ -27,6 +30,7 @@ struct Inner {
 
 #[derive(Default)]
 struct Live {
+    /// Snapshots share it. A commit copies it while there are any.
     map: Arc<Map>,
     bytes: u64,
     closed: bool,
@@ -69,15 +73,16 @@ fn bytes_of(map: &Map) -> u64 {
     map.iter().map(|((_, key), value)| (key.len() + value.len()) as u64).sum()
 }
 
+/// Applies a batch, and keeps `bytes` equal to the size of the map.
 fn apply(map: &mut Map, batch: &Batch, bytes: &mut u64) {
     for change in batch.changes() {
-        let storage_key = (change.space, change.key.clone());
+        let map_key = (change.space, change.key.clone());
         let old = match &change.value {
             Some(value) => {
                 *bytes += (change.key.len() + value.len()) as u64;
-                map.insert(storage_key, value.clone())
+                map.insert(map_key, value.clone())
             }
-            None => map.remove(&storage_key),
+            None => map.remove(&map_key),
         };
         if let Some(old) = old {
             *bytes -= (change.key.len() + old.len()) as u64;
@@ -150,9 +155,8 @@ impl Engine for MemoryEngine {
         }
         apply(Arc::make_mut(&mut live.map), &batch, &mut live.bytes);
         durable.unsynced.push(batch);
-        // Limits memory for callers that never sync: after this many batches, all count as synced.
-        if durable.unsynced.len() > 500_000 {
-            durable.fold();
+        if durable.unsynced.len() > UNSYNCED_BATCHES_MAX {
+            durable.apply_unsynced();
         }
         Ok(())
     }
@@ -163,7 +167,7 @@ impl Engine for MemoryEngine {
         if live.closed || live.broken {
             return Err(EngineError::Broken);
         }
-        durable.fold();
+        durable.apply_unsynced();
         Ok(())
     }
 
@@ -192,7 +196,8 @@ impl Engine for MemoryEngine {
 }
 
 impl Durable {
-    fn fold(&mut self) {
+    fn apply_unsynced(&mut self) {
+        // The size of this map is not needed. The number only has to be far from an overflow.
         let mut ignored = u64::MAX / 2;
         for batch in std::mem::take(&mut self.unsynced) {
             apply(&mut self.map, &batch, &mut ignored);

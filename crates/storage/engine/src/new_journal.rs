@@ -14,12 +14,13 @@ use fjall::Keyspace;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{
-    database::NOBODYS_KEY,
-    journal::{self, MAGIC, SEALED_LENGTH_MIN},
+    database::LOWEST_KEY,
+    journal::{self, SEALED_LENGTH_MIN},
+    journal_check::{END_TAG, ITEM_TAG, MAGIC, START_TAG},
 };
 
 /// The size of the hole in one filling batch. A reader of the journal has one batch at a time in memory.
-const HOLE: usize = 1 << 20;
+const HOLE_BYTES: usize = 1 << 20;
 
 /// Call this on a database that was just opened, before anything else writes to it. After an error, nothing may write
 /// to it until it is opened again.
@@ -28,7 +29,7 @@ pub(super) fn begin_new_journal(folder: &Path, keyspace: &Keyspace) -> fjall::Re
         fill(&newest)?;
     }
     // fjall decides by the position of its last write, and that has to be behind the filling.
-    keyspace.remove(NOBODYS_KEY)?;
+    keyspace.remove(LOWEST_KEY)?;
     keyspace.rotate_memtable()?;
     Ok(())
 }
@@ -43,24 +44,25 @@ fn fill(journal: &Path) -> io::Result<()> {
     let mut end = file.metadata()?.len();
     while end <= SEALED_LENGTH_MIN {
         file.write_all_at(&before, end)?;
-        end += (before.len() + HOLE) as u64;
+        end += (before.len() + HOLE_BYTES) as u64;
         file.write_all_at(&after, end)?;
         end += after.len() as u64;
     }
     Ok(())
 }
 
-/// What comes before and after the hole, so that the three parts form a batch. [`super::journal`] describes the
+/// What comes before and after the hole, so that the three parts form a batch. [`super::journal_check`] describes the
 /// format.
 fn filling() -> (Vec<u8>, Vec<u8>) {
-    let hole = (HOLE as u32).to_le_bytes();
+    let hole = (HOLE_BYTES as u32).to_le_bytes();
     // Tag, value type, no compression, keyspace 0 (fjall's own), a key of no bytes, and the value's length twice.
-    let change = [&[2, 0, 0][..], &[0; 8], &[0; 2], &hole, &hole].concat();
+    let change = [&[ITEM_TAG, 0, 0][..], &[0; 8], &[0; 2], &hole, &hole].concat();
     let mut hash = Xxh3::new();
     hash.update(&change);
-    hash.update(&vec![0; HOLE]);
-    let before = [&[1][..], &1u32.to_le_bytes(), &0u64.to_le_bytes(), &change].concat();
-    let after = [&[3][..], &hash.digest().to_le_bytes(), &MAGIC].concat();
+    hash.update(&vec![0; HOLE_BYTES]);
+    // A batch of one change, with the sequence number 0.
+    let before = [&[START_TAG][..], &1u32.to_le_bytes(), &0u64.to_le_bytes(), &change].concat();
+    let after = [&[END_TAG][..], &hash.digest().to_le_bytes(), &MAGIC].concat();
     (before, after)
 }
 
@@ -90,9 +92,9 @@ mod tests {
         FjallEngine::open(FjallSettings::new(folder)).unwrap()
     }
 
-    fn wait_until(mut is_so: impl FnMut() -> bool) {
+    fn wait_until(mut condition: impl FnMut() -> bool) {
         let began = Instant::now();
-        while !is_so() {
+        while !condition() {
             assert!(began.elapsed() < Duration::from_secs(60));
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -155,11 +157,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         put(&open(dir.path()), 1);
         let path = journal::newest(dir.path()).unwrap().unwrap();
-        journal::rewrite_active(dir.path()).unwrap();
+        crate::journal_check::rewrite_active(dir.path()).unwrap();
         fill(&path).unwrap();
         let filled = path.metadata().unwrap();
         assert!(filled.len() > SEALED_LENGTH_MIN && filled.blocks() * 512 < 2 << 20, "{filled:?}");
-        journal::mend(dir.path()).unwrap();
+        crate::journal_check::repair(dir.path()).unwrap();
         assert_eq!(path.metadata().unwrap().len(), filled.len(), "nothing had to be cut off");
         fill(&path).unwrap();
         assert_eq!(path.metadata().unwrap().len(), filled.len(), "it is full");

@@ -19,62 +19,81 @@ const CHANGES_MIN: usize = 16;
 
 /// An engine with a thread for commits in front of it.
 pub struct Pipeline<E: Engine> {
-    shared: Arc<Stage<E>>,
+    shared: Arc<Shared<E>>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-struct Stage<E> {
+struct Shared<E> {
     engine: E,
-    slot: Mutex<Slot>,
+    state: Mutex<State>,
     has_work: Condvar,
     has_ended: Condvar,
 }
 
 #[derive(Default)]
-struct Slot {
+struct State {
     /// The batch that the engine may not have yet, in the order of its keys.
     changes: Option<Arc<[Change]>>,
-    /// Set if it has failed: whether that was for lack of space.
-    failure: Option<bool>,
+    /// Set if its commit has failed. The batch then stays here until the engine is reopened.
+    failure: Option<Failure>,
     is_closed: bool,
 }
 
-impl<E: Engine> Stage<E> {
+#[derive(Clone, Copy)]
+enum Failure {
+    NoSpace,
+    Other,
+}
+
+impl<E: Engine> Shared<E> {
+    /// The committing thread.
     fn run(&self) {
-        let mut slot = self.slot.lock();
-        while !slot.is_closed {
-            let Some(changes) = slot.changes.clone().filter(|_| slot.failure.is_none()) else {
-                self.has_work.wait(&mut slot);
+        let mut state = self.state.lock();
+        while !state.is_closed {
+            let (Some(changes), None) = (state.changes.clone(), state.failure) else {
+                self.has_work.wait(&mut state);
                 continue;
             };
-            let bytes =
-                changes.iter().map(|change| change.key.len() + change.value.as_ref().map_or(0, Bytes::len)).sum();
-            let batch = || Batch { changes: changes.to_vec(), bytes, needs_sync: false };
-            match MutexGuard::unlocked(&mut slot, || self.engine.commit(batch())) {
-                Ok(()) => slot.changes = None,
+            // The changes stay in the state meanwhile, because gets have to find them.
+            match MutexGuard::unlocked(&mut state, || self.engine.commit(batch_of(&changes))) {
+                Ok(()) => state.changes = None,
                 Err(error) => {
                     tracing::error!(%error, "a batch could not be committed");
-                    slot.failure = Some(matches!(error, EngineError::NoSpace));
+                    state.failure = Some(match error {
+                        EngineError::NoSpace => Failure::NoSpace,
+                        _ => Failure::Other,
+                    });
                 }
             }
             self.has_ended.notify_all();
-            MutexGuard::unlocked(&mut slot, || drop(changes));
+            // Freeing the batch takes time, for which gets should not wait.
+            MutexGuard::unlocked(&mut state, || drop(changes));
         }
     }
 
+    /// Waits until the engine has the present batch.
+    fn wait(&self) -> Result<(), EngineError> {
+        self.wait_if(|_| true)
+    }
+
     /// Waits until the engine has the present batch, if that matters to the caller.
-    fn wait(&self, matters: impl FnOnce(&[Change]) -> bool) -> Result<(), EngineError> {
-        let mut slot = self.slot.lock();
-        let Some(awaited) = slot.changes.clone().filter(|changes| matters(changes)) else { return Ok(()) };
-        while slot.changes.as_ref().is_some_and(|changes| Arc::ptr_eq(changes, &awaited)) {
-            match slot.failure {
-                Some(true) => return Err(EngineError::NoSpace),
-                Some(false) => return Err(EngineError::Broken),
-                None => self.has_ended.wait(&mut slot),
+    fn wait_if(&self, matters: impl FnOnce(&[Change]) -> bool) -> Result<(), EngineError> {
+        let mut state = self.state.lock();
+        let Some(awaited) = state.changes.clone().filter(|changes| matters(changes)) else { return Ok(()) };
+        while state.changes.as_ref().is_some_and(|changes| Arc::ptr_eq(changes, &awaited)) {
+            match state.failure {
+                Some(Failure::NoSpace) => return Err(EngineError::NoSpace),
+                Some(Failure::Other) => return Err(EngineError::Broken),
+                None => self.has_ended.wait(&mut state),
             }
         }
         Ok(())
     }
+}
+
+fn batch_of(changes: &[Change]) -> Batch {
+    let bytes = changes.iter().map(|change| change.key.len() + change.value.as_ref().map_or(0, Bytes::len)).sum();
+    Batch { changes: changes.to_vec(), bytes, needs_sync: false }
 }
 
 /// The first change that is not below this key.
@@ -90,21 +109,24 @@ impl<E: Engine> Pipeline<E> {
     /// # Errors
     /// It can't be started.
     pub fn new(engine: E) -> io::Result<Self> {
-        let (slot, has_work, has_ended) = Default::default();
-        let shared = Arc::new(Stage { engine, slot, has_work, has_ended });
-        let stage = shared.clone();
-        let thread = std::thread::Builder::new().name("store-commit".into()).spawn(move || stage.run())?;
+        let shared =
+            Arc::new(Shared { engine, state: Mutex::default(), has_work: Condvar::new(), has_ended: Condvar::new() });
+        let thread_shared = shared.clone();
+        let thread = std::thread::Builder::new().name("store-commit".into()).spawn(move || thread_shared.run())?;
         Ok(Self { shared, thread: Mutex::new(Some(thread)) })
     }
 
+    /// Waits for the present batch if it changes a key with the scan's prefix.
     fn wait_for_range(&self, &Scan { space, prefix, .. }: &Scan<'_>) -> Result<(), EngineError> {
-        self.shared
-            .wait(|changes| first_from(changes, space, prefix).is_some_and(|change| change.key.starts_with(prefix)))
+        self.shared.wait_if(|changes| {
+            let first = first_from(changes, space, prefix);
+            first.is_some_and(|change| change.key.starts_with(prefix))
+        })
     }
 
     fn stop(&self) {
-        let _ = self.shared.wait(|_| true);
-        self.shared.slot.lock().is_closed = true;
+        let _ = self.shared.wait();
+        self.shared.state.lock().is_closed = true;
         self.shared.has_work.notify_one();
         if let Some(thread) = self.thread.lock().take() {
             let _ = thread.join();
@@ -120,11 +142,10 @@ impl<E: Engine> Drop for Pipeline<E> {
 
 impl<E: Engine> Reading for Pipeline<E> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let changes = self.shared.slot.lock().changes.clone();
-        match changes.as_deref().and_then(|changes| first_from(changes, space, key)).filter(|change| change.key == key)
-        {
-            Some(change) => Ok(change.value.clone()),
-            None => self.shared.engine.get(space, key),
+        let changes = self.shared.state.lock().changes.clone();
+        match changes.as_deref().and_then(|changes| first_from(changes, space, key)) {
+            Some(change) if change.key == key => Ok(change.value.clone()),
+            _ => self.shared.engine.get(space, key),
         }
     }
 
@@ -141,21 +162,22 @@ impl<E: Engine> Reading for Pipeline<E> {
 
 impl<E: Engine> Engine for Pipeline<E> {
     fn commit(&self, batch: Batch) -> Result<(), EngineError> {
-        let Stage { engine, slot, has_work, .. } = &*self.shared;
-        self.shared.wait(|_| true)?;
-        // Ranges must not wait for a commit that waits for flushes.
-        if !batch.needs_sync || batch.len() < CHANGES_MIN || engine.is_behind() || slot.lock().is_closed {
+        let Shared { engine, state, has_work, .. } = &*self.shared;
+        self.shared.wait()?;
+        // While the engine is behind, a commit may wait for flushes. Ranges must not wait for that, so it happens here.
+        if !batch.needs_sync || batch.len() < CHANGES_MIN || engine.is_behind() || state.lock().is_closed {
             return engine.commit(batch);
         }
+
         let mut changes = batch.into_changes();
         changes.sort_by(|one, other| (one.space, &one.key).cmp(&(other.space, &other.key)));
-        slot.lock().changes = Some(changes.into());
+        state.lock().changes = Some(changes.into());
         has_work.notify_one();
         Ok(())
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        self.shared.wait(|_| true)?;
+        self.shared.wait()?;
         self.shared.engine.sync()
     }
 
@@ -164,16 +186,17 @@ impl<E: Engine> Engine for Pipeline<E> {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
-        self.shared.wait(|_| true)?;
+        self.shared.wait()?;
         self.shared.engine.snapshot()
     }
 
     fn reopen(&self) -> Result<(), EngineError> {
-        let _ = self.shared.wait(|_| true);
+        let _ = self.shared.wait();
+        // The result of the wait does not matter: after the reopening, the engine has the whole batch or none of it.
         self.shared.engine.reopen()?;
-        let mut slot = self.shared.slot.lock();
-        slot.changes = None;
-        slot.failure = None;
+        let mut state = self.shared.state.lock();
+        state.changes = None;
+        state.failure = None;
         Ok(())
     }
 

@@ -17,14 +17,14 @@ use std::{
 };
 
 /// Bytes that are prepared at once. 1 or 4 MiB gain nothing.
-const STEP: usize = 256 << 10;
+const STEP_BYTES: usize = 256 << 10;
 
 /// A journal, and how far it is prepared.
 pub(super) struct Preallocator {
     /// The journal's number.
     pub(super) id: u64,
     file: File,
-    /// Up to here the file has blocks on disk, with zeroes or data.
+    /// Up to here the file has blocks on disk, with zeroes or data. `u64::MAX` if there is nothing more to prepare.
     ready: u64,
     /// Where the next batch begins, or a little before that.
     end: u64,
@@ -36,8 +36,7 @@ impl Preallocator {
     pub(super) fn open(path: &Path, id: u64) -> io::Result<Preallocator> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let length = file.metadata()?.len();
-        // A batch ends with a byte that is not zero. If the file ends with one, it has no room left except behind its
-        // end.
+        // A batch ends with a byte that is not zero. If the file ends with such a byte, it has no hole left to fill.
         let mut last = [0];
         let is_full = length == 0 || file.read_at(&mut last, length - 1)? == 0 || last != [0];
         Ok(Preallocator { id, file, ready: if is_full { u64::MAX } else { 0 }, end: 0, buffer: Vec::new() })
@@ -59,13 +58,15 @@ impl Preallocator {
         self.ready = self.ready.max(self.end);
     }
 
+    /// Reads the next part of the file, and writes the zeroes at its end back. That makes the file system allocate
+    /// them.
     fn step(&mut self) -> io::Result<()> {
         if self.buffer.is_empty() {
-            self.buffer = vec![0; STEP];
+            self.buffer = vec![0; STEP_BYTES];
         }
         let read = self.file.read_at(&mut self.buffer, self.ready)?;
         let part = &self.buffer[..read];
-        let data = data_end(part);
+        let data = end_of_data(part);
         self.file.write_all_at(&part[data..], self.ready + data as u64)?;
         if data > 0 {
             // The caller's count left out the lengths and checksums that fjall adds.
@@ -77,7 +78,7 @@ impl Preallocator {
 }
 
 /// The position behind the last byte that is not zero. Most parts are all zeroes, so it checks many bytes at a time.
-fn data_end(bytes: &[u8]) -> usize {
+fn end_of_data(bytes: &[u8]) -> usize {
     const WIDE: usize = 256;
     let zeroes = bytes.rchunks(WIDE).take_while(|chunk| **chunk == [0; WIDE][..chunk.len()]).count();
     let rest = &bytes[..bytes.len().saturating_sub(zeroes * WIDE)];
@@ -133,7 +134,7 @@ mod tests {
             for end in 0..=length {
                 let mut bytes = vec![0; length];
                 bytes[..end].fill(7);
-                assert_eq!(data_end(&bytes), end, "of {length}");
+                assert_eq!(end_of_data(&bytes), end, "of {length}");
             }
         }
     }

@@ -14,8 +14,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{EngineError, journal};
 use dynamo_files::{Readers, write_atomically};
+
+use super::{EngineError, journal_check};
 
 /// The folder of the trees.
 const TREES: &str = "keyspaces";
@@ -36,22 +37,29 @@ pub(super) fn note_large_values(folder: &Path) -> io::Result<()> {
 
 /// Returns an error that names the missing file, if a database that was in use has lost one.
 pub(super) fn check(folder: &Path) -> Result<(), EngineError> {
-    let present = |file: PathBuf| {
-        let missing = || format!("{} is missing, though this database was in use before", file.display());
-        if file.exists() { Ok(()) } else { Err(EngineError::Damaged(missing())) }
-    };
-    present(folder.join("version"))?;
-    let trees = folder.join(TREES);
-    present(trees.join(LIST_OF_TREES.to_string()).join(MANIFEST))?;
-    let mut others = data_trees(folder)?;
-    if others.len() <= usize::from(has_large_values(folder)) {
-        let what = format!("{} lacks a tree, though this database was in use", trees.display());
+    require(&folder.join("version"))?;
+    let trees_folder = folder.join(TREES);
+    require(&trees_folder.join(LIST_OF_TREES.to_string()).join(MANIFEST))?;
+
+    let mut trees = data_trees(folder)?;
+    let has_large_values = has_large_values(folder);
+    let expected_trees = if has_large_values { 2 } else { 1 };
+    if trees.len() < expected_trees {
+        let what = format!("{} lacks a tree, though this database was in use", trees_folder.display());
         return Err(EngineError::Damaged(what));
     }
-    if others.len() > 1 && !has_large_values(folder) && !has_tables(&others[others.len() - 1])? {
-        others.pop();
+    // The creation of the tree of large values may have been interrupted. It then has no table, and is repeated.
+    if trees.len() > 1 && !has_large_values && !has_tables(&trees[trees.len() - 1])? {
+        trees.pop();
     }
-    others.into_iter().try_for_each(|tree| present(tree.join(MANIFEST)))
+    trees.iter().try_for_each(|tree| require(&tree.join(MANIFEST)))
+}
+
+fn require(file: &Path) -> Result<(), EngineError> {
+    if file.exists() {
+        return Ok(());
+    }
+    Err(EngineError::Damaged(format!("{} is missing, though this database was in use before", file.display())))
 }
 
 /// The folder of fjall's own tree, if its creation has ended.
@@ -82,7 +90,7 @@ pub fn clear_unfinished(folder: &Path) -> Result<(), EngineError> {
 
 /// True if the database has no batch. A batch is first in a journal, and later in a table.
 fn holds_nothing(folder: &Path) -> io::Result<bool> {
-    if journal::holds_batches(folder)? {
+    if journal_check::holds_batches(folder)? {
         return Ok(false);
     }
     for tree in data_trees(folder)? {
@@ -97,14 +105,14 @@ fn has_tables(tree: &Path) -> io::Result<bool> {
     Ok(names(&tree.join("tables"))?.next().is_some())
 }
 
-/// Oldest first.
+/// The folders of all trees but fjall's own, oldest first.
 fn data_trees(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let trees = folder.join(TREES);
     let numbers: BTreeSet<u64> = names(&trees)?.filter_map(|name| name.to_str()?.parse().ok()).collect();
     Ok(numbers.range(LIST_OF_TREES + 1..).map(|number| trees.join(number.to_string())).collect())
 }
 
-/// The names in a folder. None if the folder does not exist.
+/// The names in a folder. A missing folder has none.
 fn names(folder: &Path) -> io::Result<impl Iterator<Item = std::ffi::OsString> + use<>> {
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries.collect::<io::Result<Vec<_>>>()?,

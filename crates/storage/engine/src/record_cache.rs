@@ -38,10 +38,11 @@ const SLOW: Duration = Duration::from_micros(100);
 const SLOW_FOR_EACH_ENTRY: Duration = Duration::from_micros(5);
 /// The share of slow reads is an average over about this many.
 const READS_AVERAGED: u32 = 256;
-/// That share's unit.
-const ALL: u32 = 1 << 20;
-/// On a busy machine, a few percent are slow without a disk.
-const COLD_SHARE: u32 = ALL / 8;
+/// The share is a fixed-point number, in which this stands for all reads.
+const SHARE_ONE: u32 = 1 << 20;
+/// With a higher share of slow reads, the engine counts as cold. On a busy machine, a few percent are slow without a
+/// disk.
+const COLD_SHARE: u32 = SHARE_ONE / 8;
 
 /// An engine with a cache of records in front of it.
 pub struct RecordCache<E> {
@@ -91,31 +92,33 @@ impl<E: Engine> RecordCache<E> {
         RecordCache { engine, is_intact: |_, _| true, records, slow_share: AtomicU32::new(0) }
     }
 
-    /// Two calls at the same time may count as one, which is good enough for an estimate.
+    /// Adds a read to the share of slow ones. Two calls at the same time may count as one, which is good enough for an
+    /// estimate.
     fn note_time(&self, began: Instant, entries: usize) {
         let is_slow = began.elapsed() > SLOW + SLOW_FOR_EACH_ENTRY * entries as u32;
         let share = self.slow_share.load(Ordering::Relaxed);
-        let share = share - share / READS_AVERAGED + u32::from(is_slow) * (ALL / READS_AVERAGED);
+        let share = share - share / READS_AVERAGED + u32::from(is_slow) * (SHARE_ONE / READS_AVERAGED);
         self.slow_share.store(share, Ordering::Relaxed);
     }
 
+    /// Reads a record through the cache. With `is_ahead`, the caller only wants it cached, and ignores the result.
     fn record(&self, key: &[u8], is_ahead: bool) -> Result<Option<Bytes>, EngineError> {
         if let Some(found) = self.records.get(key) {
             return Ok(found);
         }
         match self.records.get_value_or_guard(&Bytes::copy_from_slice(key), Some(Duration::ZERO)) {
             GuardResult::Value(found) => Ok(found),
-            GuardResult::Guard(place) => {
+            GuardResult::Guard(placeholder) => {
                 let began = Instant::now();
                 let found = self.engine.get(Space::Data, key)?;
                 self.note_time(began, 0);
-                // Stores a copy, because the engine's value may be a slice of a whole block. A huge one fills its
-                // block. If a commit came in between, the cache refuses it.
-                let kept = |found: &Bytes| {
-                    if found.len() > HUGE_BYTES { found.clone() } else { Bytes::copy_from_slice(found) }
+                let is_cacheable = match &found {
+                    Some(value) => (self.is_intact)(key, value),
+                    None => is_ahead,
                 };
-                if found.as_ref().map_or(is_ahead, |found| (self.is_intact)(key, found)) {
-                    let _ = place.insert(found.as_ref().map(kept));
+                if is_cacheable {
+                    // This fails if a commit has come in between. The cache then has the newer record.
+                    let _ = placeholder.insert(found.as_ref().map(detached));
                 }
                 Ok(found)
             }
@@ -124,6 +127,12 @@ impl<E: Engine> RecordCache<E> {
             GuardResult::Timeout => self.engine.get(Space::Data, key),
         }
     }
+}
+
+/// A copy for the cache, because the engine's value may keep a whole block alive. A huge value fills its block.
+#[inline]
+fn detached(value: &Bytes) -> Bytes {
+    if value.len() > HUGE_BYTES { value.clone() } else { Bytes::copy_from_slice(value) }
 }
 
 impl<E: Engine> Reading for RecordCache<E> {
@@ -143,13 +152,15 @@ impl<E: Engine> Reading for RecordCache<E> {
 
 impl<E: Engine> Engine for RecordCache<E> {
     fn commit(&self, batch: Batch) -> Result<(), EngineError> {
-        let of_records = |batch: &Batch| batch.changes().iter().filter(|c| c.space == Space::Data).cloned().collect();
-        let changes: Vec<super::Change> = of_records(&batch);
+        let changes: Vec<_> = batch.changes().iter().filter(|change| change.space == Space::Data).cloned().collect();
         let committed = self.engine.commit(batch);
         for change in changes {
             match change.value {
                 Some(value) if committed.is_ok() => self.records.insert(change.key, Some(value)),
-                _ => drop(self.records.remove(&change.key)),
+                // The key was deleted, or its content is unknown after a failure.
+                _ => {
+                    self.records.remove(&change.key);
+                }
             }
         }
         committed
@@ -174,22 +185,20 @@ impl<E: Engine> Engine for RecordCache<E> {
         reopened
     }
 
-    fn at_hand(&self, space: Space, key: &[u8]) -> Option<Bytes> {
+    fn cached(&self, space: Space, key: &[u8]) -> Option<Bytes> {
         if space == Space::Data { self.records.get(key).flatten() } else { None }
     }
 
     fn read_ahead(&self, key: &[u8]) {
-        drop(self.record(key, true));
+        let _ = self.record(key, true);
     }
 
     fn is_cold(&self) -> bool {
         self.slow_share.load(Ordering::Relaxed) > COLD_SHARE
     }
 
-    fn recent(&self) -> RecordCacheStats {
-        let found = self.records.hits();
-        let missed = self.records.misses();
-        RecordCacheStats { bytes: self.records.weight(), found, missed }
+    fn cache_stats(&self) -> RecordCacheStats {
+        RecordCacheStats { bytes: self.records.weight(), found: self.records.hits(), missed: self.records.misses() }
     }
 
     fn stats(&self) -> EngineStats {
@@ -213,14 +222,14 @@ mod tests {
     use crate::MemoryEngine;
 
     /// An engine that can pause a reader after it has read.
-    struct Held {
+    struct Pausing {
         engine: MemoryEngine,
         holds: AtomicBool,
         found: SyncSender<()>,
         goes_on: parking_lot::Mutex<Receiver<()>>,
     }
 
-    impl Reading for Held {
+    impl Reading for Pausing {
         fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
             let found = self.engine.get(space, key);
             if self.holds.swap(false, Ordering::SeqCst) {
@@ -235,7 +244,7 @@ mod tests {
         }
     }
 
-    impl Engine for Held {
+    impl Engine for Pausing {
         fn commit(&self, batch: Batch) -> Result<(), EngineError> {
             self.engine.commit(batch)
         }
@@ -274,77 +283,77 @@ mod tests {
         engine.commit(batch)
     }
 
-    fn at_hand(engine: &dyn Engine, key: &str) -> Option<Bytes> {
-        engine.at_hand(Space::Data, key.as_bytes())
+    fn cached(engine: &dyn Engine, key: &str) -> Option<Bytes> {
+        engine.cached(Space::Data, key.as_bytes())
     }
 
     /// A reader reads `old` and is paused. Then `meanwhile` runs, and the reader goes on. Returns what the cache and a
     /// read give afterwards.
-    fn overtaken(meanwhile: impl FnOnce(&RecordCache<Held>)) -> (Option<Bytes>, Option<Bytes>) {
+    fn overtaken(meanwhile: impl FnOnce(&RecordCache<Pausing>)) -> (Option<Bytes>, Option<Bytes>) {
         let (found, has_found) = sync_channel(0);
         let (go_on, goes_on) = sync_channel(0);
         let memory = MemoryEngine::new();
         change(&memory, "k", Some("old")).unwrap();
         let holds = AtomicBool::new(true);
-        let recent = RecordCache::new(Held { engine: memory, holds, found, goes_on: goes_on.into() }, 1 << 20);
+        let cache = RecordCache::new(Pausing { engine: memory, holds, found, goes_on: goes_on.into() }, 1 << 20);
         std::thread::scope(|scope| {
-            let reader = scope.spawn(|| recent.get(Space::Data, b"k").unwrap());
+            let reader = scope.spawn(|| cache.get(Space::Data, b"k").unwrap());
             has_found.recv().unwrap();
             // Another reader of the same key does not wait.
-            assert_eq!(recent.get(Space::Data, b"k").unwrap(), Some(b("old")));
-            meanwhile(&recent);
+            assert_eq!(cache.get(Space::Data, b"k").unwrap(), Some(b("old")));
+            meanwhile(&cache);
             go_on.send(()).unwrap();
             assert_eq!(reader.join().unwrap(), Some(b("old")), "it was read before");
         });
-        (at_hand(&recent, "k"), recent.get(Space::Data, b"k").unwrap())
+        (cached(&cache, "k"), cache.get(Space::Data, b"k").unwrap())
     }
 
     #[test]
     fn a_reader_that_was_overtaken_does_not_put_back_what_it_found() {
         let new = Some(b("new"));
-        assert_eq!(overtaken(|recent| change(recent, "k", Some("new")).unwrap()), (new.clone(), new));
-        assert_eq!(overtaken(|recent| change(recent, "k", None).unwrap()), (None, None));
-        assert_eq!(overtaken(|recent| recent.reopen().unwrap()), (None, Some(b("old"))));
-        let full = |recent: &RecordCache<Held>| {
-            recent.engine.engine.set_capacity(Some(0));
-            assert!(matches!(change(recent, "k", Some("new")), Err(EngineError::NoSpace)));
+        assert_eq!(overtaken(|cache| change(cache, "k", Some("new")).unwrap()), (new.clone(), new));
+        assert_eq!(overtaken(|cache| change(cache, "k", None).unwrap()), (None, None));
+        assert_eq!(overtaken(|cache| cache.reopen().unwrap()), (None, Some(b("old"))));
+        let full = |cache: &RecordCache<Pausing>| {
+            cache.engine.engine.set_capacity(Some(0));
+            assert!(matches!(change(cache, "k", Some("new")), Err(EngineError::NoSpace)));
         };
-        assert_eq!(overtaken(full), (None, Some(b("old"))), "nobody knows what came of it");
-        let nothing = |_: &RecordCache<Held>| {};
+        assert_eq!(overtaken(full), (None, Some(b("old"))), "the outcome of the commit is unknown");
+        let nothing = |_: &RecordCache<Pausing>| {};
         assert_eq!(overtaken(nothing), (Some(b("old")), Some(b("old"))));
     }
 
     #[test]
     fn after_a_commit_that_failed_its_keys_are_asked_for_and_after_a_reopening_all_are() {
         let memory = MemoryEngine::new();
-        let recent = RecordCache::new(memory.clone(), 1 << 20);
-        change(&recent, "a", Some("1")).unwrap();
-        change(&recent, "b", Some("1")).unwrap();
+        let cache = RecordCache::new(memory.clone(), 1 << 20);
+        change(&cache, "a", Some("1")).unwrap();
+        change(&cache, "b", Some("1")).unwrap();
         memory.set_capacity(Some(0));
-        change(&recent, "a", Some("2")).unwrap_err();
-        assert_eq!((at_hand(&recent, "a"), at_hand(&recent, "b")), (None, Some(b("1"))));
+        change(&cache, "a", Some("2")).unwrap_err();
+        assert_eq!((cached(&cache, "a"), cached(&cache, "b")), (None, Some(b("1"))));
         // The engine has another state after it was reopened.
         memory.set_capacity(None);
         memory.reopen().unwrap();
         change(&memory, "b", Some("2")).unwrap();
-        recent.reopen().unwrap();
-        assert_eq!(at_hand(&recent, "b"), None);
-        assert_eq!(recent.get(Space::Data, b"b").unwrap(), Some(b("2")));
-        assert_eq!(at_hand(&recent, "b"), Some(b("2")));
+        cache.reopen().unwrap();
+        assert_eq!(cached(&cache, "b"), None);
+        assert_eq!(cache.get(Space::Data, b"b").unwrap(), Some(b("2")));
+        assert_eq!(cached(&cache, "b"), Some(b("2")));
     }
 
     #[test]
     fn it_takes_no_more_than_it_may_and_finds_what_it_let_go() {
         const MOST: u64 = 1 << 20;
-        let recent = RecordCache::new(MemoryEngine::new(), MOST);
+        let cache = RecordCache::new(MemoryEngine::new(), MOST);
         let value = "v".repeat(1_000);
         for key in 0..5_000 {
-            change(&recent, &key.to_string(), Some(&value)).unwrap();
+            change(&cache, &key.to_string(), Some(&value)).unwrap();
         }
         for key in 0..5_000 {
-            assert_eq!(recent.get(Space::Data, key.to_string().as_bytes()).unwrap(), Some(b(&value)));
+            assert_eq!(cache.get(Space::Data, key.to_string().as_bytes()).unwrap(), Some(b(&value)));
         }
-        let stats = recent.recent();
+        let stats = cache.cache_stats();
         assert!((MOST / 2..=MOST).contains(&stats.bytes), "{stats:?}");
         assert!(stats.missed > 1_000, "{stats:?}");
     }
@@ -353,33 +362,33 @@ mod tests {
     fn a_damaged_record_is_given_as_it_is_each_time_and_not_kept() {
         let memory = MemoryEngine::new();
         change(&memory, "k", Some("no record")).unwrap();
-        let recent = RecordCache::new(memory, 1 << 20).keeping_only(|_, value| value != b"no record");
+        let cache = RecordCache::new(memory, 1 << 20).keeping_only(|_, value| value != b"no record");
         for _ in 0..2 {
-            assert_eq!(recent.get(Space::Data, b"k").unwrap(), Some(b("no record")));
-            assert_eq!(at_hand(&recent, "k"), None);
+            assert_eq!(cache.get(Space::Data, b"k").unwrap(), Some(b("no record")));
+            assert_eq!(cached(&cache, "k"), None);
         }
     }
 
     #[test]
     fn a_record_that_was_found_missing_ahead_of_a_write_is_there_after_it() {
         let memory = MemoryEngine::new();
-        let recent = RecordCache::new(memory.clone(), 1 << 20);
-        recent.read_ahead(b"k");
+        let cache = RecordCache::new(memory.clone(), 1 << 20);
+        cache.read_ahead(b"k");
         change(&memory, "k", Some("unseen")).unwrap();
-        assert_eq!((at_hand(&recent, "k"), recent.get(Space::Data, b"k").unwrap()), (None, None));
-        change(&recent, "k", Some("new")).unwrap();
-        assert_eq!(recent.get(Space::Data, b"k").unwrap(), Some(b("new")));
+        assert_eq!((cached(&cache, "k"), cache.get(Space::Data, b"k").unwrap()), (None, None));
+        change(&cache, "k", Some("new")).unwrap();
+        assert_eq!(cache.get(Space::Data, b"k").unwrap(), Some(b("new")));
     }
 
     #[test]
     fn only_records_are_kept() {
-        let recent = RecordCache::new(MemoryEngine::new(), 1 << 20);
+        let cache = RecordCache::new(MemoryEngine::new(), 1 << 20);
         let mut batch = Batch::new();
         Space::ALL.into_iter().for_each(|space| batch.put(space, b("k"), b("v")));
-        recent.commit(batch).unwrap();
+        cache.commit(batch).unwrap();
         for space in Space::ALL {
-            recent.get(space, b"k").unwrap();
-            assert_eq!(recent.at_hand(space, b"k").is_some(), space == Space::Data);
+            cache.get(space, b"k").unwrap();
+            assert_eq!(cache.cached(space, b"k").is_some(), space == Space::Data);
         }
     }
 }

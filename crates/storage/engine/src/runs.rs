@@ -18,9 +18,9 @@ use tracing::warn;
 
 use super::{
     EngineError,
-    checkpoint::MovedKeys,
-    compaction::{LAST_LEVEL, Run, WAIT},
-    room::level_sizes,
+    checkpoint::RelocatedKeys,
+    compaction::{Compaction, LAST_LEVEL, RETRY_INTERVAL},
+    file_stats::level_bytes,
 };
 
 /// The highest level below level 0 that has several runs.
@@ -29,23 +29,23 @@ pub(super) fn overlapping_level(keyspace: &Keyspace) -> Option<u8> {
     (1..=LAST_LEVEL).find(|level| version.level((*level).into()).is_some_and(|level| level.run_count() > 1))
 }
 
-impl Run {
-    /// Merges each such level into one run. Returns whether there was any.
+impl Compaction {
+    /// Merges each level that has several runs into one run. Returns whether there was any.
     ///
     /// # Errors
     /// [`EngineError::NoSpace`] if the disk has no room for a copy of the level. No other merge of ours may run then.
-    pub(super) fn join_runs(self: &Rc<Run>, keyspace: &Keyspace) -> Result<bool, EngineError> {
+    pub(super) fn join_runs(self: &Rc<Compaction>, keyspace: &Keyspace) -> Result<bool, EngineError> {
         let mut has_found = false;
         while let Some(level) = overlapping_level(keyspace) {
             has_found = true;
-            if !self.has_room(level_sizes(&keyspace.tree)[usize::from(level)])? {
+            if !self.has_room(level_bytes(keyspace, level))? {
                 return Err(EngineError::NoSpace);
             }
-            if self.merge_unchecked(keyspace, level, Arc::new(PullDown(level, level)), &MovedKeys::default())? {
+            if self.merge_unchecked(keyspace, level, Arc::new(PullDown(level, level)), &RelocatedKeys::default())? {
                 warn!(level, "files of one level of the engine overlapped, and were merged");
-                self.open.merging.joined_levels.fetch_add(1, Ordering::Relaxed);
+                self.open.merges.joined_levels.fetch_add(1, Ordering::Relaxed);
             } else {
-                self.wait(WAIT)?;
+                self.wait(RETRY_INTERVAL)?;
             }
         }
         Ok(has_found)

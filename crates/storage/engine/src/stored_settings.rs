@@ -12,7 +12,7 @@ use std::{fs::File, path::Path};
 
 use lsm_tree::{AbstractTree, Config, Guard, SeqNo, SequenceNumberCounter};
 
-use super::{presence, room::TABLE_BYTES};
+use super::{presence, space_needs::TABLE_BYTES};
 
 /// An option's key is this byte, the number of its keyspace, and its name. In fjall: `meta_keyspace.rs`.
 const OPTIONS: &[u8] = b"c";
@@ -37,18 +37,16 @@ pub(super) const NO_BLOB_FILES: f32 = 0.0;
 
 /// Writes nothing if the database is new, is in use, or has these options already.
 pub(super) fn set(folder: &Path, memtable_bytes: u64, compressed: bool) -> lsm_tree::Result<()> {
-    let size = memtable_bytes.to_le_bytes();
-    let share = NO_BLOB_FILES.to_le_bytes();
-    let blocks = [&[1][..], &COMPRESSED_BLOCK_BYTES.to_le_bytes()].concat();
-    let partitioned = [&[PARTITIONED_LEVELS.len() as u8][..], &PARTITIONED_LEVELS.map(u8::from)].concat();
-    let wanted = [
-        (MEMTABLE_SIZE, &size[..]),
-        (BLOB_FILES_AT_ONCE, &share),
-        (COMPRESSION, LZ4_IN_ALL_LEVELS),
-        (BLOCK_SIZE, &blocks),
-        (PARTITIONING, &partitioned),
-    ];
-    while_closed(folder, |list_of_trees| change(list_of_trees, &wanted[..if compressed { wanted.len() } else { 2 }]))
+    let memtable_size = memtable_bytes.to_le_bytes();
+    let blob_share = NO_BLOB_FILES.to_le_bytes();
+    let block_size = [&[1][..], &COMPRESSED_BLOCK_BYTES.to_le_bytes()].concat();
+    let partitioning = [&[PARTITIONED_LEVELS.len() as u8][..], &PARTITIONED_LEVELS.map(u8::from)].concat();
+
+    let mut wanted = vec![(MEMTABLE_SIZE, &memtable_size[..]), (BLOB_FILES_AT_ONCE, &blob_share)];
+    if compressed {
+        wanted.extend([(COMPRESSION, LZ4_IN_ALL_LEVELS), (BLOCK_SIZE, &block_size), (PARTITIONING, &partitioning)]);
+    }
+    while_closed(folder, |list_of_trees| change(list_of_trees, &wanted))
 }
 
 /// Acts under the database's lock, unless the database is new or in use. `act` gets the folder of fjall's own tree.
@@ -58,29 +56,34 @@ pub(super) fn while_closed(folder: &Path, act: impl FnOnce(&Path) -> lsm_tree::R
     if lock.try_lock().is_err() {
         return Ok(());
     }
-    let acted = act(&list_of_trees);
+    let result = act(&list_of_trees);
     // Closing the file is not enough, because a process that is being started may have a copy of its handle.
     lock.unlock()?;
-    acted
+    result
 }
 
+/// Sets options in all keyspaces that have them. `wanted` has their names and values.
 fn change(list_of_trees: &Path, wanted: &[(&[u8], &[u8])]) -> lsm_tree::Result<()> {
-    let numbers = SequenceNumberCounter::default();
-    let tree = Config::new(list_of_trees, numbers.clone(), SequenceNumberCounter::default()).open()?;
-    numbers.set(tree.get_highest_seqno().map_or(0, |highest| highest + 1));
+    let sequence = SequenceNumberCounter::default();
+    let tree = Config::new(list_of_trees, sequence.clone(), SequenceNumberCounter::default()).open()?;
+    sequence.set(tree.get_highest_seqno().map_or(0, |highest| highest + 1));
+
     let mut outdated = Vec::new();
     for option in tree.prefix(OPTIONS, SeqNo::MAX, None) {
         let (key, value) = option.into_inner()?;
-        let differing = wanted.iter().find(|(name, wanted)| key.ends_with(name) && *value != **wanted);
-        outdated.extend(differing.map(|(_, wanted)| (key, *wanted)));
+        if let Some((_, wanted)) = wanted.iter().find(|(name, wanted)| key.ends_with(name) && *value != **wanted) {
+            outdated.push((key, *wanted));
+        }
     }
     if outdated.is_empty() {
         return Ok(());
     }
+
+    // One flush makes all changes durable together.
     for (key, value) in outdated {
-        tree.insert(key, value, numbers.next());
+        tree.insert(key, value, sequence.next());
     }
     tree.flush_active_memtable(0)?;
     // Otherwise each change would leave one more file.
-    tree.major_compact(TABLE_BYTES, numbers.get())
+    tree.major_compact(TABLE_BYTES, sequence.get())
 }

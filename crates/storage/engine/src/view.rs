@@ -6,18 +6,20 @@ use bytes::Bytes;
 use fjall::{Readable, Snapshot};
 
 use super::{
-    Effort, EngineError, Page, Scan, Space,
-    database::{Open, engine_error, tagged},
-    effort::{self, LONG_RUN},
-    gaps::{Watch, behind},
+    EngineError, Page, ReadEffort, Scan, Space,
+    database::{OpenDatabase, engine_error, tagged},
+    gaps::{Watch, successor},
     large_values,
-    tombstone_run::{Limits, TombstoneRun},
+    read_effort::{self, LONG_RUN},
+    scan_window::{ScanWindow, WindowLimits},
 };
 
-/// The dead entries in a read's first stretch. The number doubles with each stretch, up to the second one.
-const FIRST_TOMBSTONE_RUN: usize = 64;
-const LONGEST_TOMBSTONE_RUN: usize = 4096;
+/// The dead entries in a read's first window. The number doubles with each window.
+const FIRST_WINDOW_ENTRIES: usize = 64;
+const WINDOW_ENTRIES_MAX: usize = 4096;
 
+/// A snapshot, with what a read of it needs.
+///
 /// It holds no handle of the database. A handle that outlives a reopening would keep the old journal writer alive.
 /// Dropping that writer would flush old bytes into a file that is in use again.
 pub(super) struct View {
@@ -27,102 +29,136 @@ pub(super) struct View {
 }
 
 impl View {
-    pub(super) fn take(open: &Open) -> View {
-        let watch = (Effort::of_this_thread() == Some(Effort::Long)).then(|| open.watch());
+    pub(super) fn take(open: &OpenDatabase) -> View {
+        // The watch has to begin before the snapshot is taken.
+        let watch = if ReadEffort::of_this_thread() == Some(ReadEffort::Long) { Some(open.watch()) } else { None };
         View { watch, snapshot: open.snapshot() }
     }
 
-    pub(super) fn get(&self, open: &Open, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+    pub(super) fn get(&self, open: &OpenDatabase, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let key = tagged(space, key);
         let found = self.snapshot.get(&open.records, &key).map_err(engine_error)?;
         found.map(|stored| self.value_of(open, &key, stored.into())).transpose()
     }
 
-    fn value_of(&self, open: &Open, key: &[u8], stored: Bytes) -> Result<Bytes, EngineError> {
+    /// Replaces a stub by its large value.
+    fn value_of(&self, open: &OpenDatabase, key: &[u8], stored: Bytes) -> Result<Bytes, EngineError> {
         match &open.large_values {
             Some(large) if large_values::may_be_stub(key, &stored) => {
-                Ok(large_values::found(self.snapshot.get(&large.keyspace, key))?.unwrap_or(stored))
+                Ok(large_values::unless_damaged(self.snapshot.get(&large.keyspace, key))?.unwrap_or(stored))
             }
             _ => Ok(stored),
         }
     }
 
     /// See [`Reading::range`](super::Reading::range).
-    pub(super) fn range(&self, open: &Open, scan: &Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
+    ///
+    /// It goes through the range in [windows](super::scan_window). Between them it jumps over gaps, notes new ones, and
+    /// gives up if its [`ReadEffort`] is spent.
+    pub(super) fn range(
+        &self,
+        open: &OpenDatabase,
+        scan: &Scan<'_>,
+        from: &[u8],
+        backward: bool,
+    ) -> Result<Page, EngineError> {
         let all = keys_of(scan, from);
-        let mut page = Page::default();
-        let mut bytes = 0;
         let mut rest = all.clone();
-        // The dead entries since the last one that was found, and the limit for the next stretch.
-        let mut run = 0;
-        let mut dead = FIRST_TOMBSTONE_RUN;
+        let mut page = Page::default();
+        let mut page_bytes = 0;
+        // The dead entries that were passed since the last live one.
+        let mut dead_run = 0;
+        let mut window_entries = FIRST_WINDOW_ENTRIES;
         loop {
             open.gaps.lock().jump(&mut rest, backward, self.snapshot.seqno());
             if rest.is_empty() {
-                break;
+                page.end = true;
+                return Ok(page);
             }
-            let mut tombstone_run = TombstoneRun::whole(rest.clone(), backward);
-            if Effort::of_this_thread().is_some() {
-                // One more entry than is wanted shows whether the page is the last one.
-                let wanted = (scan.limit - page.entries.len()).min(LONGEST_TOMBSTONE_RUN) + 1;
-                let limits = match dead {
-                    FIRST_TOMBSTONE_RUN => Limits { dead, live: wanted, bytes: scan.bytes_max },
-                    _ => Limits { dead, live: dead, bytes: usize::MAX },
-                };
-                tombstone_run.shorten(&open.records, &open.memtables, limits);
+            // A read without a limit on its effort takes the rest as one window.
+            let mut window = ScanWindow::whole(rest.clone(), backward);
+            if ReadEffort::of_this_thread().is_some() {
+                window.shorten(&open.records, &open.memtables, window_limits(scan, &page, window_entries));
             }
-            let before = page.entries.len();
-            let mut entries = self.snapshot.range(&open.records, tombstone_run.keys.clone());
+
+            let entries_before = page.entries.len();
+            let mut entries = self.snapshot.range(&open.records, window.keys.clone());
             while let Some(entry) = if backward { entries.next_back() } else { entries.next() } {
                 let (key, stored) = entry.into_inner().map_err(engine_error)?;
-                if std::mem::take(&mut run) >= LONG_RUN {
-                    let reached = if backward { behind(&key) } else { Bytes::copy_from_slice(&key) };
+                if dead_run >= LONG_RUN {
+                    // The run ends at this key.
+                    let reached = if backward { successor(&key) } else { Bytes::copy_from_slice(&key) };
                     self.note_gap(open, since_last(&page, scan.space, &all, reached, backward));
                 }
-                if page.entries.len() >= scan.limit || (bytes >= scan.bytes_max && !page.entries.is_empty()) {
+                dead_run = 0;
+                if page.entries.len() >= scan.limit || (page_bytes >= scan.bytes_max && !page.entries.is_empty()) {
                     return Ok(page);
                 }
                 let value = self.value_of(open, &key, stored.into())?;
-                bytes += key.len() + value.len();
-                page.entries.push((Bytes::from(key).slice(1..), value));
+                page_bytes += key.len() + value.len();
+                let untagged_key = Bytes::from(key).slice(1..);
+                page.entries.push((untagged_key, value));
             }
-            let reached = if backward { tombstone_run.keys.start } else { tombstone_run.keys.end };
-            *(if backward { &mut rest.end } else { &mut rest.start }) = reached.clone();
-            let found = page.entries.len() - before;
-            run += if found == 0 { tombstone_run.entries } else { 0 };
-            if run >= LONG_RUN {
+
+            let reached = if backward {
+                rest.end = window.keys.start.clone();
+                window.keys.start
+            } else {
+                rest.start = window.keys.end.clone();
+                window.keys.end
+            };
+            let found = page.entries.len() - entries_before;
+            if found == 0 {
+                dead_run += window.entries;
+            }
+            // The gap is noted before the read may give up, so that the next attempt gets further.
+            let is_in_long_run = dead_run >= LONG_RUN;
+            if is_in_long_run {
                 self.note_gap(open, since_last(&page, scan.space, &all, reached, backward));
             }
-            effort::spend(tombstone_run.entries, found, run >= LONG_RUN)?;
-            dead = (2 * dead).min(LONGEST_TOMBSTONE_RUN);
+            read_effort::spend(window.entries, found, is_in_long_run)?;
+            window_entries = (2 * window_entries).min(WINDOW_ENTRIES_MAX);
         }
-        page.end = true;
-        Ok(page)
     }
 
-    fn note_gap(&self, open: &Open, empty: Range<Bytes>) {
+    fn note_gap(&self, open: &OpenDatabase, empty: Range<Bytes>) {
         if let Some(watch) = &self.watch {
             open.gaps.lock().note(empty, self.snapshot.seqno(), watch);
         }
     }
 }
 
+/// The first window is just large enough for the page. Later ones only limit their entries.
+fn window_limits(scan: &Scan<'_>, page: &Page, window_entries: usize) -> WindowLimits {
+    if window_entries > FIRST_WINDOW_ENTRIES {
+        return WindowLimits { dead: window_entries, live: window_entries, bytes: usize::MAX };
+    }
+    // One more entry than is wanted shows whether the page is the last one.
+    let live = (scan.limit - page.entries.len()).min(WINDOW_ENTRIES_MAX) + 1;
+    WindowLimits { dead: window_entries, live, bytes: scan.bytes_max }
+}
+
 /// The keys that a read has passed since the last entry of its page.
 fn since_last(page: &Page, space: Space, all: &Range<Bytes>, reached: Bytes, backward: bool) -> Range<Bytes> {
     let last = page.entries.last().map(|(key, _)| tagged(space, key));
-    match backward {
-        true => reached..last.unwrap_or_else(|| all.end.clone()),
-        false => last.map_or_else(|| all.start.clone(), |last| behind(&last))..reached,
+    if backward {
+        reached..last.unwrap_or_else(|| all.end.clone())
+    } else {
+        last.map_or_else(|| all.start.clone(), |last| successor(&last))..reached
     }
 }
 
 /// The tagged keys of a scan that are not below `from`. The range may be empty.
 fn keys_of(scan: &Scan<'_>, from: &[u8]) -> Range<Bytes> {
-    let first = tagged(scan.space, scan.prefix.max(from));
-    let after = scan.after.map(|after| behind(&tagged(scan.space, after)));
-    let end = end_of_prefix(&tagged(scan.space, scan.prefix));
-    let until = scan.until.map(|until| tagged(scan.space, until));
-    after.into_iter().fold(first, Ord::max)..until.into_iter().fold(end, Ord::min)
+    let mut start = tagged(scan.space, scan.prefix.max(from));
+    if let Some(after) = scan.after {
+        start = start.max(successor(&tagged(scan.space, after)));
+    }
+    let mut end = end_of_prefix(&tagged(scan.space, scan.prefix));
+    if let Some(until) = scan.until {
+        end = end.min(tagged(scan.space, until));
+    }
+    start..end
 }
 
 /// The first key behind all that begin with `prefix`. It exists because the tag byte is never 0xFF.

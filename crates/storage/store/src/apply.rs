@@ -2,7 +2,7 @@
 //! return the new record.
 //!
 //! The store's applying thread and the simulator both call them. There is no clock, thread or engine here. The only
-//! outside input is `fresh`, which hands out key epochs that were reserved durably beforehand.
+//! outside input is `take_epoch`, which hands out key epochs that were reserved durably beforehand.
 
 use std::collections::BTreeMap;
 
@@ -62,6 +62,30 @@ pub struct Next {
     pub was_deleted: bool,
 }
 
+impl Next {
+    /// A changed record, whose decoded form is `set`. The fields that only a write has are empty.
+    fn new(record: Record, set: &SiblingSet, was_deleted: bool) -> Next {
+        Next {
+            record,
+            changed: true,
+            dot: None,
+            timestamp: Timestamp::default(),
+            siblings: set.siblings().len(),
+            values: 0,
+            superseded: 0,
+            deleted: set.is_deleted(),
+            was_deleted,
+        }
+    }
+
+    /// As [`Next::new`], for a set that is not encoded yet.
+    fn encode(set: &SiblingSet, own_epoch: Option<u64>, was_deleted: bool) -> Next {
+        let encoded = set.encode();
+        let record = Record { own_epoch, digest: SiblingSet::digest(&encoded), set: encoded };
+        Next::new(record, set, was_deleted)
+    }
+}
+
 /// Why a record has no next state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApplyError {
@@ -96,18 +120,19 @@ pub fn write(
     current: Option<&Record>,
     input: WriteInput<'_>,
     minter: &Minter,
-    fresh: impl FnOnce() -> u64,
+    take_epoch: impl FnOnce() -> u64,
 ) -> Result<Next, ApplyError> {
     let mut set = decode_stored(current)?;
     let was_deleted = current.is_some() && set.is_deleted();
     let own_epoch = current.and_then(|record| record.own_epoch);
-    let (dot, own_epoch) = mint(&set, input.context, minter, own_epoch, fresh);
+    let (dot, own_epoch) = mint(&set, input.context, minter, own_epoch, take_epoch);
     let timestamp = Timestamp::after(input.wall_ms, set.max_timestamp().max(input.context_ts));
+
     let before = set.siblings().len();
     set.write(input.context, dot, timestamp, input.payload, input.mode);
     let superseded = before + 1 - set.siblings().len();
     let values = set.values().len();
-    Ok(Next { superseded, values, timestamp, ..next(set, Some(own_epoch), Some(dot), was_deleted) })
+    Ok(Next { dot: Some(dot), timestamp, values, superseded, ..Next::encode(&set, Some(own_epoch), was_deleted) })
 }
 
 /// Applies an update of a set, a map or a counter that this node coordinates. It takes one key epoch at most.
@@ -117,20 +142,21 @@ pub fn update(
     limit: Size,
     wall_ms: u64,
     minter: &Minter,
-    mut fresh: impl FnMut() -> u64,
+    mut take_epoch: impl FnMut() -> u64,
 ) -> Result<Next, ApplyError> {
     let set = decode_stored(current)?;
     let was_deleted = set.is_deleted();
     let timestamp = set.stamp(wall_ms, update.seen_latest);
     let mut own_epoch = current.and_then(|record| record.own_epoch);
+    // An update may mint several dots, but only one key epoch is reserved for it.
     let mut taken = None;
     let next_dot = |set: &SiblingSet| {
-        let (dot, epoch) = mint(set, &update.seen, minter, own_epoch, || *taken.get_or_insert_with(&mut fresh));
+        let (dot, epoch) = mint(set, &update.seen, minter, own_epoch, || *taken.get_or_insert_with(&mut take_epoch));
         own_epoch = Some(epoch);
         dot
     };
     let (set, dot) = set.updated(update, timestamp, limit, next_dot).map_err(ApplyError::Update)?;
-    Ok(Next { timestamp, ..next(set, own_epoch, Some(dot), was_deleted) })
+    Ok(Next { dot: Some(dot), timestamp, ..Next::encode(&set, own_epoch, was_deleted) })
 }
 
 /// Joins siblings that have the same value, or are all deletions: one new version replaces each such group. This makes
@@ -147,28 +173,31 @@ pub fn join_equal(
     current: &Record,
     input: &WriteInput<'_>,
     minter: &Minter,
-    mut fresh: impl FnMut() -> u64,
+    mut take_epoch: impl FnMut() -> u64,
 ) -> Result<Record, ApplyError> {
     let mut set = decode_stored(Some(current))?;
-    let mut equal: BTreeMap<Option<Bytes>, Vec<Dot>> = BTreeMap::new();
+    let mut dots_by_value: BTreeMap<Option<Bytes>, Vec<Dot>> = BTreeMap::new();
     for sibling in set.siblings() {
         let value = match &sibling.payload {
             Payload::Value(value) => Some(value.clone()),
             Payload::Tombstone => None,
             Payload::Entry(_) | Payload::Share(_) | Payload::Removal(_) | Payload::Baseline(_) => continue,
         };
-        equal.entry(value).or_default().push(sibling.dot);
+        dots_by_value.entry(value).or_default().push(sibling.dot);
     }
+
     let mut own_epoch = current.own_epoch;
-    for (value, dots) in equal.into_iter().filter(|(_, dots)| dots.len() > 1) {
-        let mut several = Causality::new();
-        dots.into_iter().for_each(|dot| several.insert(dot));
-        let (dot, epoch) = mint(&set, input.context, minter, own_epoch, &mut fresh);
+    for (value, dots) in dots_by_value.into_iter().filter(|(_, dots)| dots.len() > 1) {
+        let mut replaced = Causality::new();
+        for dot in dots {
+            replaced.insert(dot);
+        }
+        let (dot, epoch) = mint(&set, input.context, minter, own_epoch, &mut take_epoch);
         own_epoch = Some(epoch);
         let timestamp = set.stamp(input.wall_ms, input.context_ts);
-        set.write(&several, dot, timestamp, value.map_or(Payload::Tombstone, Payload::Value), Mode::Siblings);
+        set.write(&replaced, dot, timestamp, value.map_or(Payload::Tombstone, Payload::Value), Mode::Siblings);
     }
-    Ok(next(set, own_epoch, None, false).record)
+    Ok(Next::encode(&set, own_epoch, false).record)
 }
 
 /// Merges a state from another replica into the record.
@@ -179,42 +208,24 @@ pub fn merge(current: Option<&Record>, input: MergeInput) -> Result<Next, ApplyE
         if input.mode == Mode::LastWriteWins && received.siblings().len() > 1 {
             let mut set = SiblingSet::new();
             set.merge(&received, input.mode);
-            return Ok(next(set, None, None, false));
+            return Ok(Next::encode(&set, None, false));
         }
         let record = Record { own_epoch: None, digest: input.digest, set: input.set };
-        let siblings = received.siblings().len();
-        let deleted = received.is_deleted();
-        let timestamp = Timestamp::default();
-        let changed = true;
-        let dot = None;
-        let values = 0;
-        let superseded = 0;
-        let was_deleted = false;
-        return Ok(Next { record, changed, dot, timestamp, siblings, values, superseded, deleted, was_deleted });
+        return Ok(Next::new(record, &received, false));
     };
+
     let mut set = decode_stored(current)?;
     let was_deleted = set.is_deleted();
     let changed = record.digest != input.digest && set.merge(&received, input.mode);
     if !changed {
-        let siblings = set.siblings().len();
-        return Ok(Next {
-            record: record.clone(),
-            changed,
-            dot: None,
-            timestamp: Timestamp::default(),
-            siblings,
-            values: 0,
-            superseded: 0,
-            deleted: was_deleted,
-            was_deleted,
-        });
+        return Ok(Next { changed: false, ..Next::new(record.clone(), &set, was_deleted) });
     }
     // Most often the received state replaces the stored one. Its encoding can then be used as it is.
     if set == received {
         let record = Record { own_epoch: record.own_epoch, digest: input.digest, set: input.set };
-        return Ok(made(record, &set, was_deleted));
+        return Ok(Next::new(record, &set, was_deleted));
     }
-    Ok(next(set, record.own_epoch, None, was_deleted))
+    Ok(Next::encode(&set, record.own_epoch, was_deleted))
 }
 
 /// Joins two stored records, for a hint that has to deliver both. It keeps every sibling: the receiver knows the
@@ -222,7 +233,7 @@ pub fn merge(current: Option<&Record>, input: MergeInput) -> Result<Next, ApplyE
 pub fn join(one: &Record, other: &Record) -> Result<Record, ApplyError> {
     let mut set = decode_stored(Some(one))?;
     set.merge(&decode_stored(Some(other))?, Mode::Siblings);
-    Ok(next(set, one.own_epoch, None, false).record)
+    Ok(Next::encode(&set, one.own_epoch, false).record)
 }
 
 /// If a record has more actors than this, all actors without a version are removed from its causal history.
@@ -235,37 +246,17 @@ pub const ACTORS_MAX: usize = 16;
 /// still run are removed as well. They pile up because a fallback that has no memory of a key takes a new key epoch
 /// each time.
 pub fn pruned(set: &SiblingSet, retired: &[(u128, u64)]) -> Option<SiblingSet> {
-    let crowded = set.causality().entries().len() + set.causality().dots().len() > ACTORS_MAX;
-    if !crowded && retired.is_empty() && !set.has_pending_removals() {
+    let is_crowded = set.causality().entries().len() + set.causality().dots().len() > ACTORS_MAX;
+    if !is_crowded && retired.is_empty() && !set.has_pending_removals() {
         return None;
     }
     let mut pruned = set.clone();
-    let goes = |actor: &Actor| crowded || retired.contains(&(actor.node, actor.incarnation));
-    pruned.prune(goes).then_some(pruned)
+    let is_removed = |actor: &Actor| is_crowded || retired.contains(&(actor.node, actor.incarnation));
+    pruned.prune(is_removed).then_some(pruned)
 }
 
 /// Whether this state can be removed or made smaller: the key is deleted, or [`pruned`] would change it. All replicas
 /// must have the same state.
 pub fn is_spent(set: &SiblingSet, retired: &[(u128, u64)]) -> bool {
     set.is_deleted() || pruned(set, retired).is_some()
-}
-
-fn next(set: SiblingSet, own_epoch: Option<u64>, dot: Option<Dot>, was_deleted: bool) -> Next {
-    let encoded = set.encode();
-    let record = Record { own_epoch, digest: SiblingSet::digest(&encoded), set: encoded };
-    Next { dot, ..made(record, &set, was_deleted) }
-}
-
-fn made(record: Record, set: &SiblingSet, was_deleted: bool) -> Next {
-    Next {
-        record,
-        changed: true,
-        dot: None,
-        timestamp: Timestamp::default(),
-        siblings: set.siblings().len(),
-        values: 0,
-        superseded: 0,
-        deleted: set.is_deleted(),
-        was_deleted,
-    }
 }

@@ -52,7 +52,7 @@ pub struct CoreSettings {
     /// The shape of the hash trees, the same at all nodes. It must not be deeper than [`TREE_DEPTH_MAX`].
     pub tree_shape: Shape,
     /// How many notes of changed leaves the store keeps before it stores their pages. Use [`LEAF_NOTES`], or a small
-    /// number in tests that should reach the reuse of places.
+    /// number in tests that should reach the reuse of slots.
     pub leaf_notes: u16,
 }
 
@@ -105,19 +105,19 @@ pub struct Opened {
 pub(crate) struct Uncommitted {
     pub error: EngineError,
     /// The engine had the batch already when it failed. The batch may be there after the engine is reopened.
-    pub asked: bool,
+    pub may_be_stored: bool,
 }
 
 impl From<EngineError> for Uncommitted {
     fn from(error: EngineError) -> Uncommitted {
-        Uncommitted { error, asked: false }
+        Uncommitted { error, may_be_stored: false }
     }
 }
 
 impl Uncommitted {
     /// The error for the operations in the batch.
-    pub fn told(&self) -> StoreError {
-        if self.asked { StoreError::in_doubt(&self.error) } else { StoreError::running(&self.error) }
+    pub fn to_store_error(&self) -> StoreError {
+        if self.may_be_stored { StoreError::in_doubt(&self.error) } else { StoreError::running(&self.error) }
     }
 }
 
@@ -130,7 +130,7 @@ pub struct Core {
     notes: Notes,
     sweeps: Sweeps,
     /// The engine was reopened, but the state in memory was not, or not completely, loaded from it.
-    stale: bool,
+    is_stale: bool,
     /// See [`Opened::lost_tail`].
     lost_tail: bool,
 }
@@ -162,6 +162,7 @@ impl Core {
             OpenFacts::Found(_) => false,
         };
         let mut opened = examine(&found, facts, is_new, &mut epochs);
+
         let fences = Fences::load(&*engine)?;
         let loaded = load::load(&*engine, settings.tree_shape, settings.leaf_notes)?;
         let trees = Trees::new(settings.tree_shape);
@@ -179,14 +180,21 @@ impl Core {
             hinted: PerPartition::new(),
             broken: AtomicBool::new(false),
         });
-        let totals = Totals { commit: found.commit.max(opened.high_water), ..found };
-        let notes = Notes::new(settings.leaf_notes);
-        let sweeps = Sweeps::default();
-        let lost_tail = opened.lost_tail;
-        let mut core = Core { live, settings, totals, epochs, notes, sweeps, stale: false, lost_tail };
+        let mut core = Core {
+            live,
+            settings,
+            // The numbers of lost commits are not used again.
+            totals: Totals { commit: found.commit.max(opened.high_water), ..found },
+            epochs,
+            notes: Notes::new(settings.leaf_notes),
+            sweeps: Sweeps::default(),
+            is_stale: false,
+            lost_tail: opened.lost_tail,
+        };
+
         // This commit also invalidates the mark of a clean end.
         core.reserve_block(1, Batch::new())?;
-        opened.trees_rebuilt = core.take_trees(loaded)?;
+        opened.trees_rebuilt = core.install_trees(loaded)?;
         core.live.sync()?;
         if opened.lost_tail {
             warn!(?opened, "the store lost commits that had been durable");
@@ -209,9 +217,11 @@ impl Core {
         let unbounded =
             Bounds { siblings_bytes_max: usize::MAX, results_bytes_max: usize::MAX, reserve: &mut |_, _| true };
         if let Err(failed) = reserved.and_then(|_| self.try_apply(ops, unbounded, &mut results)) {
-            let told = failed.told();
-            results.resize_with(count, || Err(told.clone()));
-            results.iter_mut().filter(|result| result.is_ok()).for_each(|result| *result = Err(told.clone()));
+            let error = failed.to_store_error();
+            results.resize_with(count, || Err(error.clone()));
+            for result in results.iter_mut().filter(|result| result.is_ok()) {
+                *result = Err(error.clone());
+            }
         }
         results
     }
@@ -225,7 +235,7 @@ impl Core {
         bounds: Bounds<'_>,
         results: &mut Vec<Result<OpOutcome, StoreError>>,
     ) -> Result<usize, Uncommitted> {
-        self.check_whole()?;
+        self.check_not_broken()?;
         let Core { live, settings, totals, epochs, sweeps, .. } = self;
         let settings = PlanSettings {
             node: settings.identity.node,
@@ -249,18 +259,23 @@ impl Core {
         if batch.is_empty() {
             return Ok(0);
         }
+
         let bytes = batch.bytes();
-        self.live.history.lock().write_down();
+        self.live.history.lock().flush();
         let committed = self.commit(batch, totals);
         // Counted even after a failure, because the engine may have the batch when it is reopened.
         for partition in hinted {
             self.live.hinted.get_or(partition, AtomicU64::default).fetch_add(1, Ordering::AcqRel);
         }
-        committed.map_err(|error| Uncommitted { error, asked: true })?;
+        committed.map_err(|error| Uncommitted { error, may_be_stored: true })?;
+
+        // Readers may see the new state in memory only now that the engine has it.
         self.live.tables.on_committed();
-        self.live.trees.settle(&leaves);
-        self.notes.settle(&leaves);
-        fences.into_iter().for_each(|(partition, epoch)| self.live.fences.raise(partition, epoch));
+        self.live.trees.on_committed(&leaves);
+        self.notes.on_committed(&leaves);
+        for (partition, epoch) in fences {
+            self.live.fences.raise(partition, epoch);
+        }
         self.live.fences.raise_watermark(watermark);
         Ok(bytes)
     }
@@ -278,7 +293,7 @@ impl Core {
         if writes as u64 <= self.epochs.left() {
             return Ok(false);
         }
-        self.check_whole()?;
+        self.check_not_broken()?;
         self.reserve_block(writes as u64, Batch::new())?;
         Ok(true)
     }
@@ -288,7 +303,8 @@ impl Core {
     /// # Errors
     /// The engine failed. No operation that waits for this sync may count as done.
     pub fn sync(&self) -> Result<(), StoreError> {
-        self.live.sync().map(|_| ()).map_err(|error| StoreError::in_doubt(&error))
+        self.live.sync().map_err(|error| StoreError::in_doubt(&error))?;
+        Ok(())
     }
 
     /// Reopens the engine after a failure, and loads its state. Returns true if commits were lost. The store then
@@ -310,17 +326,18 @@ impl Core {
         let found = Totals::load(&*engine)?;
         let committed = self.totals.commit;
         let commit = found.commit;
-        // These commits were durable, and the engine has lost them. The next opening has to report it.
-        self.lost_tail |= commit < self.live.counters.synced.fetch_min(commit, Ordering::AcqRel);
+        // If the engine has lost commits that were durable, the next opening has to report it.
+        let synced = self.live.counters.synced.fetch_min(commit, Ordering::AcqRel);
+        self.lost_tail |= commit < synced;
         if commit < committed {
             error!(committed, found = commit, "the engine lost commits while it was opened again");
             self.epochs.raise_watermark();
         }
         // If the engine has the last commit that is known here, it matches the state in memory.
-        if commit != committed || self.stale {
-            self.stale = true;
-            self.take_up(&*engine, found)?;
-            self.stale = false;
+        if commit != committed || self.is_stale {
+            self.is_stale = true;
+            self.reload_state(&*engine, found)?;
+            self.is_stale = false;
         }
         self.live.broken.store(false, Ordering::Release);
         info!(commit, "the engine is open again");
@@ -328,7 +345,7 @@ impl Core {
     }
 
     /// Replaces the state in memory by the engine's.
-    fn take_up(&mut self, engine: &dyn Engine, found: Totals) -> Result<(), EngineError> {
+    fn reload_state(&mut self, engine: &dyn Engine, found: Totals) -> Result<(), EngineError> {
         let mut batch = Batch::new();
         self.live.fences.restore(engine, &mut batch)?;
         let loaded = load::load(engine, self.settings.tree_shape, self.settings.leaf_notes)?;
@@ -336,7 +353,8 @@ impl Core {
         self.totals = Totals { commit: found.commit.max(self.totals.commit), ..found };
         // A raised watermark and the fences must be durable before anything relies on them.
         self.reserve_block(1, batch)?;
-        self.take_trees(loaded).map(|_| ())
+        self.install_trees(loaded)?;
+        Ok(())
     }
 
     /// Answers a request.
@@ -344,7 +362,7 @@ impl Core {
     /// # Errors
     /// Damaged records, refusals and engine errors; never "not found", which is a response.
     pub fn read(&self, read: &Read) -> Result<OpOutcome, StoreError> {
-        reads::answer(&*self.live.engine, &self.live, read)
+        reads::serve(&*self.live.engine, &self.live, read)
     }
 
     /// Reads a partition's hash tree as of the last commit. The tree is locked meanwhile, so `read` should be short.
@@ -372,7 +390,7 @@ impl Core {
         self.live.history.lock().set_limit(bytes);
     }
 
-    /// Live figures.
+    /// Live statistics.
     pub fn counters(&self) -> &Counters {
         &self.live.counters
     }
@@ -390,9 +408,13 @@ impl Core {
 
     /// What to keep beside the engine after a sync. Pass it as [`OpenFacts::Found`] at the next opening.
     pub fn high_water(&self) -> HighWater {
-        let commit = self.live.counters.synced();
-        let epochs_end = self.epochs.end();
-        HighWater { commit, epochs_end, clean: false, sync_failed: false, lost: self.lost_tail }
+        HighWater {
+            commit: self.live.counters.synced(),
+            epochs_end: self.epochs.end(),
+            clean: false,
+            sync_failed: false,
+            lost: self.lost_tail,
+        }
     }
 
     /// Only for the known-bad variants: it lets them take key epochs twice.
@@ -405,12 +427,13 @@ impl Core {
         &self.live
     }
 
-    fn check_whole(&self) -> Result<(), EngineError> {
+    fn check_not_broken(&self) -> Result<(), EngineError> {
         if self.is_broken() { Err(EngineError::Broken) } else { Ok(()) }
     }
 
     /// `totals` must be valid once the batch is committed, including its commit number.
     fn commit(&mut self, batch: Batch, totals: Totals) -> Result<(), EngineError> {
+        assert_eq!(totals.commit, self.totals.commit + 1, "each batch has the next commit number");
         if let Err(error) = self.live.engine.commit(batch) {
             self.live.broken.store(true, Ordering::Release);
             return Err(error);
@@ -421,7 +444,7 @@ impl Core {
     }
 
     /// Commits a batch that changes no record.
-    fn commit_apart(&mut self, mut batch: Batch) -> Result<(), EngineError> {
+    fn commit_book_keeping(&mut self, mut batch: Batch) -> Result<(), EngineError> {
         let totals = Totals { commit: self.totals.commit + 1, ..self.totals.clone() };
         totals.store(&self.totals, &mut batch);
         self.commit(batch, totals)
@@ -430,53 +453,56 @@ impl Core {
     /// Reserves key epochs for at least this many writes. They are durable before the first is used.
     fn reserve_block(&mut self, writes: u64, mut batch: Batch) -> Result<(), EngineError> {
         let next = self.epochs.reserve(writes, &mut batch);
-        self.commit_apart(batch)?;
+        self.commit_book_keeping(batch)?;
         if let Err(error) = self.live.sync() {
             self.live.broken.store(true, Ordering::Release);
             return Err(error);
         }
         self.epochs = next;
+        assert!(self.epochs.left() >= writes, "the block has a key epoch for each write");
         Ok(())
     }
 
     /// Replaces the trees in memory by those from the disk, and rebuilds those that could not be read. Returns how
     /// many were rebuilt.
-    fn take_trees(&mut self, loaded: Loaded) -> Result<usize, EngineError> {
-        let Loaded { trees, damaged, notes, marked } = loaded;
+    fn install_trees(&mut self, loaded: Loaded) -> Result<usize, EngineError> {
+        let Loaded { trees, damaged, notes, is_complete } = loaded;
         let known = |partition: &Partition| trees.contains_key(partition) || damaged.contains(partition);
         for gone in self.live.trees.occupied().into_iter().filter(|partition| !known(partition)) {
             self.live.trees.install(gone, Tree::new(self.settings.tree_shape));
         }
-        trees.into_iter().for_each(|(partition, tree)| self.live.trees.install(partition, tree));
+        for (partition, tree) in trees {
+            self.live.trees.install(partition, tree);
+        }
         for &partition in &damaged {
             warn!(partition = partition.0, "the hash tree's leaves cannot be used: it is built anew from the records");
             let tree = load::build(&*self.live.engine, self.settings.tree_shape, partition)?;
             self.live.trees.install(partition, tree);
         }
         self.notes = notes;
-        if !marked || !damaged.is_empty() {
-            self.write_trees_down()?;
+        if !is_complete || !damaged.is_empty() {
+            self.store_all_leaves()?;
         }
         Ok(damaged.len())
     }
 
     /// Stores all leaves in pages. If this is interrupted, the next opening rebuilds all trees.
-    fn write_trees_down(&mut self) -> Result<(), EngineError> {
+    fn store_all_leaves(&mut self) -> Result<(), EngineError> {
         let CoreSettings { tree_shape, leaf_notes, .. } = self.settings;
         let engine = self.live.engine.clone();
         let mut batch = Batch::new();
         load::unmark(&mut batch);
-        self.commit_apart(batch)?;
+        self.commit_book_keeping(batch)?;
         for partition in load::occupied(&*engine)? {
             // Works on a copy, so that readers of the tree do not wait for the engine.
             let tree = self.live.trees.with(partition, Tree::clone);
             let mut batch = Batch::new();
             load::replace(&*engine, partition, &tree, &mut batch)?;
-            self.commit_apart(batch)?;
+            self.commit_book_keeping(batch)?;
         }
         let mut batch = Batch::new();
         load::mark(&*engine, tree_shape, leaf_notes, &mut batch)?;
-        self.commit_apart(batch)?;
+        self.commit_book_keeping(batch)?;
         self.notes = Notes::new(leaf_notes);
         Ok(())
     }
@@ -494,25 +520,33 @@ pub(crate) fn check_shape(shape: Shape) -> Result<(), StoreError> {
 
 /// True if the engine has nothing but what an opening writes by itself. Then an earlier first opening was interrupted.
 fn is_untouched(engine: &dyn Engine) -> Result<bool, EngineError> {
-    let first =
-        |space, limit| engine.scan(Scan { space, prefix: &[], after: None, until: None, limit, bytes_max: usize::MAX });
-    let own = [counters::TOTALS_KEY, epochs::KEY, load::MARK_KEY];
-    let records = !first(Space::Data, 1)?.entries.is_empty() || !first(Space::Hints, 1)?.entries.is_empty();
-    Ok(!records && first(Space::Meta, own.len() + 1)?.entries.iter().all(|(key, _)| own.contains(&&key[..])))
+    let first = |space, limit| engine.scan(Scan { limit, ..Scan::all(space, &[]) }).map(|page| page.entries);
+    if !first(Space::Data, 1)?.is_empty() || !first(Space::Hints, 1)?.is_empty() {
+        return Ok(false);
+    }
+    let written_by_opening = [counters::TOTALS_KEY, epochs::KEY, load::MARK_KEY];
+    let meta = first(Space::Meta, written_by_opening.len() + 1)?;
+    Ok(meta.iter().all(|(key, _)| written_by_opening.contains(&&key[..])))
 }
 
 /// Compares the engine's state with what it should have.
 fn examine(found: &Totals, facts: OpenFacts, new: bool, epochs: &mut Epochs) -> Opened {
     let known = facts.high_water();
     let high_water = known.map_or(0, |known| known.commit);
-    // Without its high-water file, an engine that is in use can't prove that it has everything.
     let lost_before = known.is_some_and(|known| known.lost);
+    // Without its high-water file, an engine that is in use can't prove that it has everything.
     let lost_tail = lost_before || found.commit < high_water || (facts == OpenFacts::Missing && !new);
     let clean = new || known.is_some_and(|known| known.clean && known.commit == found.commit);
     if !clean || lost_tail {
         epochs.raise_watermark();
     }
-    let commit = found.commit;
-    let epoch_watermark = epochs.watermark();
-    Opened { new, clean, lost_tail, commit, high_water, epoch_watermark, trees_rebuilt: 0 }
+    Opened {
+        new,
+        clean,
+        lost_tail,
+        commit: found.commit,
+        high_water,
+        epoch_watermark: epochs.watermark(),
+        trees_rebuilt: 0,
+    }
 }

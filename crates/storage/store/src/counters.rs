@@ -10,7 +10,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use dynamo_engine::{Batch, EngineError, Page, Reading, Scan, Space};
+use dynamo_engine::{Batch, EngineError, Reading, Scan, Space};
 use dynamo_ring::NodeId;
 
 pub(crate) const TOTALS_KEY: &[u8] = b"store/totals";
@@ -23,6 +23,15 @@ pub struct HintCount {
     pub count: u64,
     /// Bytes of their keys and bodies.
     pub bytes: u64,
+}
+
+/// What one record adds to the [`Totals`].
+#[derive(Clone, Copy, Debug)]
+pub struct RecordSize {
+    /// Bytes of its key and value.
+    pub bytes: usize,
+    /// Whether all its siblings are tombstones.
+    pub deleted: bool,
 }
 
 /// The counts as of one commit.
@@ -46,16 +55,15 @@ impl Totals {
         self.hints.values().map(|hints| hints.bytes).sum()
     }
 
-    /// Counts a change of a record. Each side is whether all siblings are tombstones, and the record's bytes. `None`
-    /// means that there is no record.
-    pub fn record_changed(&mut self, before: Option<(bool, usize)>, after: Option<(bool, usize)>) {
-        if let Some((deleted, bytes)) = before {
+    /// Counts a change of a record. `None` means that there is no record.
+    pub fn record_changed(&mut self, before: Option<RecordSize>, after: Option<RecordSize>) {
+        if let Some(RecordSize { bytes, deleted }) = before {
             self.keys -= 1;
             // For a damaged record, whether it was a tombstone is only a guess.
             self.tombstones = self.tombstones.saturating_sub(u64::from(deleted));
             self.bytes -= bytes as u64;
         }
-        if let Some((deleted, bytes)) = after {
+        if let Some(RecordSize { bytes, deleted }) = after {
             self.keys += 1;
             self.tombstones += u64::from(deleted);
             self.bytes += bytes as u64;
@@ -82,20 +90,12 @@ impl Totals {
     pub fn load(engine: &dyn Reading) -> Result<Totals, EngineError> {
         let mut totals = Totals::default();
         if let Some(bytes) = engine.get(Space::Meta, TOTALS_KEY)? {
-            let words = words::<4>(&bytes).ok_or_else(|| damaged("totals"))?;
+            let words = decode_words::<4>(&bytes).ok_or_else(|| damaged("totals"))?;
             [totals.commit, totals.keys, totals.tombstones, totals.bytes] = words;
         }
-        let Page { entries, .. } = engine.scan(Scan {
-            space: Space::Meta,
-            prefix: HINTS_PREFIX,
-            after: None,
-            until: None,
-            limit: usize::MAX,
-            bytes_max: usize::MAX,
-        })?;
-        for (key, value) in entries {
+        for (key, value) in engine.scan(Scan::all(Space::Meta, HINTS_PREFIX))?.entries {
             let target = key[HINTS_PREFIX.len()..].try_into().map_err(|_| damaged("hint counts"))?;
-            let [count, bytes] = words::<2>(&value).ok_or_else(|| damaged("hint counts"))?;
+            let [count, bytes] = decode_words::<2>(&value).ok_or_else(|| damaged("hint counts"))?;
             totals.hints.insert(NodeId(u128::from_be_bytes(target)), HintCount { count, bytes });
         }
         Ok(totals)
@@ -104,10 +104,10 @@ impl Totals {
     /// Adds to the batch what changed since `before`.
     pub fn store(&self, before: &Totals, batch: &mut Batch) {
         let words = [self.commit, self.keys, self.tombstones, self.bytes];
-        batch.put(Space::Meta, Bytes::from_static(TOTALS_KEY), bytes_of(&words));
+        batch.put(Space::Meta, Bytes::from_static(TOTALS_KEY), encode_words(&words));
         for (target, count) in &self.hints {
             if before.hints.get(target) != Some(count) {
-                batch.put(Space::Meta, hints_key(*target), bytes_of(&[count.count, count.bytes]));
+                batch.put(Space::Meta, hints_key(*target), encode_words(&[count.count, count.bytes]));
             }
         }
         for target in before.hints.keys().filter(|target| !self.hints.contains_key(target)) {
@@ -124,11 +124,11 @@ fn hints_key(target: NodeId) -> Bytes {
     [HINTS_PREFIX, &target.0.to_be_bytes()].concat().into()
 }
 
-fn bytes_of<const N: usize>(words: &[u64; N]) -> Bytes {
+fn encode_words<const N: usize>(words: &[u64; N]) -> Bytes {
     Bytes::copy_from_slice(words.map(u64::to_le_bytes).as_flattened())
 }
 
-fn words<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
+fn decode_words<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
     let (chunks, rest) = bytes.as_chunks::<8>();
     let words: &[[u8; 8]; N] = chunks.try_into().ok()?;
     rest.is_empty().then(|| words.map(u64::from_le_bytes))
@@ -146,7 +146,7 @@ pub enum DiskState {
     Failing = 2,
 }
 
-/// Live figures of a store. Reading them never waits for a writer.
+/// Live statistics of a store. Reading them never waits for a writer.
 #[derive(Debug, Default)]
 pub struct Counters {
     pub(crate) commit: AtomicU64,

@@ -1,7 +1,7 @@
 //! The data directory: makes sure that only one process uses it, and that this program knows its format.
 //!
-//! - `LOCK` is locked for the life of the process. It is an advisory lock of the kernel, so it ends even with a kill
-//!   -9.
+//! - `LOCK` is locked for the life of the process. It is an advisory lock of the kernel, so it ends even if the process
+//!   is killed.
 //! - `FORMAT` names the version of the layout.
 //!
 //! The identity of the node that owns the directory belongs to the node program. That program locks the directory
@@ -131,6 +131,7 @@ fn check_format(path: &Path) -> Result<u32, StoreError> {
     }
 }
 
+/// Reads a file of at most 4 KiB. Of a longer one it returns only the beginning.
 pub(crate) fn read_small(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(4096).read_to_end(&mut bytes)?;

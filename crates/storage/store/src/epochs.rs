@@ -4,8 +4,9 @@
 //! Numbers come from a block that was reserved durably before its first number is used. So no number is ever used
 //! twice.
 //!
-//! The *watermark* says which records' memories can't be trusted. A power failure may have rolled back a record after
-//! its newer dots had left the node. So the node mints nothing more under a key epoch below the watermark.
+//! A record remembers the key epoch under which this node mints its dots. The *watermark* says which of these can't be
+//! trusted: a power failure may have rolled back a record after its newer dots had left the node. So the node mints
+//! nothing more under a key epoch below the watermark.
 
 use bytes::Bytes;
 use dynamo_engine::{Batch, EngineError, Reading, Space};
@@ -37,10 +38,11 @@ impl Epochs {
             }
         };
         let end = end.max(end_at_least);
+        // Any number of the last run's block may have been used, so the rest of that block is skipped.
         Ok(Epochs { next: end, end, watermark })
     }
 
-    /// Memories under key epochs from this number on can be trusted.
+    /// A record's key epoch can be used further only if it is at least this.
     pub fn watermark(&self) -> u64 {
         self.watermark
     }
@@ -55,7 +57,7 @@ impl Epochs {
         self.end - self.next
     }
 
-    /// Declares all present memories untrusted.
+    /// Ends the use of all key epochs that were taken so far.
     pub fn raise_watermark(&mut self) {
         self.watermark = self.next;
     }

@@ -1,4 +1,4 @@
-//! Lets protocol code look at a partition, without a way to reach the engine.
+//! Gives protocol code the root and the fence of a partition, without a way to reach the engine.
 
 use dynamo_ring::Partition;
 

@@ -13,29 +13,32 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, EngineError, Page, Reading, Scan, Space};
+use dynamo_engine::{Batch, EngineError, Reading, Scan, Space};
 use dynamo_ring::Partition;
 
 use crate::per_partition::PerPartition;
 
 const PREFIX: &[u8] = b"store/fence/";
 /// This key does not begin with the prefix of the fences.
-const WATERMARK: &[u8] = b"store/floor";
+const WATERMARK_KEY: &[u8] = b"store/floor";
 
 pub(crate) struct Fences {
-    of: PerPartition<AtomicU64>,
+    by_partition: PerPartition<AtomicU64>,
     watermark: AtomicU64,
 }
 
 impl Fences {
     pub fn load(engine: &dyn Reading) -> Result<Fences, EngineError> {
-        let fences = Fences { of: PerPartition::new(), watermark: AtomicU64::new(stored_watermark(engine)?) };
-        stored(engine)?.into_iter().for_each(|(partition, epoch)| fences.raise(partition, epoch));
+        let fences = Fences { by_partition: PerPartition::new(), watermark: AtomicU64::new(stored_watermark(engine)?) };
+        for (partition, epoch) in stored_fences(engine)? {
+            fences.raise(partition, epoch);
+        }
         Ok(fences)
     }
 
+    /// The partition's fence, or the watermark if that is higher.
     pub fn of(&self, partition: Partition) -> u64 {
-        self.of.get(partition).map_or(0, |fence| fence.load(Ordering::Acquire)).max(self.watermark())
+        self.by_partition.get(partition).map_or(0, |fence| fence.load(Ordering::Acquire)).max(self.watermark())
     }
 
     /// The lowest epoch that this node still accepts for anything.
@@ -48,25 +51,29 @@ impl Fences {
     }
 
     pub fn raise(&self, partition: Partition, epoch: u64) {
-        self.of.get_or(partition, AtomicU64::default).fetch_max(epoch, Ordering::AcqRel);
+        self.by_partition.get_or(partition, AtomicU64::default).fetch_max(epoch, Ordering::AcqRel);
     }
 
     /// Called after the engine was reopened and may have lost commits. Other nodes may know of the lost fences, so
     /// they are written again.
     pub fn restore(&self, engine: &dyn Reading, batch: &mut Batch) -> Result<(), EngineError> {
-        let mut stored = stored(engine)?;
-        for (partition, fence) in self.of.iter() {
+        let stored = stored_fences(engine)?;
+        for (partition, fence) in self.by_partition.iter() {
             let fence = fence.load(Ordering::Acquire);
-            match stored.remove(&partition).unwrap_or(0) {
-                found if found < fence => batch.put(Space::Meta, fence_key(partition), fence_value(fence)),
-                found => self.raise(partition, found),
+            if stored.get(&partition).copied().unwrap_or(0) < fence {
+                batch.put(Space::Meta, fence_key(partition), fence_value(fence));
             }
         }
-        stored.into_iter().for_each(|(partition, epoch)| self.raise(partition, epoch));
-        match stored_watermark(engine)? {
-            found if found < self.watermark() => batch.put(Space::Meta, watermark_key(), fence_value(self.watermark())),
-            found => self.raise_watermark(found),
+        // The engine may also be ahead: a batch whose commit has failed can be there after all.
+        for (partition, epoch) in stored {
+            self.raise(partition, epoch);
         }
+
+        let stored_watermark = stored_watermark(engine)?;
+        if stored_watermark < self.watermark() {
+            batch.put(Space::Meta, watermark_key(), fence_value(self.watermark()));
+        }
+        self.raise_watermark(stored_watermark);
         Ok(())
     }
 }
@@ -76,7 +83,7 @@ pub(crate) fn fence_key(partition: Partition) -> Bytes {
 }
 
 pub(crate) fn watermark_key() -> Bytes {
-    Bytes::from_static(WATERMARK)
+    Bytes::from_static(WATERMARK_KEY)
 }
 
 pub(crate) fn fence_value(epoch: u64) -> Bytes {
@@ -84,21 +91,18 @@ pub(crate) fn fence_value(epoch: u64) -> Bytes {
 }
 
 fn stored_watermark(engine: &dyn Reading) -> Result<u64, EngineError> {
-    let Some(value) = engine.get(Space::Meta, WATERMARK)? else { return Ok(0) };
+    let Some(value) = engine.get(Space::Meta, WATERMARK_KEY)? else { return Ok(0) };
     let epoch = value[..].try_into().map_err(|_| EngineError::Damaged("the stored floor has a wrong length".into()))?;
     Ok(u64::from_le_bytes(epoch))
 }
 
-fn stored(engine: &dyn Reading) -> Result<BTreeMap<Partition, u64>, EngineError> {
-    let damaged = || EngineError::Damaged("the stored fences have a wrong length".into());
-    let limit = usize::MAX;
-    let bytes_max = usize::MAX;
-    let all = Scan { space: Space::Meta, prefix: PREFIX, after: None, until: None, limit, bytes_max };
-    let Page { entries, .. } = engine.scan(all)?;
-    let parse = |(key, value): (Bytes, Bytes)| {
-        let partition = key[PREFIX.len()..].try_into().map_err(|_| damaged())?;
-        let epoch = value[..].try_into().map_err(|_| damaged())?;
-        Ok((Partition(u16::from_be_bytes(partition)), u64::from_le_bytes(epoch)))
-    };
-    entries.into_iter().map(parse).collect()
+fn stored_fences(engine: &dyn Reading) -> Result<BTreeMap<Partition, u64>, EngineError> {
+    let damaged = |_| EngineError::Damaged("the stored fences have a wrong length".into());
+    let mut fences = BTreeMap::new();
+    for (key, value) in engine.scan(Scan::all(Space::Meta, PREFIX))?.entries {
+        let partition = key[PREFIX.len()..].try_into().map_err(damaged)?;
+        let epoch = value[..].try_into().map_err(damaged)?;
+        fences.insert(Partition(u16::from_be_bytes(partition)), u64::from_le_bytes(epoch));
+    }
+    Ok(fences)
 }

@@ -7,7 +7,11 @@
 //! had failed.
 //!
 //! The file has two slots with a checksum each, which are written in turn. So an interrupted write loses the last
-//! update only, and not the file.
+//! update only, and not the file. A slot has these fields, little-endian:
+//!
+//! ```text
+//! magic u32 | sequence u32 | commit u64 | end of the key epochs u64 | flags u8 | 7 zeroes | XXH3 of all that u64
+//! ```
 
 use std::{
     fs::{File, OpenOptions},
@@ -22,6 +26,10 @@ use crate::directory::read_small;
 
 const SLOT_BYTES: usize = 40;
 const MAGIC: u32 = 0x4859_4431;
+/// The flags.
+const CLEAN: u8 = 1;
+const SYNC_FAILED: u8 = 2;
+const LOST: u8 = 4;
 
 /// The content of the file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,25 +58,16 @@ pub struct HighWaterFile {
 impl HighWaterFile {
     /// Opens the file, and returns its content. `None` means that there was none, so this store is new.
     pub fn open(path: &Path) -> io::Result<(HighWaterFile, Option<HighWater>)> {
-        let existed = path.exists();
         let file = OpenOptions::new().create(true).truncate(false).read(true).write(true).open(path)?;
-        if !existed {
-            return Ok((
-                HighWaterFile { file, path: path.to_path_buf(), sequence: 0, last: HighWater::default() },
-                None,
-            ));
-        }
         let bytes = read_small(path)?;
-        let best = bytes.chunks_exact(SLOT_BYTES).filter_map(decode).max_by_key(|(sequence, _)| *sequence);
-        let Some((sequence, found)) = best else {
-            // A crash before the first write leaves an empty file, which counts as none. Any other content is damage.
-            if bytes.is_empty() {
-                let file = HighWaterFile { file, path: path.to_path_buf(), sequence: 0, last: HighWater::default() };
-                return Ok((file, None));
-            }
+        let newest = bytes.chunks_exact(SLOT_BYTES).filter_map(decode).max_by_key(|(sequence, _)| *sequence);
+        // A crash before the first write leaves an empty file, which counts as none. Any other content is damage.
+        if newest.is_none() && !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "no slot of the high-water file is whole"));
-        };
-        Ok((HighWaterFile { file, path: path.to_path_buf(), sequence, last: found }, Some(found)))
+        }
+        let (sequence, last) = newest.unwrap_or_default();
+        let found = newest.map(|(_, state)| state);
+        Ok((HighWaterFile { file, path: path.to_path_buf(), sequence, last }, found))
     }
 
     /// The state that was last written or found.
@@ -98,12 +97,17 @@ fn encode(sequence: u32, state: HighWater) -> [u8; SLOT_BYTES] {
     slot[4..8].copy_from_slice(&sequence.to_le_bytes());
     slot[8..16].copy_from_slice(&state.commit.to_le_bytes());
     slot[16..24].copy_from_slice(&state.epochs_end.to_le_bytes());
-    slot[24] = u8::from(state.clean) | u8::from(state.sync_failed) << 1 | u8::from(state.lost) << 2;
+    for (flag, is_set) in [(CLEAN, state.clean), (SYNC_FAILED, state.sync_failed), (LOST, state.lost)] {
+        if is_set {
+            slot[24] |= flag;
+        }
+    }
     let check = xxh3_64(&slot[..32]);
     slot[32..].copy_from_slice(&check.to_le_bytes());
     slot
 }
 
+/// A slot's sequence number and state. `None` if it is damaged.
 fn decode(slot: &[u8]) -> Option<(u32, HighWater)> {
     let check = u64::from_le_bytes(slot[32..40].try_into().ok()?);
     if slot[..4] != MAGIC.to_le_bytes() || xxh3_64(&slot[..32]) != check {
@@ -112,8 +116,9 @@ fn decode(slot: &[u8]) -> Option<(u32, HighWater)> {
     let sequence = u32::from_le_bytes(slot[4..8].try_into().ok()?);
     let commit = u64::from_le_bytes(slot[8..16].try_into().ok()?);
     let epochs_end = u64::from_le_bytes(slot[16..24].try_into().ok()?);
-    let clean = slot[24] & 1 != 0;
-    let sync_failed = slot[24] & 2 != 0;
-    let lost = slot[24] & 4 != 0;
-    Some((sequence, HighWater { commit, epochs_end, clean, sync_failed, lost }))
+    let has = |flag: u8| slot[24] & flag != 0;
+    Some((
+        sequence,
+        HighWater { commit, epochs_end, clean: has(CLEAN), sync_failed: has(SYNC_FAILED), lost: has(LOST) },
+    ))
 }

@@ -27,6 +27,10 @@ use crate::tables::layout;
 
 /// Bytes before the length of the bucket name.
 const HEAD_BYTES: usize = 4;
+/// Where the hash begins.
+const HASH_AT: usize = 2;
+/// Ends the escaped partition key.
+const KEY_END: [u8; 2] = [0, 1];
 /// The longest bucket name, bytes.
 pub const BUCKET_BYTES_MAX: usize = 255;
 /// The longest encoded data key, bytes. The engine's limit is 65,535, minus a hint's target and the space's tag.
@@ -77,12 +81,14 @@ impl RecordKey {
         }
         let sort = sort.unwrap_or_default();
         let zeroes = key.iter().filter(|byte| **byte == 0).count();
-        let length = HEAD_BYTES + 1 + bucket.len() + key.len() + zeroes + 2 + sort.len();
+        let length = HEAD_BYTES + 1 + bucket.len() + key.len() + zeroes + KEY_END.len() + sort.len();
         if length > ENCODED_BYTES_MAX {
             return Err(KeyError::TooLong(length));
         }
+
         let mut encoded = Vec::with_capacity(length);
         let [high, low] = partition.0.to_be_bytes();
+        // The two zeroes make room for the hash, which covers what follows.
         encoded.extend_from_slice(&[high, low, 0, 0, bucket.len() as u8]);
         encoded.extend_from_slice(bucket);
         if zeroes == 0 {
@@ -90,9 +96,9 @@ impl RecordKey {
         } else {
             escape(key, &mut encoded)
         }
-        let hash = placing_hash(&encoded[HEAD_BYTES..]);
-        encoded[2..HEAD_BYTES].copy_from_slice(&hash);
-        encoded.extend_from_slice(&[0, 1]);
+        let hash = leaf_hash(&encoded[HEAD_BYTES..]);
+        encoded[HASH_AT..HEAD_BYTES].copy_from_slice(&hash);
+        encoded.extend_from_slice(&KEY_END);
         if !sort.is_empty() {
             encoded.extend_from_slice(sort);
         }
@@ -106,7 +112,7 @@ impl RecordKey {
             return Err(KeyError::TooLong(encoded.len()));
         }
         let (_, key_end) = split(encoded)?;
-        if encoded[2..HEAD_BYTES] != placing_hash(&encoded[HEAD_BYTES..key_end]) {
+        if encoded[HASH_AT..HEAD_BYTES] != leaf_hash(&encoded[HEAD_BYTES..key_end]) {
             return Err(KeyError::Malformed);
         }
         Ok(RecordKey(Bytes::copy_from_slice(encoded)))
@@ -136,6 +142,7 @@ impl RecordKey {
         while let Some(&byte) = bytes.next() {
             key.push(byte);
             if byte == 0 {
+                // Skips the FF of the escape.
                 bytes.next();
             }
         }
@@ -143,7 +150,7 @@ impl RecordKey {
             partition: self.partition(),
             bucket: self.0.slice(HEAD_BYTES + 1..bucket_end),
             key: Bytes::from(key),
-            sort: self.0.slice(key_end + 2..),
+            sort: self.0.slice(key_end + KEY_END.len()..),
         }
     }
 }
@@ -176,19 +183,20 @@ fn split(encoded: &[u8]) -> Result<(usize, usize), KeyError> {
 
 /// The hash of the bucket with its length, and of the escaped partition key. The sort key is left out, so the items of
 /// a partition key stay together.
-fn placing_hash(bucket_and_key: &[u8]) -> [u8; 2] {
+fn leaf_hash(bucket_and_key: &[u8]) -> [u8; 2] {
     ((xxh3_64(bucket_and_key) >> 48) as u16).to_be_bytes()
 }
 
 /// The number by which a hash tree knows a key. Its top 16 bits are the hash in the key, which chooses the leaf. The
 /// other bits are a hash of the whole key. Any bytes give a number, because peers may send any.
 pub fn tree_hash(encoded_key: &[u8]) -> u64 {
-    let at = if layout::is_item(encoded_key) { layout::HASH_AT } else { 2 };
-    let placing = match encoded_key.get(at..at + 2) {
+    let at = if layout::is_item(encoded_key) { layout::HASH_AT } else { HASH_AT };
+    let top_bits = match encoded_key.get(at..at + 2) {
         Some(hash) => u64::from(hash[0]) << 8 | u64::from(hash[1]),
         None => 0,
     };
-    placing << 48 | xxh3_64(encoded_key) & ((1 << 48) - 1)
+    let low_bits = xxh3_64(encoded_key) & ((1 << 48) - 1);
+    top_bits << 48 | low_bits
 }
 
 /// The range of keys in one leaf of a partition's tree: greater than the first, less than the second. None stands for
@@ -196,14 +204,12 @@ pub fn tree_hash(encoded_key: &[u8]) -> u64 {
 ///
 /// `leaf` has `leaf_bits` bits, at most 16.
 pub(crate) fn leaf_range(partition: Partition, leaf: u32, leaf_bits: u32) -> ([u8; 4], Option<[u8; 4]>) {
-    let spare = 16 - leaf_bits;
-    let head = |hash: u32| {
-        let [p, q] = partition.0.to_be_bytes();
-        let [h, i] = u16::try_from(hash).ok()?.to_be_bytes();
-        Some([p, q, h, i])
+    let start_of = |leaf: u32| {
+        let [partition_high, partition_low] = partition.0.to_be_bytes();
+        let [hash_high, hash_low] = u16::try_from(leaf << (16 - leaf_bits)).ok()?.to_be_bytes();
+        Some([partition_high, partition_low, hash_high, hash_low])
     };
-    let from = head(leaf << spare).expect("the leaf is one of the tree's");
-    (from, head((leaf + 1) << spare))
+    (start_of(leaf).expect("the leaf is one of the tree's"), start_of(leaf + 1))
 }
 
 /// The prefix of all data keys of a partition.

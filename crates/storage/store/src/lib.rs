@@ -9,7 +9,7 @@
 //! | `trees` | the hash trees (§4.7) |
 //! | `fences` | the epochs that are still accepted (§4.9) |
 //! | [`epochs`] | key epochs |
-//! | [`counters`] | live figures |
+//! | [`counters`] | live statistics |
 //! | [`tables`] | the items of tables |
 //! | `reads` | reads |
 //! | [`Store`] | threads, queues and group commit |

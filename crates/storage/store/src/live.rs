@@ -24,7 +24,7 @@ pub(crate) struct Live {
     pub fences: Fences,
     pub tables: TableStates,
     pub history: Mutex<History>,
-    /// How many hints were stored in this run for keys of each partition. If the number is the same at two looks, none
+    /// How many hints were stored in this run for keys of each partition. If the number is the same in two reads, none
     /// came.
     pub hinted: PerPartition<AtomicU64>,
     /// A commit or a sync has failed. Nothing is applied until the engine is reopened.

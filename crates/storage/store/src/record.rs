@@ -64,16 +64,16 @@ impl Record {
 
     /// Decodes and checks the record that was found under `key`. The set is a slice of `bytes`, not a copy.
     pub fn decode(key: &[u8], bytes: Bytes) -> Result<Record, RecordError> {
-        let record = Record::decode_checked(key, bytes)?;
+        let record = Record::decode_unverified(key, bytes)?;
         if digest_of(&record.set) != record.digest {
             return Err(RecordError::Body);
         }
         Ok(record)
     }
 
-    /// As [`Record::decode`], for bytes whose set was checked before. If only the digest is needed, reading the set
-    /// again would cost more than everything else.
-    pub fn decode_checked(key: &[u8], bytes: Bytes) -> Result<Record, RecordError> {
+    /// As [`Record::decode`], but verifies only the head. It is for bytes that were verified before: if only the digest
+    /// is needed, reading the set again would cost more than everything else.
+    pub fn decode_unverified(key: &[u8], bytes: Bytes) -> Result<Record, RecordError> {
         let Head { own_epoch, digest } = Head::decode(key, &bytes)?;
         Ok(Record { own_epoch, digest, set: bytes.slice(HEAD_BYTES..) })
     }
@@ -135,8 +135,9 @@ pub(crate) fn is_intact(key: &[u8], bytes: &[u8]) -> bool {
     Head::decode(key, bytes).is_ok_and(|head| head.digest == digest_of(&bytes[HEAD_BYTES..]))
 }
 
+/// The checksum of a head's other fields, and of the key.
 fn head_check(head: &[u8], key: &[u8]) -> u32 {
-    // Most keys are short, and a hasher has 576 bytes to set up.
+    // Most keys are short. Copying them is cheaper than a streaming hasher, which has 576 bytes to set up.
     if let Some(both) = [0; 128].get_mut(..head.len() + key.len()) {
         both[..head.len()].copy_from_slice(head);
         both[head.len()..].copy_from_slice(key);

@@ -1,4 +1,4 @@
-//! Asks for free space on the disk, and says what it is enough for. Tests can give their own response.
+//! Asks for the free space on the disk, and names what it is enough for. Tests can pretend any amount.
 
 use std::{io, path::Path};
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Effort, Engine, FjallEngine, FjallSettings, Page, Reading, Scan};
+use dynamo_engine::{Engine, FjallEngine, FjallSettings, Page, ReadEffort, Reading, Scan};
 use dynamo_test_long::long;
 use rand::prelude::*;
 
@@ -17,7 +17,7 @@ fn value() -> Option<Bytes> {
     Some(Bytes::from_static(b"value"))
 }
 
-/// A merge would remove some of the markers that a test counts.
+/// A merge would remove some of the tombstones that a test counts.
 fn engine_without_merges(path: &Path) -> FjallEngine {
     FjallEngine::open(FjallSettings { memtable_bytes: 64 << 20, compressed: true, ..FjallSettings::new(path) }).unwrap()
 }
@@ -28,7 +28,7 @@ fn numbers(page: &Page) -> Vec<u32> {
 
 /// Reads as the store's threads do. Also returns the number of long attempts.
 fn patiently(read: impl Fn() -> Page) -> (Page, usize) {
-    let efforts = [Effort::Short].into_iter().chain([Effort::Long; 1_000]);
+    let efforts = [ReadEffort::Short].into_iter().chain([ReadEffort::Long; 1_000]);
     efforts.enumerate().find_map(|(long, effort)| Some((effort.attempt(&read)?, long))).expect("attempts get further")
 }
 
@@ -90,7 +90,7 @@ fn a_snapshot_from_before_the_deletions_has_their_keys() {
     change(&engine, (0..1_999).map(|number| (number, None)));
     assert_eq!(numbers(&patiently(|| read(&engine, first(1), &[], false)).0), [1_999]);
     assert_eq!(numbers(&read(&*before, first(1), &[], false)), [0]);
-    assert_eq!(numbers(&Effort::Long.attempt(|| read(&*before, first(1), &[], false)).unwrap()), [0]);
+    assert_eq!(numbers(&ReadEffort::Long.attempt(|| read(&*before, first(1), &[], false)).unwrap()), [0]);
 }
 
 /// The writer stores keys in descending order, in the range that the reader is noting as empty.

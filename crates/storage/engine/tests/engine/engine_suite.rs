@@ -311,8 +311,8 @@ proptest! {
 let key = [&b"k"[..], key].concat();
                 let expected = model.get(&(space, key.clone())).map(|value| Bytes::copy_from_slice(&[*value]));
                 prop_assert_eq!(&engine.get(space, &key).unwrap(), &expected);
-                let at_hand = engine.at_hand(space, &key);
-                prop_assert!(at_hand.is_none() || at_hand == expected);
+                let cached = engine.cached(space, &key);
+                prop_assert!(cached.is_none() || cached == expected);
             }
         }
         let prefix = [&b"k"[..], &prefix].concat();

@@ -84,7 +84,7 @@ fn small_values_give_their_space_back_in_steps() {
     assert!(bytes_in(dir.path()) < before + MIB);
 
     delete_two_of_five(&engine, &mut model);
-    // A step takes at least one block of markers, and these short keys fill only a few.
+    // A step takes at least one block of tombstones, and these short keys fill only a few.
     assert_eq!(compact_within(&engine, dir.path(), 12 * MIB), Compacted::Fully);
     assert!(bytes_in(dir.path()) < 27 * MIB, "{}", bytes_in(dir.path()));
     engine.reopen().unwrap();
@@ -101,8 +101,8 @@ fn a_barrier_keeps_the_merges_of_fjall_away_from_the_data_below_it() {
     engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
     drop(engine);
     let engine = FjallEngine::open(FjallSettings { memtable_bytes: MIB, ..FjallSettings::new(dir.path()) }).unwrap();
-    assert!(engine.needs().merge_bytes > 240 * MIB);
-    until("the lid is on", || engine.keep_merges_small(10 * MIB).is_ok() && engine.needs().merge_bytes < MIB);
+    assert!(engine.space_needs().merge_bytes > 240 * MIB);
+    until("the lid is on", || engine.keep_merges_small(10 * MIB).is_ok() && engine.space_needs().merge_bytes < MIB);
     let mut large = Vec::new();
     files(dir.path(), &mut large);
     large.retain(|file| file.extension().is_none() && file.metadata().is_ok_and(|file| file.len() > 50 * MIB));

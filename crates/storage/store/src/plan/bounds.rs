@@ -16,7 +16,7 @@ pub(crate) struct Bounds<'a> {
     pub siblings_bytes_max: usize,
     /// The batch ends with the operation whose result reaches this size.
     pub results_bytes_max: usize,
-    /// Reserves memory for the new record of the operation with this index.
+    /// Takes the index of an operation and the bytes of its new record. Returns whether it has reserved that memory.
     pub reserve: &'a mut dyn FnMut(usize, usize) -> bool,
 }
 
@@ -28,7 +28,8 @@ impl Bounds<'_> {
         bytes > self.siblings_bytes_max && next.siblings > 1 && current.is_some_and(|old| bytes > old.set.len())
     }
 
-    /// Hints lie among the small values, and a merge of the engine's files holds one value of each file.
+    /// Refuses a large hint with siblings. Hints lie among the small values, and a merge of the engine's files holds
+    /// one value of each file.
     pub(super) fn check_hint(&self, next: &Next) -> Result<(), StoreError> {
         let is_large = next.record.set.len() > self.siblings_bytes_max / 4 && next.siblings > 1;
         if is_large { Err(StoreError::NoMemory) } else { Ok(()) }
@@ -37,14 +38,14 @@ impl Bounds<'_> {
 
 /// The memory that a result holds until its batch is done.
 pub(crate) fn bytes_of(outcome: &OpOutcome) -> usize {
-    let shown = |finding: &Finding| if let Finding::Refused(response) = finding { response.len() } else { 0 };
+    let finding_bytes = |finding: &Finding| if let Finding::Refused(response) = finding { response.len() } else { 0 };
     match outcome {
         OpOutcome::Applied(applied) => applied.set.len(),
         OpOutcome::Table(outcome) => {
             let Detail::Served { result, changes } = &outcome.detail else { return 0 };
             let response = match result {
-                Ok(Response::Written { response: reply, .. }) => reply.len(),
-                Ok(Response::Locked { findings, .. }) => findings.iter().map(shown).sum(),
+                Ok(Response::Written { response, .. }) => response.len(),
+                Ok(Response::Locked { findings, .. }) => findings.iter().map(finding_bytes).sum(),
                 _ => 0,
             };
             response + changes.iter().map(Change::bytes).sum::<usize>()

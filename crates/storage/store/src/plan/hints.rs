@@ -14,17 +14,19 @@ use crate::{
 };
 
 impl Planner<'_> {
+    /// Stores a *note*: a hint without a body, which stands for the node's own record.
     pub(super) fn keep_hint(&mut self, target: NodeId, key: &RecordKey) -> Result<OpOutcome, StoreError> {
         let storage_key = hint_key(target, key);
-        match self.raw(Space::Hints, &storage_key)? {
+        match self.get(Space::Hints, &storage_key)? {
+            // A note is there already.
             Some(body) if body.is_empty() => {}
             Some(body) => {
                 // There is already a copy for this target. The node's own record is merged into it, so one delivery
                 // brings both.
-                if let Some((own, _)) = self.own(key)? {
+                if let Some(own) = self.own_record(key)? {
                     let before = storage_key.len() + body.len();
                     let held = decode(&storage_key, body, key)?;
-                    let joined = apply::join(&held, &own).map_err(|error| apply_error(error, key))?;
+                    let joined = apply::join(&held, &own.record).map_err(|error| apply_error(error, key))?;
                     let value = joined.encode(&storage_key);
                     let after = storage_key.len() + value.len();
                     self.check_hint_bound(before, after)?;
@@ -41,13 +43,14 @@ impl Planner<'_> {
         Ok(OpOutcome::HintKept)
     }
 
+    /// Deletes a hint if it still has the digest that was delivered.
     pub(super) fn drop_hint(&mut self, target: NodeId, key: &RecordKey, digest: u64) -> Result<OpOutcome, StoreError> {
         let storage_key = hint_key(target, key);
-        let Some(body) = self.raw(Space::Hints, &storage_key)? else {
+        let Some(body) = self.get(Space::Hints, &storage_key)? else {
             return Ok(OpOutcome::HintDropped(true));
         };
-        let delivers = if body.is_empty() {
-            self.own(key)?.map_or(0, |(record, _)| record.digest)
+        let current_digest = if body.is_empty() {
+            self.own_record(key)?.map_or(0, |own| own.record.digest)
         } else {
             // A damaged hint can never be delivered. Digest 0 lets the node delete it.
             match Record::decode(&storage_key, body.clone()) {
@@ -55,7 +58,7 @@ impl Planner<'_> {
                 Err(_) => 0,
             }
         };
-        if delivers != digest {
+        if current_digest != digest {
             return Ok(OpOutcome::HintDropped(false));
         }
         self.totals.hint_changed(target, Some(storage_key.len() + body.len()), None);
@@ -63,6 +66,7 @@ impl Planner<'_> {
         Ok(OpOutcome::HintDropped(true))
     }
 
+    /// Refuses to let a hint grow from `before` to `after` bytes, if all hints would then exceed their limit.
     pub(super) fn check_hint_bound(&self, before: usize, after: usize) -> Result<(), StoreError> {
         let held = self.totals.hint_bytes();
         if after > before && held + (after - before) as u64 > self.settings.hints_bytes_max {

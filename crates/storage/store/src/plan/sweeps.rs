@@ -1,22 +1,23 @@
-//! Remembers how far the deletion of a whole range has come: a table's purge, a handed-off partition, or undo
-//! records.
+//! Remembers how far each *sweep* has come. A sweep deletes a whole range in steps: a table's purge, a handed-off
+//! partition, or undo records.
 //!
-//! The engine keeps a marker for each deleted key, and a scan has to pass over them. If each step of a deletion began
-//! at the range's start, the deletion would take quadratic time. Nothing here is stored: after a restart or an
-//! election, a read before the first step notes the markers as a gap.
+//! The engine keeps a tombstone for each deleted key, and a scan has to pass over them. If each step of a deletion
+//! began at the range's start, the deletion would take quadratic time. Nothing here is stored: after a restart or an
+//! election, a read before the first step notes the tombstones as a gap.
 
 use std::{collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
 
-/// A node deletes all its ranges in turn. A deletion that has missed this many turns of all others was abandoned.
-const TURNS_MAX: u64 = 1024;
+/// A node deletes all its ranges in turn. A deletion that has missed this many rounds of all others was abandoned.
+const MISSED_ROUNDS_MAX: u64 = 1024;
 
 /// The deletions that are under way.
 #[derive(Default)]
 pub struct Sweeps {
     /// No prefix begins with another one.
     by_prefix: BTreeMap<Bytes, Sweep>,
+    /// The steps of all sweeps so far. It is the clock for [`Sweep::last_step`].
     steps: u64,
 }
 
@@ -38,7 +39,8 @@ impl Sweeps {
         let is_new = self.by_prefix.remove(prefix).is_none();
         let Some(reached) = reached else { return };
         if is_new {
-            let oldest = self.steps.saturating_sub(TURNS_MAX * self.by_prefix.len() as u64);
+            // A new sweep drops those that were abandoned, and those that overlap it.
+            let oldest = self.steps.saturating_sub(MISSED_ROUNDS_MAX * self.by_prefix.len() as u64);
             let overlaps = |other: &[u8]| other.starts_with(prefix) || prefix.starts_with(other);
             self.by_prefix.retain(|other, sweep| sweep.last_step >= oldest && !overlaps(other));
         }

@@ -1,12 +1,12 @@
 //! Reads a range of a partition's keys from the records and from the hints for all targets.
 
 use bytes::Bytes;
-use dynamo_engine::{EngineError, Reading, Scan, Space};
+use dynamo_engine::{Reading, Scan, Space};
 use dynamo_ring::Partition;
 
-use super::{damaged_key, records::count_corrupt};
+use super::{counting_damage, damaged_key, hints};
 use crate::{
-    counters::{Counters, Totals},
+    counters::Counters,
     error::StoreError,
     key::{ENCODED_BYTES_MAX, RecordKey, partition_prefix, target_prefix},
     plan::corrupt,
@@ -31,43 +31,66 @@ pub struct RangeRead {
     pub bytes_max: usize,
 }
 
+/// Where states are stored: among the records, or among the hints for one target.
+struct Source {
+    space: Space,
+    /// The bytes that stand before each encoded key.
+    head: Vec<u8>,
+}
+
+impl Source {
+    /// The storage key for a bound of the range, followed by `tail`.
+    fn bound(&self, key: &[u8], tail: &[u8]) -> Vec<u8> {
+        // No key is longer, so the shortened bound selects the same keys.
+        [&self.head, &key[..key.len().min(ENCODED_BYTES_MAX)], tail].concat()
+    }
+
+    fn entry(&self, storage_key: &[u8], body: Bytes, counters: &Counters) -> Result<ScanEntry, StoreError> {
+        let key = RecordKey::decode(&storage_key[self.head.len()..]).map_err(|_| damaged_key(storage_key))?;
+        let state = match Record::decode(storage_key, body) {
+            Ok(record) => Ok((record.set, record.digest)),
+            Err(_) if self.space == Space::Data => Err(corrupt(&key)),
+            Err(_) => Err(damaged_key(storage_key)),
+        };
+        Ok(ScanEntry { key, state: counting_damage(counters, state) })
+    }
+}
+
 /// Reads hints before records, because a node that has become a replica merges its hints into its records.
 pub(super) fn read(engine: &dyn Reading, counters: &Counters, range: &RangeRead) -> Result<OpOutcome, StoreError> {
-    let failed = |error: EngineError| StoreError::running(&error);
-    // Each source is a space, and the bytes that stand before the encoded keys in it.
     let mut sources = Vec::new();
     if range.hints {
-        let targets = Totals::load(engine).map_err(failed)?.hints.into_keys();
-        sources.extend(targets.map(|target| (Space::Hints, target_prefix(target).to_vec())));
+        for target in hints::targets(engine)? {
+            sources.push(Source { space: Space::Hints, head: target_prefix(target).to_vec() });
+        }
     }
     if range.records {
-        sources.push((Space::Data, Vec::new()));
+        sources.push(Source { space: Space::Data, head: Vec::new() });
     }
+
     let bytes_max = (range.bytes_max / sources.len().max(1)).max(1);
     let mut entries = Vec::new();
-    let mut cut = None::<Bytes>;
-    for (space, head) in sources {
-        // No key is longer, so the shortened bound selects the same keys.
-        let bound = |key: &[u8], tail: &[u8]| [&head, &key[..key.len().min(ENCODED_BYTES_MAX)], tail].concat();
-        let prefix = bound(&partition_prefix(range.partition), &[]);
-        let after = bound(&range.after, &[]);
-        let until = cut.as_ref().or(range.until.as_ref()).map(|last| bound(last, &[0]));
-        let after = Some(&after[..]);
-        let until = until.as_deref();
-        let page = engine.scan(Scan { space, prefix: &prefix, after, until, limit: usize::MAX, bytes_max });
-        let page = page.map_err(failed)?;
-        if let Some((last, _)) = page.entries.last().filter(|_| !page.end) {
-            cut = Some(last.slice(head.len()..));
+    // The last key that all sources so far have covered, if one of them has reached its limit on bytes.
+    let mut cut: Option<Bytes> = None;
+    for source in sources {
+        let prefix = source.bound(&partition_prefix(range.partition), &[]);
+        let after = source.bound(&range.after, &[]);
+        // The range includes its last key, and a scan does not. The zero makes the next greater key.
+        let until = cut.as_ref().or(range.until.as_ref()).map(|last| source.bound(last, &[0]));
+        let scan = Scan { after: Some(&after), until: until.as_deref(), bytes_max, ..Scan::all(source.space, &prefix) };
+        let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
+        if let Some(last) = page.resume_after() {
+            cut = Some(last.slice(source.head.len()..));
         }
-        for (storage_key, body) in page.entries.into_iter().filter(|(_, body)| space == Space::Data || !body.is_empty())
-        {
-            let key = RecordKey::decode(&storage_key[head.len()..]).map_err(|_| damaged_key(&storage_key))?;
-            let damaged = |_| if space == Space::Data { corrupt(&key) } else { damaged_key(&storage_key) };
-            let state = Record::decode(&storage_key, body).map(|record| (record.set, record.digest)).map_err(damaged);
-            count_corrupt(counters, &state);
-            entries.push(ScanEntry { key, state });
+        for (storage_key, body) in page.entries {
+            let is_note = source.space == Space::Hints && body.is_empty();
+            if !is_note {
+                entries.push(source.entry(&storage_key, body, counters)?);
+            }
         }
     }
+
+    // An earlier source may have read beyond the cut of a later one.
     entries.retain(|entry| cut.as_ref().is_none_or(|cut| entry.key.as_bytes() <= cut));
     Ok(OpOutcome::Range { entries, cut })
 }

@@ -1,14 +1,12 @@
-//! Answers requests about many records: pages of a partition, records by their keys, and the keys and digests of one
+//! Reads of many records: pages of a partition, records by their keys, and the keys and digests of one
 //! leaf of the hash tree (§4.7).
-
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use dynamo_engine::{Reading, Scan, Space};
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
 
-use super::{damaged_key, own};
+use super::{counting_damage, damaged_key, own_state};
 use crate::{
     counters::Counters,
     error::StoreError,
@@ -38,8 +36,7 @@ pub(super) fn page(
     for (storage_key, value) in page.entries {
         let Ok(key) = RecordKey::decode(&storage_key) else { return Err(damaged_key(&storage_key)) };
         let state = decode(&storage_key, value, &key).map(|record| (record.set, record.digest));
-        count_corrupt(counters, &state);
-        entries.push(ScanEntry { key, state });
+        entries.push(ScanEntry { key, state: counting_damage(counters, state) });
     }
     Ok(OpOutcome::Scan { entries, end: page.end })
 }
@@ -66,23 +63,16 @@ pub(super) fn leaf(
     loop {
         let limit = entries_max.max(1) - entries.len();
         let after = Some(&last[..]);
-        let bytes_read = LEAF_READ_BYTES;
-        let scan = Scan { space: Space::Data, prefix: &prefix, after, until, limit, bytes_max: bytes_read };
+        let scan = Scan { space: Space::Data, prefix: &prefix, after, until, limit, bytes_max: LEAF_READ_BYTES };
         let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
-        let read = page.entries.len();
+        let page_length = page.entries.len();
         for (at, (storage_key, record)) in page.entries.into_iter().enumerate() {
-            let digest = match Head::decode(&storage_key, &record) {
-                Ok(head) => head.digest,
-                Err(_) => {
-                    return Err(
-                        RecordKey::decode(&storage_key).map_or_else(|_| damaged_key(&storage_key), |key| corrupt(&key))
-                    );
-                }
-            };
+            let head = Head::decode(&storage_key, &record).map_err(|_| damaged_head(&storage_key))?;
             bytes += storage_key.len();
             last = storage_key.clone();
-            entries.push((storage_key, digest));
-            if bytes >= bytes_max && at + 1 < read {
+            entries.push((storage_key, head.digest));
+            // After the page's last entry, only the page knows whether the leaf ends.
+            if bytes >= bytes_max && at + 1 < page_length {
                 return Ok(OpOutcome::Leaf { entries, end: false });
             }
         }
@@ -93,7 +83,7 @@ pub(super) fn leaf(
 }
 
 /// Reads records by their keys, and stops after the one that reaches `bytes_max`.
-pub(super) fn several(
+pub(super) fn by_keys(
     engine: &dyn Reading,
     counters: &Counters,
     keys: &[RecordKey],
@@ -102,9 +92,11 @@ pub(super) fn several(
     let mut found = Vec::new();
     let mut bytes = 0;
     for key in keys {
-        let state = own(engine, key);
-        count_corrupt(counters, &state);
-        bytes += key.as_bytes().len() + state.as_ref().ok().and_then(Option::as_ref).map_or(0, |(set, _)| set.len());
+        let state = counting_damage(counters, own_state(engine, key));
+        bytes += key.as_bytes().len();
+        if let Ok(Some((set, _))) = &state {
+            bytes += set.len();
+        }
         found.push((key.clone(), state));
         if bytes >= bytes_max {
             break;
@@ -113,8 +105,10 @@ pub(super) fn several(
     found
 }
 
-pub(super) fn count_corrupt<T>(counters: &Counters, state: &Result<T, StoreError>) {
-    if matches!(state, Err(StoreError::Corrupt { .. })) {
-        counters.corrupt.fetch_add(1, Ordering::Relaxed);
+/// The error names the record to mend, unless its key is damaged, too.
+fn damaged_head(storage_key: &[u8]) -> StoreError {
+    match RecordKey::decode(storage_key) {
+        Ok(key) => corrupt(&key),
+        Err(_) => damaged_key(storage_key),
     }
 }

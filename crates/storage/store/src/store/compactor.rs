@@ -14,7 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_engine::{Allowance, Compacted, EngineError, Files, FjallEngine, Pace};
+use dynamo_engine::{Compacted, EngineError, FileStats, FjallEngine, Pace};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
@@ -29,10 +29,10 @@ use crate::{counters::DiskState, directory::DataDir};
 const TICK: Duration = Duration::from_millis(100);
 /// A compaction has to free at least this much, and a sixteenth of what it rewrites.
 const WORTH_BYTES: u64 = 32 << 20;
-const WORTH_PART: u64 = 16;
+const WORTH_DIVISOR: u64 = 16;
 /// The same when space is short.
 const WORTH_BYTES_WHEN_SHORT: u64 = 1 << 20;
-const WORTH_PART_WHEN_SHORT: u64 = 256;
+const WORTH_DIVISOR_WHEN_SHORT: u64 = 256;
 /// When space is short, a blob file is rewritten once this share of it is dead.
 const DEAD_SHARE_WHEN_SHORT: f64 = 0.03;
 /// A store with less data than this can do nothing about a full disk.
@@ -55,7 +55,7 @@ pub enum CompactionPhase {
 /// The compactions that a store starts by itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompactionStatus {
-    /// Where it is.
+    /// Its phase.
     pub phase: CompactionPhase,
     /// What a compaction would free, roughly.
     pub reclaimable_bytes: u64,
@@ -77,6 +77,7 @@ pub struct CompactionStatus {
 #[derive(Default)]
 pub(super) struct Control {
     pub status: Mutex<CompactionStatus>,
+    /// Whether the node program has given this node the compaction turn.
     pub has_turn: AtomicBool,
     /// The bytes of all batches of this run.
     pub written_bytes: AtomicU64,
@@ -90,23 +91,61 @@ struct Unfinished {
     deleted: u64,
 }
 
+/// The store and its disk at one tick.
+#[derive(Clone, Copy)]
+struct Usage {
+    files: FileStats,
+    headroom: Headroom,
+    /// The bytes of all records and hints.
+    live_bytes: u64,
+    /// How far that is below its [`Peak`].
+    deleted_bytes: u64,
+}
+
+impl Usage {
+    /// What a compaction has to free to be worth its cost.
+    fn worth_bytes(&self) -> u64 {
+        if self.headroom.is_short() {
+            WORTH_BYTES_WHEN_SHORT.max(self.files.table_bytes / WORTH_DIVISOR_WHEN_SHORT)
+        } else {
+            WORTH_BYTES.max(self.files.table_bytes / WORTH_DIVISOR)
+        }
+    }
+
+    fn need(&self, reclaimable_bytes: u64) -> Need {
+        if reclaimable_bytes < self.worth_bytes() {
+            Need::None
+        } else if self.headroom.is_short() || self.deleted_bytes > 3 * self.live_bytes {
+            Need::Urgent
+        } else {
+            Need::Worthwhile
+        }
+    }
+}
+
+fn bytes_on_disk(files: FileStats) -> u64 {
+    files.table_bytes + files.blob_bytes
+}
+
 pub(super) struct Compactor {
     shared: Arc<Shared>,
     engine: FjallEngine,
-    pub(super) directory: Arc<DataDir>,
+    /// Keeps the directory locked while this thread runs.
+    _directory: Arc<DataDir>,
     peak: Peak,
     /// The avoidable bytes that the last compaction has left.
-    residue: u64,
+    avoidable_residue: u64,
     /// The dead bytes in blob files that were not worth a rewrite.
     blob_residue: u64,
     unfinished: Option<Unfinished>,
     /// [`Control::written_bytes`] when the last compaction of this run began.
     written_before: Option<u64>,
     deletions: Deletions,
-    /// When [`Files::flushes`] last changed, and to what.
-    flushed: (Instant, u64),
+    /// [`FileStats::flushes`] at the last tick, and when it last changed.
+    flushes: u64,
+    flushed_at: Instant,
     /// Nothing is tried before this, after a failure.
-    rests_until: Instant,
+    paused_until: Instant,
 }
 
 impl Compactor {
@@ -118,21 +157,22 @@ impl Compactor {
         Compactor {
             shared,
             engine,
-            directory,
+            _directory: directory,
             peak,
-            residue: 0,
+            avoidable_residue: 0,
             blob_residue: 0,
             unfinished: None,
             written_before: None,
             deletions,
-            flushed: (now, 0),
-            rests_until: now,
+            flushes: 0,
+            flushed_at: now,
+            paused_until: now,
         }
     }
 
     pub(super) fn run(mut self) {
         while !self.shared.closing.load(Ordering::SeqCst) {
-            let phase = self.look().unwrap_or_else(|error| self.on_failed(&error));
+            let phase = self.tick().unwrap_or_else(|error| self.on_failed(&error));
             if phase != CompactionPhase::Waiting {
                 self.shared.compaction.has_turn.store(false, Ordering::Release);
             }
@@ -141,62 +181,65 @@ impl Compactor {
         }
     }
 
-    fn look(&mut self) -> Result<CompactionPhase, EngineError> {
-        let shared = self.shared.clone();
-        let control = &shared.compaction;
-        let counters = &shared.live.counters;
-        let files = self.engine.files();
-        let live = counters.bytes() + counters.hint_bytes();
-        let headroom = shared.headroom()?;
-        let deleted = self.peak.above(live);
-        self.residue = self.residue.min(files.avoidable_bytes);
-        let reclaimable = deleted + files.avoidable_bytes - self.residue;
-        let worth = match headroom.is_short() {
-            true => WORTH_BYTES_WHEN_SHORT.max(files.table_bytes / WORTH_PART_WHEN_SHORT),
-            false => WORTH_BYTES.max(files.table_bytes / WORTH_PART),
-        };
-        let is_pressed = self.is_pressed(files, headroom);
-        self.unfinished.take_if(|unfinished| is_pressed || deleted >= unfinished.deleted + worth);
-        let to_begin = book_keeping_bytes(shared.settings.reserve_bytes) / 4 * 3 + headroom.needs.flush_bytes;
-        let needs = to_begin.max(self.unfinished.unwrap_or_default().needs_bytes);
+    /// Updates the status, does the jobs that need no turn, and compacts if that is due and possible.
+    fn tick(&mut self) -> Result<CompactionPhase, EngineError> {
+        let usage = self.measure()?;
+        let Usage { files, headroom, deleted_bytes, .. } = usage;
+        self.avoidable_residue = self.avoidable_residue.min(files.avoidable_bytes);
+        let reclaimable_bytes = deleted_bytes + files.avoidable_bytes - self.avoidable_residue;
+
+        // After enough new writes or deletions, the room that the last compaction has lacked says nothing any more.
+        let is_under_pressure = self.is_under_pressure(files, headroom);
+        self.unfinished
+            .take_if(|unfinished| is_under_pressure || deleted_bytes >= unfinished.deleted + usage.worth_bytes());
+        // Each job begins with a flush, and has to stay above the floor of the plans.
+        let bytes_to_begin =
+            book_keeping_bytes(self.shared.settings.reserve_bytes) / 4 * 3 + headroom.needs.flush_bytes;
+        let needs_bytes = bytes_to_begin.max(self.unfinished.unwrap_or_default().needs_bytes);
         {
-            let mut status = control.status.lock();
-            status.reclaimable_bytes = reclaimable;
-            status.needs_bytes = needs;
+            let mut status = self.shared.compaction.status.lock();
+            status.reclaimable_bytes = reclaimable_bytes;
+            status.needs_bytes = needs_bytes;
             status.percent = 0;
             status.is_compressed |= files.is_compressed;
         }
-        let is_unfinished = self.unfinished.is_some() && headroom.is_short();
-        let need = if reclaimable < worth {
-            Need::None
-        } else if headroom.is_short() || deleted > 3 * live {
-            Need::Urgent
-        } else {
-            Need::Worthwhile
-        };
-        let is_due = self.deletions.allow_compaction(need, deleted, Instant::now()) || is_pressed || is_unfinished;
-        let rests = Instant::now() < self.rests_until || shared.live.broken.load(Ordering::Acquire);
-        if rests {
+
+        let is_allowed = self.deletions.allow_compaction(usage.need(reclaimable_bytes), deleted_bytes, Instant::now());
+        let must_finish = self.unfinished.is_some() && headroom.is_short();
+        let is_due = is_allowed || is_under_pressure || must_finish;
+        if Instant::now() < self.paused_until || self.shared.live.broken.load(Ordering::Acquire) {
             return Ok(CompactionPhase::Idle);
         }
-        if headroom.free >= to_begin {
-            self.tidy(files, headroom)?;
+        if headroom.free >= bytes_to_begin {
+            self.free_space_without_turn(files, headroom)?;
         }
-        let has_turn = control.has_turn.load(Ordering::Acquire);
-        match (is_due, headroom.free >= needs, has_turn) {
-            (true, true, true) => self.compact(files, (live, deleted), headroom).map(|()| CompactionPhase::Idle),
-            (true, true, false) => Ok(CompactionPhase::Waiting),
-            (true, false, _) => Ok(CompactionPhase::NoRoom),
-            (false, ..) => Ok(CompactionPhase::Idle),
+
+        if !is_due {
+            Ok(CompactionPhase::Idle)
+        } else if headroom.free < needs_bytes {
+            Ok(CompactionPhase::NoRoom)
+        } else if !self.shared.compaction.has_turn.load(Ordering::Acquire) {
+            Ok(CompactionPhase::Waiting)
+        } else {
+            self.compact(usage)?;
+            Ok(CompactionPhase::Idle)
         }
+    }
+
+    fn measure(&mut self) -> Result<Usage, EngineError> {
+        let counters = &self.shared.live.counters;
+        let files = self.engine.files();
+        let live_bytes = counters.bytes() + counters.hint_bytes();
+        let headroom = self.shared.headroom()?;
+        Ok(Usage { files, headroom, live_bytes, deleted_bytes: self.peak.update(live_bytes) })
     }
 
     /// Whether space is short, and a quarter of the reserve was written since the last compaction began. The store need
     /// not have shrunk: overwritten values take space, and so do the old values that deletions leave in tables' logs.
-    fn is_pressed(&self, files: Files, headroom: Headroom) -> bool {
+    fn is_under_pressure(&self, files: FileStats, headroom: Headroom) -> bool {
         let written = self.shared.compaction.written_bytes.load(Ordering::Relaxed);
         let was_written = self.written_before.is_none_or(|before| written - before >= self.quarter_of_reserve());
-        let has_data = files.table_bytes + files.blob_bytes + headroom.needs.flush_bytes >= TINY_BYTES;
+        let has_data = bytes_on_disk(files) + headroom.needs.flush_bytes >= TINY_BYTES;
         headroom.is_short() && has_data && was_written
     }
 
@@ -204,56 +247,61 @@ impl Compactor {
         (self.shared.settings.reserve_bytes / 4).max(WORTH_BYTES_WHEN_SHORT)
     }
 
-    fn compact(&mut self, before: Files, (live, deleted): (u64, u64), headroom: Headroom) -> Result<(), EngineError> {
-        let shared = self.shared.clone();
+    fn compact(&mut self, usage: Usage) -> Result<(), EngineError> {
+        let Usage { files: before, headroom, live_bytes, deleted_bytes } = usage;
         let began = Instant::now();
-        shared.compaction.status.lock().phase = CompactionPhase::Running;
-        self.written_before = Some(shared.compaction.written_bytes.load(Ordering::Relaxed));
-        info!(deleted_bytes = deleted, "a compaction begins");
-        let mut allowance =
-            Allowance { live_share: live as f64 / (live + deleted).max(1) as f64, ..shared.allowance() };
+        self.shared.compaction.status.lock().phase = CompactionPhase::Running;
+        self.written_before = Some(self.shared.compaction.written_bytes.load(Ordering::Relaxed));
+        info!(deleted_bytes, "a compaction begins");
+
+        let mut allowance = self.shared.allowance();
+        allowance.live_share = live_bytes as f64 / (live_bytes + deleted_bytes).max(1) as f64;
         if headroom.is_short() {
             allowance.dead_share = DEAD_SHARE_WHEN_SHORT;
         }
-        let kept = allowance.floor_bytes;
+        let floor_bytes = allowance.floor_bytes;
+        let shared = self.shared.clone();
         let compact = || self.engine.compact(allowance, move |percent| pace(&shared, percent));
-        let compacted = self.shared.merging(&self.engine, compact);
+        let result = self.shared.run_merge(&self.engine, compact);
         let after = self.engine.files();
-        self.unfinished = match compacted {
+
+        let lacking_bytes = match result {
             Ok(Compacted::Fully) => None,
-            Ok(Compacted::Partly { needs_bytes }) => Some(needs_bytes + kept),
-            // The free space was too small.
-            Err(_) => Some((headroom.free / 4 * 5).min(before.table_bytes + before.blob_bytes + kept)),
-        }
-        .map(|needs_bytes| Unfinished { needs_bytes, deleted });
-        let is_whole = compacted? == Compacted::Fully;
-        let freed = (before.table_bytes + before.blob_bytes).saturating_sub(after.table_bytes + after.blob_bytes);
-        info!(freed_bytes = freed, seconds = began.elapsed().as_secs(), is_whole, "the compaction has ended");
+            Ok(Compacted::Partly { needs_bytes }) => Some(needs_bytes + floor_bytes),
+            // The free space was probably too small. The next attempt waits for a quarter more, or for room for a copy.
+            Err(_) => Some((headroom.free / 4 * 5).min(bytes_on_disk(before) + floor_bytes)),
+        };
+        self.unfinished = lacking_bytes.map(|needs_bytes| Unfinished { needs_bytes, deleted: deleted_bytes });
+        let is_whole = result? == Compacted::Fully;
+
+        let freed_bytes = bytes_on_disk(before).saturating_sub(bytes_on_disk(after));
+        info!(freed_bytes, seconds = began.elapsed().as_secs(), is_whole, "the compaction has ended");
         self.blob_residue = after.dead_blob_bytes;
         let mut status = self.shared.compaction.status.lock();
         status.completed += 1;
-        status.reclaimed_bytes += freed;
+        status.reclaimed_bytes += freed_bytes;
         if is_whole {
-            self.peak.lower(deleted);
+            self.peak.lower(deleted_bytes);
             self.deletions.on_compacted();
-            self.residue = after.avoidable_bytes;
+            self.avoidable_residue = after.avoidable_bytes;
             status.reclaimable_bytes = 0;
         }
         Ok(())
     }
 
     /// The jobs that do not wait for the node's turn.
-    fn tidy(&mut self, files: Files, headroom: Headroom) -> Result<(), EngineError> {
-        if self.flushed.1 != files.flushes {
-            self.flushed = (Instant::now(), files.flushes);
+    fn free_space_without_turn(&mut self, files: FileStats, headroom: Headroom) -> Result<(), EngineError> {
+        if self.flushes != files.flushes {
+            self.flushes = files.flushes;
+            self.flushed_at = Instant::now();
         }
         // A store that gets few writes would keep replaced files for hours.
-        if headroom.is_short() || self.flushed.0.elapsed() >= 2 * self.shared.settings.compaction_delay {
+        if headroom.is_short() || self.flushed_at.elapsed() >= 2 * self.shared.settings.compaction_delay {
             self.engine.delete_replaced_files()?;
         }
         if headroom.is_short() {
-            let room = headroom.free.saturating_sub(self.shared.floor());
-            self.shared.merging(&self.engine, || self.engine.keep_merges_small(room))?;
+            let room = headroom.free.saturating_sub(self.shared.merge_floor_bytes());
+            self.shared.run_merge(&self.engine, || self.engine.keep_merges_small(room))?;
         }
         if headroom.is_short() && headroom.free >= self.engine.reopening_bytes() {
             // Requests wait during a reload, so it happens only if it frees much space.
@@ -261,29 +309,29 @@ impl Compactor {
             let worth = if is_full { (2 * self.quarter_of_reserve()).max(TINY_BYTES) } else { u64::MAX };
             self.engine.delete_journals(worth).inspect_err(|_| self.shared.on_reload_failed())?;
         }
-        self.collect(files)
+        self.rewrite_blob_files(files)
     }
 
     /// Rewrites stale blob files, once that is worth a rewrite of all their keys.
-    fn collect(&mut self, files: Files) -> Result<(), EngineError> {
+    fn rewrite_blob_files(&mut self, files: FileStats) -> Result<(), EngineError> {
         self.blob_residue = self.blob_residue.min(files.dead_blob_bytes);
-        let worth = WORTH_BYTES.max(files.blob_bytes / WORTH_PART).max(4 * files.blob_key_bytes);
+        let worth = WORTH_BYTES.max(files.blob_bytes / WORTH_DIVISOR).max(4 * files.blob_key_bytes);
         if files.dead_blob_bytes - self.blob_residue < worth {
             return Ok(());
         }
         let Compactor { shared, engine, .. } = self;
-        let collected = shared.merging(engine, || engine.collect(shared.allowance(), shared.without_rest()));
+        let result = shared.run_merge(engine, || engine.rewrite_blob_files(shared.allowance(), shared.full_pace()));
         self.blob_residue = self.engine.files().dead_blob_bytes;
-        collected
+        result
     }
 
     fn on_failed(&mut self, error: &EngineError) -> CompactionPhase {
         if !self.shared.closing.load(Ordering::SeqCst) {
-            // A full disk stays full until the next try.
-            let is_of_space = matches!(error, EngineError::GaveUp | EngineError::NoSpace | EngineError::Broken);
-            let wait = self.shared.settings.compaction_delay * if is_of_space { 2 } else { DELAYS_MAX };
+            // Lack of space is urgent, so the next attempt comes soon. After any other error it can wait.
+            let is_lack_of_space = matches!(error, EngineError::GaveUp | EngineError::NoSpace | EngineError::Broken);
+            let wait = self.shared.settings.compaction_delay * if is_lack_of_space { 2 } else { DELAYS_MAX };
             warn!(%error, ?wait, "a compaction ended early: the disk failed or filled up. Nothing is lost");
-            self.rests_until = Instant::now() + wait;
+            self.paused_until = Instant::now() + wait;
             self.shared.compaction.status.lock().failed += 1;
         }
         CompactionPhase::Idle
@@ -301,11 +349,13 @@ fn pace(shared: &Shared, percent: u8) -> Pace {
     }
     if shared.must_stop_merging() {
         Pace::Stop
-    } else if has_turn && shared.live.counters.disk() == DiskState::Full {
-        Pace::Rest(0)
-    } else if has_turn {
-        Pace::Rest(if shared.queued_bytes.load(Ordering::Relaxed) > 0 { 3 } else { 1 })
-    } else {
+    } else if !has_turn {
         Pace::Pause
+    } else if shared.live.counters.disk() == DiskState::Full {
+        Pace::Rest(0)
+    } else if shared.queued_bytes.load(Ordering::Relaxed) > 0 {
+        Pace::Rest(3)
+    } else {
+        Pace::Rest(1)
     }
 }

@@ -18,9 +18,11 @@ pub(super) enum Need {
 
 pub(super) struct Deletions {
     delay: Duration,
-    /// When they last freed much, and what was deleted by then.
+    /// When deletions last freed [`DELETING_BYTES`].
     freed_at: Instant,
+    /// The bytes that were deleted by then.
     deleted: u64,
+    /// Since when a compaction has been needed without a break.
     needed_since: Option<Instant>,
 }
 
@@ -29,15 +31,22 @@ impl Deletions {
         Deletions { delay, freed_at: now, deleted: 0, needed_since: None }
     }
 
+    /// Takes the bytes that are deleted now, and returns whether a compaction should begin.
     pub fn allow_compaction(&mut self, need: Need, deleted: u64, now: Instant) -> bool {
         if deleted >= self.deleted + DELETING_BYTES {
             self.freed_at = now;
             self.deleted = deleted;
         }
         self.deleted = self.deleted.min(deleted);
-        self.needed_since = (need != Need::None).then(|| self.needed_since.unwrap_or(now));
-        let Some(since) = self.needed_since else { return false };
-        now - self.freed_at >= self.delay || need == Need::Urgent && now - since >= self.delay * DELAYS_MAX
+        if need == Need::None {
+            self.needed_since = None;
+            return false;
+        }
+
+        let needed_since = *self.needed_since.get_or_insert(now);
+        let have_paused = now - self.freed_at >= self.delay;
+        let is_overdue = need == Need::Urgent && now - needed_since >= self.delay * DELAYS_MAX;
+        have_paused || is_overdue
     }
 
     pub fn on_compacted(&mut self) {

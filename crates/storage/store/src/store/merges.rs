@@ -17,8 +17,8 @@ const TICK: Duration = Duration::from_millis(500);
 const REST_AFTER_FAILURE: Duration = Duration::from_secs(300);
 
 impl Shared {
-    /// Our merges stop below this.
-    pub(super) fn floor(&self) -> u64 {
+    /// Our merges stop if fewer bytes than this are free.
+    pub(super) fn merge_floor_bytes(&self) -> u64 {
         book_keeping_bytes(self.settings.reserve_bytes) / 2
     }
 
@@ -32,24 +32,24 @@ impl Shared {
         Allowance {
             free: Box::new(move || shared.free()),
             // The plans leave a margin, for the writes that go on meanwhile.
-            floor_bytes: self.floor() / 2 * 3,
+            floor_bytes: self.merge_floor_bytes() / 2 * 3,
             reserve_bytes: self.settings.reserve_bytes,
             ..Allowance::default()
         }
     }
 
     pub(super) fn must_stop_merging(&self) -> bool {
-        self.closing.load(Ordering::SeqCst) || self.free() < self.floor()
+        self.closing.load(Ordering::SeqCst) || self.free() < self.merge_floor_bytes()
     }
 
     /// The pace of a merge that has to keep up with the writes.
-    pub(super) fn without_rest(self: &Arc<Self>) -> impl Fn(u8) -> Pace + 'static {
+    pub(super) fn full_pace(self: &Arc<Self>) -> impl Fn(u8) -> Pace + 'static {
         let shared = self.clone();
         move |_| if shared.must_stop_merging() { Pace::Stop } else { Pace::Rest(0) }
     }
 
     /// Runs a merge, and deletes its unfinished files if it fails.
-    pub(super) fn merging<T>(
+    pub(super) fn run_merge<T>(
         &self,
         engine: &FjallEngine,
         merge: impl FnOnce() -> Result<T, EngineError>,
@@ -76,7 +76,7 @@ pub(super) fn drain_levels(shared: &Arc<Shared>, engine: &FjallEngine) {
             std::thread::park_timeout(TICK);
             continue;
         }
-        match shared.merging(engine, || engine.drain(shared.allowance(), shared.without_rest())) {
+        match shared.run_merge(engine, || engine.drain(shared.allowance(), shared.full_pace())) {
             Ok(true) => {}
             Ok(false) | Err(EngineError::GaveUp) => std::thread::park_timeout(TICK),
             Err(error) => {

@@ -19,11 +19,14 @@
 
 mod compactor;
 mod deletions;
+mod disk_health;
 mod headroom;
 mod merges;
 mod op;
 mod open;
+mod outcome;
 mod peak;
+mod read;
 mod reader;
 mod syncer;
 mod writer;
@@ -43,9 +46,11 @@ use dynamo_engine::{EngineStats, FjallEngine, Reading, RecordCacheStats, Space};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use flume::{Sender, TrySendError};
-pub use op::{Applied, Busy, Completion, HintEntry, Hinted, Op, OpOutcome, Read, RecordFound, ScanEntry};
+pub use op::Op;
 pub use open::Settings;
+pub use outcome::{Applied, Busy, Completion, HintEntry, Hinted, OpOutcome, RecordFound, ScanEntry};
 use parking_lot::Mutex;
+pub use read::Read;
 
 use crate::{
     counters::Counters,
@@ -54,13 +59,14 @@ use crate::{
     highwater::HighWaterFile,
     key::ENCODED_BYTES_MAX,
     live::Live,
-    reads::{answer, at_hand},
+    reads::{serve, serve_from_memory},
     space::SpaceProbe,
     tables::ReplicaState,
 };
 
 /// Behind so many requests, a prefetch would come too late.
 const PREFETCHES_MAX: usize = 256;
+/// The keys in one prefetch, while the data is in memory.
 const PREFETCHED_TOGETHER: usize = 64;
 
 /// When an operation counts as done.
@@ -109,6 +115,7 @@ struct Shared {
     closing: AtomicBool,
     /// See [`Store::keep_history`].
     keeps_history: AtomicBool,
+    /// The applying thread updates this and the next field, so that a caller never waits for a lock.
     history_bytes: AtomicU64,
     are_merges_late: AtomicBool,
     /// How long a sync took recently, microseconds.
@@ -135,7 +142,7 @@ enum ReadRequest<C> {
     Close,
 }
 
-/// Anything that does something when it is dropped.
+/// Measures a queue's delay: its owner notices when the store drops it. See [`Store::probe`].
 type Probe = Arc<dyn Send + Sync>;
 
 /// A node's store. All methods take `&self`; share it in an `Arc`.
@@ -164,26 +171,33 @@ impl<C: Completion> Store<C> {
     /// Returns the completion, and why the operation was not taken. Nothing was done.
     pub fn submit(&self, op: Op, completion: C) -> Result<(), (C, Busy)> {
         let bytes = op.bytes();
-        let engine = &self.shared.live.engine;
         // The applying thread would wait for the disk once for each record, or search for it while processors idle.
-        if engine.is_cold() || (self.shared.settings.has_many_processors() && !self.ops.is_empty()) {
-            let mut storage_keys = Vec::new();
-            // A storage key may come from a peer, and is checked only when the operation is applied.
-            op.reads(|storage_key| {
-                storage_keys.extend((storage_key.len() <= ENCODED_BYTES_MAX).then_some(storage_key))
-            });
-            storage_keys.retain(|storage_key| engine.at_hand(Space::Data, storage_key).is_none());
-            // A disk is faster with many reads at once.
-            for slots in storage_keys.chunks(if engine.is_cold() { 1 } else { PREFETCHED_TOGETHER }) {
-                if self.reads.len() < PREFETCHES_MAX {
-                    let _ = self.reads.try_send(ReadRequest::Prefetch(slots.to_vec()));
-                }
-            }
+        if self.shared.live.engine.is_cold() || (self.shared.settings.has_many_processors() && !self.ops.is_empty()) {
+            self.prefetch(&op);
         }
         self.send(&self.ops, Command::Op(op, completion), bytes).map_err(|(command, busy)| match command {
             Command::Op(_, completion) => (completion, busy),
             Command::Probe(_) | Command::Close => unreachable!("only operations are sent here"),
         })
+    }
+
+    /// Asks the reading threads to bring the records of an operation into the cache, if they have time for that.
+    fn prefetch(&self, op: &Op) {
+        let engine = &self.shared.live.engine;
+        let mut storage_keys = Vec::new();
+        op.for_each_key_to_read(|storage_key| {
+            // A storage key may come from a peer, and is checked only when the operation is applied.
+            if storage_key.len() <= ENCODED_BYTES_MAX && engine.cached(Space::Data, &storage_key).is_none() {
+                storage_keys.push(storage_key);
+            }
+        });
+        // A disk is faster with many reads at once, so each key may then go to another thread.
+        let keys_per_request = if engine.is_cold() { 1 } else { PREFETCHED_TOGETHER };
+        for chunk in storage_keys.chunks(keys_per_request) {
+            if self.reads.len() < PREFETCHES_MAX {
+                let _ = self.reads.try_send(ReadRequest::Prefetch(chunk.to_vec()));
+            }
+        }
     }
 
     /// Queues a request.
@@ -194,7 +208,7 @@ impl<C: Completion> Store<C> {
         self.send(&self.reads, ReadRequest::Read(read, completion), 0).map_err(|(request, busy)| match request {
             ReadRequest::Read(_, completion) => (completion, busy),
             ReadRequest::Prefetch(_) | ReadRequest::Probe(_) | ReadRequest::Close => {
-                unreachable!("only questions are sent here")
+                unreachable!("only reads are sent here")
             }
         })
     }
@@ -211,7 +225,7 @@ impl<C: Completion> Store<C> {
     /// Answers a request at once if the record is in memory. Returns None otherwise: then use [`Store::read`]. Never
     /// waits.
     pub fn at_hand(&self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
-        at_hand(&self.shared.live, read)
+        serve_from_memory(&self.shared.live, read)
     }
 
     /// Answers a request on the caller's thread, which may wait for the disk. Use it in tests, at startup, and on
@@ -220,7 +234,7 @@ impl<C: Completion> Store<C> {
     /// # Errors
     /// Damaged records and disk errors; never "not found", which is a response.
     pub fn read_now(&self, read: &Read) -> Result<OpOutcome, StoreError> {
-        answer(&*self.shared.live.engine, &self.shared.live, read)
+        serve(&*self.shared.live.engine, &self.shared.live, read)
     }
 
     /// As [`Store::read_now`], from a view that [`Store::snapshot`] gave. The fences are the present ones.
@@ -228,7 +242,7 @@ impl<C: Completion> Store<C> {
     /// # Errors
     /// As for [`Store::read_now`].
     pub fn read_from(&self, view: &dyn Reading, read: &Read) -> Result<OpOutcome, StoreError> {
-        answer(view, &self.shared.live, read)
+        serve(view, &self.shared.live, read)
     }
 
     /// Reads a partition's hash tree (§4.7) as of the last commit. The applying thread waits meanwhile, so `read`
@@ -257,7 +271,7 @@ impl<C: Completion> Store<C> {
         self.shared.live.tables.all()
     }
 
-    /// Live figures.
+    /// Live statistics.
     pub fn counters(&self) -> &Counters {
         &self.shared.live.counters
     }
@@ -277,12 +291,12 @@ impl<C: Completion> Store<C> {
         self.shared.are_merges_late.load(Ordering::Relaxed)
     }
 
-    /// Figures of the records that are kept in memory. Never waits.
+    /// Statistics of the record cache. Never waits.
     pub fn recent(&self) -> RecordCacheStats {
-        self.shared.live.engine.recent()
+        self.shared.live.engine.cache_stats()
     }
 
-    /// Figures of the engine.
+    /// Statistics of the engine.
     pub fn engine_stats(&self) -> EngineStats {
         self.shared.live.engine.stats()
     }
@@ -320,9 +334,12 @@ impl<C: Completion> Store<C> {
     pub fn close(&self) {
         let Some(threads) = self.threads.lock().take() else { return };
         self.shared.closing.store(true, Ordering::SeqCst);
+        // After this wait nothing more is queued, so `Close` is the last message.
         while self.shared.submitting.load(Ordering::SeqCst) > 0 {
             std::thread::yield_now();
         }
+
+        // A thread's join fails only if it has panicked. The others still have to end.
         for merging in threads.merging {
             merging.thread().unpark();
             let _ = merging.join();
@@ -339,6 +356,7 @@ impl<C: Completion> Store<C> {
         open::finish(&self.shared, healthy);
     }
 
+    /// Queues a message that takes so many bytes, or returns it.
     fn send<T>(&self, queue: &Sender<T>, message: T, bytes: usize) -> Result<(), (T, Busy)> {
         let shared = &*self.shared;
         // An operation that is larger than the whole queue is taken once nothing else waits. If it was always refused,

@@ -1,22 +1,16 @@
-//! The operations and requests that a store takes, and its responses.
+//! The changes that a store takes: what each one needs of the disk, and when it counts as done.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
-use dynamo_version::{Causality, Dot, Mode, Payload, SiblingSet, Size, Timestamp, Update};
-use smallvec::SmallVec;
+use dynamo_version::{Causality, Mode, Payload, SiblingSet, Size, Timestamp, Update};
 
 use super::Durability;
 use crate::{
-    error::StoreError,
     key::RecordKey,
-    reads::RangeRead,
     space::Room,
-    tables::{QuarantinedItem, TableOp, TableOutcome, TableRead, layout},
+    tables::{TableOp, layout},
 };
 
 /// A change. All changes go through one thread, in the order in which they were submitted.
@@ -39,7 +33,8 @@ pub enum Op {
         /// `Some`: this node is no replica of the key, and stores the write as a hint for that replica.
         hint_for: Option<NodeId>,
         /// The epoch of the ring that says that this node is a replica. If it is below the partition's fence, the write
-        /// is refused with [`StoreError::Sealed`]. Hints are only refused below the watermark.
+        /// is refused with [`StoreError::Sealed`](crate::StoreError::Sealed). Hints are only refused below the
+        /// watermark.
         epoch: u64,
         /// With [`Durability::OneFsync`](super::Durability): this replica's copy must be durable before it is
         /// acknowledged.
@@ -109,13 +104,13 @@ pub enum Op {
     },
     /// Deletes records of a partition that this node has handed off (§4.9). Notes that refer to them become copies.
     ///
-    /// Refused with [`StoreError::Serving`] unless the partition's fence is `epoch`. A node that becomes a replica
-    /// again raises the fence before it accepts anything. So a deletion that is still under way can't remove the new
-    /// records.
+    /// Refused with [`StoreError::Serving`](crate::StoreError::Serving) unless the partition's fence is `epoch`. A node
+    /// that becomes a replica again raises the fence before it accepts anything. So a deletion that is still under way
+    /// can't remove the new records.
     Forget {
         /// Which partition.
         partition: Partition,
-        /// The fence that was raised when the partition was handed-off. Not 0.
+        /// The fence that was raised when the partition was handed off. Not 0.
         epoch: u64,
         /// At most about this many records.
         limit: usize,
@@ -160,8 +155,12 @@ pub enum Op {
     },
 }
 
-/// A larger write is a purge or a restore, whose records lie side by side.
+/// The records of a larger append are not read ahead. It is a purge or a restore, whose records lie side by side.
 const APPEND_READS_MAX: usize = 200;
+/// What a waiting operation takes beside its keys and values, roughly.
+const OVERHEAD_BYTES: usize = 64;
+/// A larger value of the node program must not use the end of the disk's reserve.
+const BOOK_KEEPING_VALUE_BYTES_MAX: usize = 64 << 10;
 
 impl Op {
     /// Whether it may take a key epoch.
@@ -184,22 +183,24 @@ impl Op {
             Op::Fence { partitions, .. } => size_of_val(&partitions[..]),
             Op::PutMeta { key, value } => key.len() + value.as_ref().map_or(0, |value| value.len()),
         };
-        payload + 64
+        payload + OVERHEAD_BYTES
     }
 
-    /// Calls `found` with the key of each record that a write will read, as far as they are known.
-    pub(super) fn reads(&self, mut found: impl FnMut(Bytes)) {
+    /// Calls `visit` with the key of each record that a write will read, as far as they are known.
+    pub(super) fn for_each_key_to_read(&self, mut visit: impl FnMut(Bytes)) {
         match self {
             Op::Write { key, hint_for: None, .. }
             | Op::Update { key, hint_for: None, .. }
             | Op::Merge { key, hint_for: None, .. } => {
-                found(key.as_bytes().clone());
+                visit(key.as_bytes().clone());
             }
             Op::Table(partition, TableOp::Write { table, action, .. }) => {
-                action.reads(*table, |table, key| found(layout::storage_key(*partition, table, key)));
+                action.reads(*table, |table, key| visit(layout::storage_key(*partition, table, key)));
             }
             Op::Table(_, TableOp::Append { changes, .. }) if changes.len() <= APPEND_READS_MAX => {
-                changes.iter().for_each(|change| found(change.storage_key.clone()));
+                for change in changes {
+                    visit(change.storage_key.clone());
+                }
             }
             _ => {}
         }
@@ -215,7 +216,7 @@ impl Op {
             Op::Update { update, .. } if update.deletes() => Room::Deletions,
             Op::Write { .. } | Op::Update { .. } | Op::Merge { .. } => Room::Everything,
             Op::Table(_, op) => op.needs(),
-            Op::PutMeta { value: Some(value), .. } if value.len() > 64 << 10 => Room::Deletions,
+            Op::PutMeta { value: Some(value), .. } if value.len() > BOOK_KEEPING_VALUE_BYTES_MAX => Room::Deletions,
             Op::PutMeta { .. } | Op::DropHint { .. } | Op::Fence { .. } | Op::Rebuild { .. } => Room::BookKeeping,
             Op::Forget { .. } | Op::Collect { .. } | Op::Prune { .. } | Op::Mend { .. } => Room::BookKeeping,
         }
@@ -237,264 +238,4 @@ impl Op {
             (Op::KeepHint { .. }, Durability::OneFsync) => false,
         }
     }
-}
-
-/// A request. Any reading thread answers it, from the state at some moment after it was submitted.
-#[derive(Clone, Debug)]
-pub enum Read {
-    /// The state of a record.
-    State {
-        /// Which record.
-        key: RecordKey,
-        /// The nodes whose hints are merged into the response, if this node is no replica of the key. The node's own
-        /// record is always read, too.
-        hints: SmallVec<[NodeId; 2]>,
-        /// The mode in which the states are merged.
-        mode: Mode,
-        /// As in [`Op::Write`]. `u64::MAX` if this node is not asked as a replica.
-        epoch: u64,
-        /// Return only the digest, without the set. The checksum is verified all the same.
-        digest_only: bool,
-    },
-    /// A page of the hints for a target, in key order.
-    HintPage {
-        /// The node that the hint is for.
-        target: NodeId,
-        /// Begin after this key. Pass the last one of the page before.
-        after: Option<RecordKey>,
-        /// At most this many.
-        limit: usize,
-    },
-    /// The state that a hint delivers. For a note, this is the node's own record.
-    Hint {
-        /// The node that the hint is for.
-        target: NodeId,
-        /// Which record.
-        key: RecordKey,
-    },
-    /// A page of a partition's records, in key order.
-    Scan {
-        /// Which partition.
-        partition: Partition,
-        /// Begin after this key.
-        after: Option<RecordKey>,
-        /// At most this many records.
-        limit: usize,
-        /// Stop after the record that reaches this many bytes.
-        bytes_max: usize,
-    },
-    /// The records and hints in a range of a partition's keys.
-    Range(Box<RangeRead>),
-    /// The keys and digests of the records in one leaf of a partition's hash tree, in key order.
-    Leaf {
-        /// Which partition.
-        partition: Partition,
-        /// Which leaf.
-        leaf: u32,
-        /// Only keys greater than this. Any bytes are valid.
-        after: Option<Bytes>,
-        /// At most this many. At least 1 is read.
-        entries_max: usize,
-        /// Stop after the key that reaches this many bytes of keys.
-        bytes_max: usize,
-    },
-    /// Several records by their keys.
-    Records {
-        /// Which.
-        keys: Vec<RecordKey>,
-        /// Stop after the record that reaches this many bytes.
-        bytes_max: usize,
-    },
-    /// Whether this node holds any hint for keys of a partition.
-    HintsOf {
-        /// Which partition.
-        partition: Partition,
-    },
-    /// The digests of several records. Each record is read and checked completely.
-    Digests {
-        /// Which.
-        keys: Vec<RecordKey>,
-    },
-    /// The partitions for whose keys this node holds hints, and how many hints it has stored in this run. See
-    /// [`Hinted`].
-    Hinted,
-    /// A request about the tables of a partition.
-    Table(u16, Box<TableRead>),
-    /// A page of the items that were set aside.
-    Quarantine {
-        /// Begin after the item with this [`Quarantine::meta_key`].
-        after: Option<Bytes>,
-    },
-    /// A value set by `PutMeta`.
-    Meta {
-        /// Its key.
-        key: Bytes,
-    },
-}
-
-/// The result of a write or merge.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Applied {
-    /// Canonical encoding of the record's sibling set after the operation.
-    pub set: Bytes,
-    /// Its digest.
-    pub digest: u64,
-    /// The dot minted by a write.
-    pub dot: Option<Dot>,
-    /// The timestamp of the write. A client that has read the write has read up to this time.
-    pub timestamp: Timestamp,
-    /// Siblings in the set, tombstones included.
-    pub siblings: usize,
-    /// After a write: how many different values a reader gets. 0 after a merge.
-    pub values: usize,
-    /// False if a merge brought nothing new.
-    pub changed: bool,
-}
-
-/// The hints that a node holds, by the partition of their keys.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Hinted {
-    /// How many hints were stored in this run for keys of each partition. Partitions without any are left out. If a
-    /// partition holds no hint, and its number is the same at a later look, it held none in between.
-    pub kept: BTreeMap<Partition, u64>,
-    /// The partitions for whose keys hints are held. Read after the numbers.
-    pub held: BTreeSet<Partition>,
-}
-
-/// A hint in a list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HintEntry {
-    /// Which record.
-    pub key: RecordKey,
-    /// The digest of the state that it delivers. 0 for a note, which delivers the node's own record.
-    pub digest: u64,
-    /// Bytes held for it, key included.
-    pub bytes: u32,
-}
-
-/// A record in a scan.
-#[derive(Clone, Debug)]
-pub struct ScanEntry {
-    /// Its key.
-    pub key: RecordKey,
-    /// Its state and digest. An error if this one record is damaged.
-    pub state: Result<(Bytes, u64), StoreError>,
-}
-
-/// A record's state and digest. None if there is no record.
-pub type RecordFound = Result<Option<(Bytes, u64)>, StoreError>;
-
-/// The response to an [`Op`] or a [`Read`].
-#[derive(Clone, Debug)]
-pub enum OpOutcome {
-    /// `Write` and `Merge`: the operation was applied, and is as durable as requested. [`Completion::applied`] got the
-    /// same.
-    Applied(Applied),
-    /// `KeepHint`: the hint is stored.
-    HintKept,
-    /// `DropHint`: whether the hint was deleted. It was not if it has changed since it was delivered.
-    HintDropped(bool),
-    /// `Fence`: the fences are in force, and durable.
-    Fenced,
-    /// `Forget`.
-    Forgot {
-        /// There are more records to delete.
-        left: bool,
-    },
-    /// `Collect`: whether the tombstone was removed. It was not if the record has changed or has a hint.
-    Collected(bool),
-    /// `Prune`: whether the record changed. It did not if it has another digest, or no such actors.
-    Pruned(bool),
-    /// `Mend`: whether the record was damaged, and was removed.
-    Mended(bool),
-    /// `Rebuild`.
-    Rebuilt {
-        /// Leaves that did not match the records.
-        changed_leaves: u32,
-    },
-    /// `PutMeta`: durable.
-    MetaSet,
-    /// `Read::State` and `Read::Hint`: the encoded set and its digest. `None` if there is no such record or hint. With
-    /// `digest_only` the set is empty.
-    State(Option<(Bytes, u64)>),
-    /// `Read::HintPage`.
-    Hints {
-        /// The hints.
-        entries: Vec<HintEntry>,
-        /// True if there are no more.
-        end: bool,
-    },
-    /// `Read::Scan`.
-    Scan {
-        /// The records.
-        entries: Vec<ScanEntry>,
-        /// True if there are no more.
-        end: bool,
-    },
-    /// `Read::Range`.
-    Range {
-        /// The hints for each target in key order, then the records.
-        entries: Vec<ScanEntry>,
-        /// The last key that the entries cover, if the limit on bytes ended the range early.
-        cut: Option<Bytes>,
-    },
-    /// `Read::Leaf`.
-    Leaf {
-        /// Encoded keys, and the digests of their states.
-        entries: Vec<(Bytes, u64)>,
-        /// True if there are no more in the leaf.
-        end: bool,
-    },
-    /// `Read::Records`, in the order of the request. Fewer if the limit on bytes was reached.
-    Records(Vec<(RecordKey, RecordFound)>),
-    /// `Read::HintsOf`.
-    HintsOf(bool),
-    /// `Read::Digests`, in the order of the request. `None` if a record is missing or damaged.
-    Digests(Vec<Option<u64>>),
-    /// `Read::Hinted`.
-    Hinted(Hinted),
-    /// `Op::Table` and `Read::Table`.
-    Table(Box<TableOutcome>),
-    /// `Read::Quarantine`. Empty if there are no more.
-    Quarantine(Vec<QuarantinedItem>),
-    /// `Read::Meta`.
-    Meta(Option<Bytes>),
-}
-
-/// Receives the result of an operation. One value per operation moves through the store's queues, without an
-/// allocation or a virtual call.
-///
-/// The store calls it on its own threads, so it must not block: let it send to a channel, or wake a task.
-pub trait Completion: Send + 'static {
-    /// A write or a merge is about to make a state of this size. Returns whether the caller has memory for it.
-    /// Otherwise the operation fails with [`StoreError::NoMemory`].
-    fn reserve(&mut self, bytes: usize) -> bool {
-        let _ = bytes;
-        true
-    }
-
-    /// The operating system has the new state. It survives the end of this process, and may be sent to other replicas
-    /// while this disk still syncs. Called at most once, before `done`, and only for writes and merges.
-    fn applied(&mut self, applied: &Applied) {
-        let _ = applied;
-    }
-
-    /// The same for an [`Op::Table`]. The calls come in the order of the operations.
-    fn table_applied(&mut self, outcome: &TableOutcome) {
-        let _ = outcome;
-    }
-
-    /// The operation is over. Called exactly once.
-    fn done(self, result: Result<OpOutcome, StoreError>);
-}
-
-/// Why the store did not take an operation. Nothing was done: try again later, or ask another node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Busy {
-    /// The queue is full.
-    #[error("the node's storage queue is full: nothing was done; try again")]
-    Full,
-    /// The store is closing.
-    #[error("the node's storage is closing: nothing was done; try another node")]
-    Closed,
 }

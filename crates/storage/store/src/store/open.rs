@@ -20,11 +20,12 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{
     Completion, Durability, Identity, Shared, Store, Threads,
     compactor::Compactor,
+    disk_health::DiskHealth,
     headroom::book_keeping_bytes,
     merges::{DRAINING_THREADS, drain_levels},
     reader::{self, Reader},
     syncer::{self, BATCHES_WAITING_MAX},
-    writer::{Health, Held, Writer},
+    writer::{HeldOps, Writer},
 };
 use crate::{
     core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, check_shape},
@@ -153,12 +154,14 @@ impl<C: Completion> Store<C> {
         let (file, high_water) = open_high_water(&dir)?;
         let path = dir.engine_path();
         if high_water.is_none() {
+            // The file is written when the first opening ends. Without it, that opening may have been interrupted.
             clear_unfinished(&path).map_err(|error| StoreError::opening(dir.path(), error))?;
         }
+        // An older release must refuse the directory before the engine writes a file that it can't read.
         dir.raise_format()?;
         let engine = FjallEngine::open(FjallSettings {
             cache_bytes: settings.cache_bytes,
-            memtable_bytes: apart(settings.memtable_bytes, identity.node),
+            memtable_bytes: staggered(settings.memtable_bytes, identity.node),
             journal_bytes_max: settings.journal_bytes_max,
             files_open_max: settings.files_open_max,
             must_exist: high_water.is_some(),
@@ -168,7 +171,6 @@ impl<C: Completion> Store<C> {
             ..FjallSettings::new(path)
         })
         .map_err(|error| StoreError::opening(dir.path(), error))?;
-        let file = Some((file, high_water));
         let cached: Arc<dyn Engine> = if settings.has_many_processors() {
             let pipeline =
                 Pipeline::new(engine.clone()).map_err(|error| StoreError::opening(dir.path(), error.into()))?;
@@ -176,7 +178,8 @@ impl<C: Completion> Store<C> {
         } else {
             Arc::new(RecordCache::new(engine.clone(), settings.records_bytes).keeping_only(record::is_intact))
         };
-        start(cached, Some((Arc::new(dir), engine)), file, settings, identity, Box::new(probe))
+        let on_disk = OnDisk { directory: Arc::new(dir), engine, high_water_file: file, high_water };
+        start(cached, Some(on_disk), settings, identity, Box::new(probe))
     }
 
     /// Opens a store over an engine in memory. All data is lost with the engine.
@@ -190,14 +193,14 @@ impl<C: Completion> Store<C> {
         probe: impl SpaceProbe,
     ) -> Result<(Store<C>, Opened), StoreError> {
         settings.check()?;
-        start(Arc::new(engine), None, None, settings, identity, Box::new(probe))
+        start(Arc::new(engine), None, settings, identity, Box::new(probe))
     }
 }
 
 /// Makes each node's memtables up to a quarter smaller, depending on its id. All replicas of a partition get the same
 /// writes. With equal memtables they would all flush and merge tables at the same moments, and no quorum could avoid
 /// the busy ones.
-fn apart(memtable_bytes: u64, node: u128) -> u64 {
+fn staggered(memtable_bytes: u64, node: u128) -> u64 {
     memtable_bytes - memtable_bytes / 1024 * (xxh3_64(&node.to_be_bytes()) % 256)
 }
 
@@ -211,22 +214,28 @@ fn open_high_water(dir: &DataDir) -> Result<(HighWaterFile, Option<HighWater>), 
     })
 }
 
-type OnDisk = (Arc<DataDir>, FjallEngine);
-type HighWaterFound = (HighWaterFile, Option<HighWater>);
+/// What only a store on disk has.
+struct OnDisk {
+    directory: Arc<DataDir>,
+    engine: FjallEngine,
+    high_water_file: HighWaterFile,
+    /// What that file said at the opening.
+    high_water: Option<HighWater>,
+}
 
+/// Opens the core over the engine, and starts the threads.
 fn start<C: Completion>(
     engine: Arc<dyn Engine>,
     on_disk: Option<OnDisk>,
-    high_water: Option<HighWaterFound>,
     settings: Settings,
     identity: Identity,
     probe: Box<dyn SpaceProbe>,
 ) -> Result<(Store<C>, Opened), StoreError> {
-    let place = on_disk.as_ref().map_or_else(|| PathBuf::from("(memory)"), |(dir, _)| dir.path().to_path_buf());
-    let (file, facts) = match high_water {
-        Some((file, Some(state))) => (Some(file), OpenFacts::Found(state)),
-        Some((file, None)) => (Some(file), OpenFacts::Missing),
-        None => (None, OpenFacts::NothingKept),
+    let (location, facts) = match &on_disk {
+        Some(disk) => {
+            (disk.directory.path().to_path_buf(), disk.high_water.map_or(OpenFacts::Missing, OpenFacts::Found))
+        }
+        None => (PathBuf::from("(memory)"), OpenFacts::NothingKept),
     };
     let core_settings = CoreSettings {
         identity,
@@ -236,18 +245,20 @@ fn start<C: Completion>(
         leaf_notes: LEAF_NOTES,
     };
     let (mut core, opened) =
-        Core::try_open(engine, core_settings, facts).map_err(|error| StoreError::opening(&place, error))?;
-    if let Some((directory, _)) = &on_disk {
-        core.keep_history_in(Arc::new(HistoryFolder::new(directory.history_path())));
+        Core::try_open(engine, core_settings, facts).map_err(|error| StoreError::opening(&location, error))?;
+    let mut high_water = None;
+    let mut directory = None;
+    let mut fjall_engine = None;
+    if let Some(mut disk) = on_disk {
+        core.keep_history_in(Arc::new(HistoryFolder::new(disk.directory.history_path())));
+        // This removes the mark of a clean end. That has to be durable before the store takes any operation.
+        let written = disk.high_water_file.write(core.high_water()).and_then(|()| disk.high_water_file.sync());
+        written.map_err(|error| StoreError::unusable(&location, &error))?;
+        high_water = Some(Mutex::new(disk.high_water_file));
+        directory = Some(disk.directory);
+        fjall_engine = Some(disk.engine);
     }
-    let high_water = match file {
-        None => None,
-        Some(mut file) => {
-            let written = file.write(core.high_water()).and_then(|()| file.sync());
-            written.map_err(|error| StoreError::unusable(&place, &error))?;
-            Some(Mutex::new(file))
-        }
-    };
+
     let shared = Arc::new(Shared {
         live: core.live().clone(),
         settings,
@@ -262,48 +273,55 @@ fn start<C: Completion>(
         high_water,
         compaction: Default::default(),
         probe: Mutex::new(probe),
-        on_disk: on_disk.as_ref().map(|(_, engine)| engine.clone()),
+        on_disk: fjall_engine,
     });
-    let compactor = on_disk.map(|(directory, engine)| Compactor::new(shared.clone(), engine, directory));
-    let store = spawn(shared, compactor, core).map_err(|error| StoreError::unusable(&place, &error))?;
+    let store = spawn(shared, directory, core).map_err(|error| StoreError::unusable(&location, &error))?;
     Ok((store, opened))
 }
 
-fn spawn<C: Completion>(shared: Arc<Shared>, compactor: Option<Compactor>, core: Core) -> io::Result<Store<C>> {
+/// Starts all threads. `directory` is `None` for a store in memory.
+fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>, core: Core) -> io::Result<Store<C>> {
     let (ops, ops_rx) = bounded(shared.settings.queue_ops);
     let (reads, reads_rx) = bounded(shared.settings.queue_ops);
     let (unsynced, unsynced_rx) = bounded(BATCHES_WAITING_MAX);
     let named = |name: &str| std::thread::Builder::new().name(name.into());
-    let directory = compactor.as_ref().map(|compactor| compactor.directory.clone());
+    // It reads the engine's state, so it is made before any other thread can change that.
+    let on_disk = shared.on_disk.clone().zip(directory.clone());
+    let compactor = on_disk.map(|(engine, directory)| Compactor::new(shared.clone(), engine, directory));
+
     let writer = Writer {
         shared: shared.clone(),
         ops: ops_rx,
         unsynced,
         core,
-        health: Health::default(),
-        held: Held::default(),
+        health: DiskHealth::default(),
+        held: HeldOps::default(),
     };
     let writer = named("store-apply").spawn(move || writer.run())?;
     let syncer = named("store-sync").spawn({
         let shared = shared.clone();
         move || syncer::run(shared, unsynced_rx)
     })?;
+
     let (long, long_rx) = bounded(shared.settings.queue_ops);
     let mut readers = Vec::new();
     for _ in 0..shared.settings.read_threads {
         let reader =
-            Reader { shared: shared.clone(), requests: reads_rx.clone(), again: reads.clone(), long: long.clone() };
+            Reader { shared: shared.clone(), requests: reads_rx.clone(), requeue: reads.clone(), long: long.clone() };
         readers.push(named("store-read").spawn(|| reader.run())?);
     }
     let long_reader = named("store-read-long").spawn({
         let shared = shared.clone();
         move || reader::run_long(shared, long_rx)
     })?;
-    let compactor = compactor.map(|compactor| named("store-compact").spawn(|| compactor.run())).transpose()?;
-    let mut merging = Vec::from_iter(compactor);
-    for engine in std::iter::repeat_n(shared.on_disk.clone(), DRAINING_THREADS).flatten() {
-        let shared = shared.clone();
-        merging.push(named("store-drain").spawn(move || drain_levels(&shared, &engine))?);
+    let mut merging = Vec::new();
+    if let (Some(compactor), Some(engine)) = (compactor, &shared.on_disk) {
+        merging.push(named("store-compact").spawn(|| compactor.run())?);
+        for _ in 0..DRAINING_THREADS {
+            let shared = shared.clone();
+            let engine = engine.clone();
+            merging.push(named("store-drain").spawn(move || drain_levels(&shared, &engine))?);
+        }
     }
     let threads = Threads { writer, syncer, readers, long_reader, merging, _directory: directory };
     Ok(Store { shared, ops, reads, threads: Mutex::new(Some(threads)) })

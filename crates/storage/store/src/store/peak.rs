@@ -15,28 +15,33 @@ const REMEMBERED_BYTES: u64 = 8 << 20;
 pub(super) struct Peak {
     path: PathBuf,
     bytes: u64,
-    in_file: Option<u64>,
+    /// What the file says, if there is one.
+    stored_bytes: Option<u64>,
 }
 
 impl Peak {
     pub(super) fn load(directory: &Path) -> Peak {
         let path = directory.join("PEAK");
-        let in_file = read_small(&path).ok().and_then(|text| str::from_utf8(&text).ok()?.trim().parse().ok());
-        Peak { path, bytes: in_file.unwrap_or(0), in_file }
+        let stored_bytes = read_small(&path).ok().and_then(|text| str::from_utf8(&text).ok()?.trim().parse().ok());
+        Peak { path, bytes: stored_bytes.unwrap_or(0), stored_bytes }
     }
 
-    /// How far a store of this size is below the peak.
-    pub(super) fn above(&mut self, live: u64) -> u64 {
-        self.bytes = self.bytes.max(live);
-        let wanted = Some(self.bytes).filter(|peak| peak - live >= REMEMBERED_BYTES);
-        let store = || match wanted {
-            Some(peak) => write_atomically(&self.path, format!("{peak}\n").as_bytes(), Readers::All),
-            None => std::fs::remove_file(&self.path),
-        };
-        if wanted != self.in_file && store().is_ok() {
-            self.in_file = wanted;
+    /// Takes the present size of the store, and returns how far that is below the peak.
+    pub(super) fn update(&mut self, live_bytes: u64) -> u64 {
+        self.bytes = self.bytes.max(live_bytes);
+        let below_peak = self.bytes - live_bytes;
+        let to_store = (below_peak >= REMEMBERED_BYTES).then_some(self.bytes);
+        if to_store != self.stored_bytes {
+            let result = match to_store {
+                Some(peak) => write_atomically(&self.path, format!("{peak}\n").as_bytes(), Readers::All),
+                None => std::fs::remove_file(&self.path),
+            };
+            // After a failure, the next call tries again.
+            if result.is_ok() {
+                self.stored_bytes = to_store;
+            }
         }
-        self.bytes - live
+        below_peak
     }
 
     /// A compaction has removed this much.

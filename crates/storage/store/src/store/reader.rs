@@ -4,7 +4,7 @@
 //! helpers while reads are slow and requests wait.
 //!
 //! A request that meets many deleted keys moves to one further thread, so that it holds up no others. That thread
-//! works on its requests in turns, and remembers where the deleted keys are ([`Effort`]).
+//! works on its requests in rotation, and remembers where the deleted keys are ([`ReadEffort`]).
 
 use std::{
     collections::VecDeque,
@@ -15,11 +15,11 @@ use std::{
     time::Duration,
 };
 
-use dynamo_engine::Effort;
+use dynamo_engine::ReadEffort;
 use flume::{Receiver, Sender};
 
 use super::{Completion, OpOutcome, Read, ReadRequest, Shared};
-use crate::{error::StoreError, reads::answer};
+use crate::{error::StoreError, reads::serve};
 
 /// The helpers of one reading thread.
 const HELPERS_MAX: usize = 7;
@@ -31,18 +31,19 @@ const ATTEMPTS_MAX: usize = 10_000;
 pub(super) struct Reader<C> {
     pub shared: Arc<Shared>,
     pub requests: Receiver<ReadRequest<C>>,
-    /// The other end of `requests`. A helper hands back the order to close.
-    pub again: Sender<ReadRequest<C>>,
+    /// The other end of `requests`. There is one `Close` for each reading thread, so a helper puts it back.
+    pub requeue: Sender<ReadRequest<C>>,
+    /// The queue of the thread for long reads.
     pub long: Sender<(Read, C)>,
 }
 
 impl<C: Completion> Reader<C> {
-    /// Answers requests from the engine. On the runtime's threads instead, reads alone gained 4 percent, and half
-    /// reads lost 12: these threads then wait for the engine's locks and files.
+    /// Serves requests until the store is closed. This is not left to the runtime's threads, which would then wait for
+    /// the engine's locks and files. Measured, that costs 12 percent if half of the requests are writes.
     pub(super) fn run(self) {
         let helpers = AtomicUsize::new(0);
         std::thread::scope(|scope| {
-            while self.requests.recv().is_ok_and(|request| self.answer(request)) {
+            while self.requests.recv().is_ok_and(|request| self.handle(request)) {
                 let is_behind = self.shared.live.engine.is_cold() && !self.requests.is_empty();
                 if is_behind && helpers.load(Ordering::Relaxed) < HELPERS_MAX {
                     helpers.fetch_add(1, Ordering::Relaxed);
@@ -62,18 +63,18 @@ impl<C: Completion> Reader<C> {
         while self.shared.live.engine.is_cold()
             && let Ok(request) = self.requests.recv_timeout(HELPER_IDLE)
         {
-            if !self.answer(request) {
-                let _ = self.again.send(ReadRequest::Close);
+            if !self.handle(request) {
+                let _ = self.requeue.send(ReadRequest::Close);
                 return;
             }
         }
     }
 
     /// Returns false if the store is being closed.
-    fn answer(&self, request: ReadRequest<C>) -> bool {
+    fn handle(&self, request: ReadRequest<C>) -> bool {
         let shared = &*self.shared;
         match request {
-            ReadRequest::Read(read, completion) => match Effort::Short.attempt(|| read_now(shared, &read)) {
+            ReadRequest::Read(read, completion) => match ReadEffort::Short.attempt(|| read_now(shared, &read)) {
                 Some(result) => completion.done(result),
                 None => {
                     shared.live.counters.long_reads.fetch_add(1, Ordering::Relaxed);
@@ -84,7 +85,9 @@ impl<C: Completion> Reader<C> {
                 }
             },
             ReadRequest::Prefetch(storage_keys) => {
-                storage_keys.iter().for_each(|storage_key| shared.live.engine.read_ahead(storage_key))
+                for storage_key in &storage_keys {
+                    shared.live.engine.read_ahead(storage_key);
+                }
             }
             ReadRequest::Probe(probe) => drop(probe),
             ReadRequest::Close => return false,
@@ -93,23 +96,35 @@ impl<C: Completion> Reader<C> {
     }
 }
 
-/// Ends when all other reading threads have ended, and their requests are answered.
+/// The thread for long reads. It makes one attempt at each request in turn, and ends when all other reading threads
+/// have ended and their requests are served.
 pub(super) fn run_long<C: Completion>(shared: Arc<Shared>, requests: Receiver<(Read, C)>) {
+    let new = |(read, completion)| LongRead { read, completion, attempt: 1 };
     let mut begun = VecDeque::new();
     loop {
         let room = shared.settings.queue_ops.saturating_sub(begun.len());
-        begun.extend(requests.try_iter().take(room).map(|request| (request, 1)));
-        let Some(((read, completion), attempt)) = begun.pop_front().or_else(|| Some((requests.recv().ok()?, 1))) else {
-            return;
-        };
-        let response = || read_now(&shared, &read);
-        match if attempt < ATTEMPTS_MAX { Effort::Long.attempt(response) } else { Some(response()) } {
-            Some(result) => completion.done(result),
-            None => begun.push_back(((read, completion), attempt + 1)),
+        begun.extend(requests.try_iter().take(room).map(new));
+        let Some(mut long_read) = begun.pop_front().or_else(|| requests.recv().ok().map(new)) else { return };
+
+        let read = || read_now(&shared, &long_read.read);
+        let result = if long_read.attempt < ATTEMPTS_MAX { ReadEffort::Long.attempt(read) } else { Some(read()) };
+        match result {
+            Some(result) => long_read.completion.done(result),
+            None => {
+                long_read.attempt += 1;
+                begun.push_back(long_read);
+            }
         }
     }
 }
 
+struct LongRead<C> {
+    read: Read,
+    completion: C,
+    /// The number of the next attempt.
+    attempt: usize,
+}
+
 fn read_now(shared: &Shared, read: &Read) -> Result<OpOutcome, StoreError> {
-    answer(&*shared.live.engine, &shared.live, read)
+    serve(&*shared.live.engine, &shared.live, read)
 }

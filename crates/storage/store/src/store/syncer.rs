@@ -22,20 +22,20 @@ pub(super) type Unsynced<C> = Vec<(C, OpOutcome)>;
 pub(super) const BATCHES_WAITING_MAX: usize = 64;
 
 pub(super) fn run<C: Completion>(shared: Arc<Shared>, batches: Receiver<Unsynced<C>>) {
-    let background = shared.settings.durability.background();
-    let mut last = Instant::now();
+    let interval = shared.settings.durability.background();
+    let mut last_round = Instant::now();
     loop {
-        let received = batches.recv_deadline(last + background);
+        let received = batches.recv_deadline(last_round + interval);
         let ended = matches!(received, Err(RecvTimeoutError::Disconnected));
         let mut waiting = received.unwrap_or_default();
         while let Ok(more) = batches.try_recv() {
             waiting.extend(more);
         }
-        let behind = shared.live.counters.commits() > shared.live.counters.synced();
-        if !waiting.is_empty() || behind {
+        let has_unsynced_commits = shared.live.counters.commits() > shared.live.counters.synced();
+        if !waiting.is_empty() || has_unsynced_commits {
             sync_all(&shared, waiting);
         }
-        last = Instant::now();
+        last_round = Instant::now();
         if ended {
             return;
         }
@@ -76,7 +76,7 @@ impl Shared {
     /// Two calls at the same time may count as one, which is good enough for an estimate.
     fn sync_took(&self, time: Duration) {
         let took = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        self.sync_us.store(nearer(self.sync_us(), took), Ordering::Relaxed);
+        self.sync_us.store(next_median_estimate(self.sync_us(), took), Ordering::Relaxed);
     }
 
     pub(super) fn update_high_water(&self, change: impl FnOnce(&mut HighWater)) {
@@ -94,19 +94,20 @@ impl Shared {
 
 /// Moves an estimate of the median by one step. The mean would not do: a sync behind a table that is being written may
 /// take fifty times as long as the others. A fast disk would then count as slow for some time.
-fn nearer(estimate: u64, took: u64) -> u64 {
+fn next_median_estimate(estimate: u64, took: u64) -> u64 {
     let step = estimate / 8 + 1;
     took.clamp(estimate.saturating_sub(step), estimate + step)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::nearer;
+    use super::next_median_estimate;
 
     #[test]
     fn the_estimate_of_a_sync_is_near_the_median_whatever_the_slowest_take() {
-        let after =
-            |syncs: usize, took: fn(usize) -> u64| (0..syncs).fold(0, |estimate, at| nearer(estimate, took(at)));
+        let after = |syncs: usize, took: fn(usize) -> u64| {
+            (0..syncs).fold(0, |estimate, at| next_median_estimate(estimate, took(at)))
+        };
         let quick = after(1000, |at| if at % 10 == 9 { 60_000 } else { 300 + at as u64 % 5 * 100 });
         assert!((300..=900).contains(&quick), "{quick} us");
         assert_eq!(after(100, |_| 8_000), 8_000, "a slow disk is soon known for one");

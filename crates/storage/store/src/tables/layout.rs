@@ -20,6 +20,7 @@ use dynamo_item::{
 };
 use dynamo_ring::{Partition, ring_config::TABLE_PARTITIONS_MAX};
 
+/// Where the table, the hash and the partition key begin.
 const TABLE_AT: usize = 5;
 pub(crate) const HASH_AT: usize = TABLE_AT + 8;
 const KEY_AT: usize = HASH_AT + 2;
@@ -81,11 +82,22 @@ pub(crate) fn key_of(storage_key: &Bytes) -> Option<Key> {
     let sort_key_at = sort_key_at(storage_key)?;
     let mut partition_key = storage_key.slice(KEY_AT..sort_key_at - 2);
     if partition_key.contains(&0) {
-        let mut before = 1;
-        partition_key =
-            partition_key.iter().copied().filter(|byte| std::mem::replace(&mut before, *byte) != 0).collect();
+        partition_key = unescape(&partition_key);
     }
     Some(Key { partition_key, sort_key: storage_key.slice(sort_key_at..) })
+}
+
+/// Drops the byte that follows each zero.
+fn unescape(escaped: &[u8]) -> Bytes {
+    let mut unescaped = Vec::with_capacity(escaped.len());
+    let mut follows_zero = false;
+    for &byte in escaped {
+        if !follows_zero {
+            unescaped.push(byte);
+        }
+        follows_zero = byte == 0;
+    }
+    unescaped.into()
 }
 
 /// The key and the value of an item's entry in an index.
@@ -96,5 +108,6 @@ pub(crate) fn index_entry(storage_key: &[u8], key: &IndexKey) -> Option<(Bytes, 
 
 /// The key of a cursor. `None` if [`cursor_of`] does not make these bytes.
 pub fn key_at(cursor: &[u8]) -> Option<Key> {
+    // A cursor is a storage key without its partition and table.
     key_of(&[&[0; HASH_AT], cursor].concat().into()).filter(|key| cursor_of(key) == *cursor)
 }

@@ -5,9 +5,17 @@
 //! does not fit its [`ReplicaState`]. The protocol can't check that alone, because an earlier operation in the queue
 //! may fail. Every operation is done only when it is durable, whatever the store's durability is.
 //!
-//! `layout` has the keys, `state` the book-keeping, `query` the reads of clients, and `compare` those of the protocol.
-//! `quarantine` keeps items that a replica had to give up, `undo` the records from before a catch-up, and `history` the
-//! keys of the latest changes. The operations are planned in `plan::tables`.
+//! | module | what it has |
+//! | --- | --- |
+//! | `layout`, `item_record` | the keys and the records of items |
+//! | `state` | each partition's log positions and counts |
+//! | `query` | the reads of clients |
+//! | `compare`, `scrub` | the reads of the protocol |
+//! | `quarantine` | the items that a replica had to give up |
+//! | `undo` | the records from before a catch-up |
+//! | `history` | the keys of the latest changes |
+//!
+//! The operations are planned in `plan::tables`.
 
 mod compare;
 pub(crate) mod history;
@@ -15,6 +23,7 @@ mod item_record;
 pub(crate) mod layout;
 pub(crate) mod quarantine;
 mod query;
+mod scrub;
 pub(crate) mod state;
 pub(crate) mod undo;
 
@@ -205,7 +214,7 @@ pub enum ScrubFrom {
     Start,
     /// Behind this storage key.
     After(Bytes),
-    /// At a place that this random number chooses.
+    /// At a key that this random number chooses.
     Anywhere(u64),
     /// The same, in the rest of this storage key's partition key.
     RandomSeek(Bytes, u64),
@@ -228,11 +237,11 @@ struct_codec!(Difference { changes, unmatched, reached });
 pub struct TableOutcome {
     /// The state after an operation. After a read, a state that is at least as new as everything that was read.
     pub state: ReplicaState,
-    /// What else there is to say.
+    /// The rest of the result.
     pub detail: Detail,
 }
 
-/// The part of a [`TableOutcome`] that depends on what was asked.
+/// The part of a [`TableOutcome`] that depends on the operation or the read.
 #[derive(Clone, Debug)]
 pub enum Detail {
     /// The operation is done.
@@ -308,23 +317,27 @@ impl Change {
     /// If it sets the head of a log: the log, and its last position.
     pub fn log_head(&self) -> Option<(TableId, u64)> {
         let table = layout::table_of(&self.storage_key).filter(|table| table.is_log())?;
-        let (record, _) = self.record.clone().filter(|_| layout::key_of(&self.storage_key) == Some(log::HEAD))?;
-        Some((table, Item::from_record(record).and_then(log::decode::<log::Head>).ok()?.last))
+        if layout::key_of(&self.storage_key) != Some(log::HEAD) {
+            return None;
+        }
+        let (body, _) = self.record.clone()?;
+        let head = Item::from_record(body).and_then(log::decode::<log::Head>).ok()?;
+        Some((table, head.last))
     }
 
     fn is_of_lock(&self) -> bool {
         layout::table_of(&self.storage_key).is_some_and(TableId::is_locks)
     }
 
+    /// Whether it stores the lock of a put, which holds the item's new value.
     fn locks_a_value(&self) -> bool {
-        let record = self.record.as_ref().filter(|_| self.is_of_lock());
-        let lock = record.and_then(|(record, _)| Item::from_record(record.clone()).and_then(log::decode).ok());
-        matches!(lock, Some(Lock { pending: Pending::Put { .. }, .. }))
-    }
-
-    /// Whether it stores a record, in a table that is not exempt.
-    fn adds_data(&self, is_exempt: fn(TableId) -> bool) -> bool {
-        self.record.is_some() && !layout::table_of(&self.storage_key).is_some_and(is_exempt)
+        match &self.record {
+            Some((body, _)) if self.is_of_lock() => {
+                let lock = Item::from_record(body.clone()).and_then(log::decode);
+                matches!(lock, Ok(Lock { pending: Pending::Put { .. }, .. }))
+            }
+            _ => false,
+        }
     }
 }
 
@@ -337,29 +350,15 @@ impl TableOp {
         }
     }
 
-    /// A follower takes each deletion that its leader has begun, because some reads wait until it is chosen.
+    /// The room that the operation needs. A follower takes each deletion that its leader has begun, because some reads
+    /// wait until it is chosen.
     pub(crate) fn needs(&self) -> Room {
-        let adds = |changes: &[Change], is_exempt| changes.iter().any(|change| change.adds_data(is_exempt));
         match self {
             TableOp::Write { uses_reserve: true, .. } | TableOp::Purge { .. } => Room::Deletions,
             TableOp::Write { .. } => Room::Everything,
-            // A deletion from a table with global indexes adds to its log, and then to the indexes' positions.
-            TableOp::Append { changes, .. } if adds(changes, TableId::is_metadata) => {
-                // An unlock stores only what its lock had.
-                let unlocks = changes.iter().any(|change| change.is_of_lock() && change.record.is_none());
-                if adds(changes, TableId::is_derived) && !unlocks || changes.iter().any(Change::locks_a_value) {
-                    Room::Everything
-                } else {
-                    Room::Deletions
-                }
-            }
-            TableOp::Copy { changes, urgent, .. } if adds(changes, TableId::is_metadata) => {
-                if *urgent {
-                    Room::Deletions
-                } else {
-                    Room::Everything
-                }
-            }
+            TableOp::Append { changes, .. } => room_for_append(changes),
+            TableOp::Copy { changes, urgent: true, .. } if adds_data(changes, TableId::is_metadata) => Room::Deletions,
+            TableOp::Copy { changes, .. } if adds_data(changes, TableId::is_metadata) => Room::Everything,
             // Even a deletion adds data here: its undo record.
             TableOp::Copy { undo: true, .. } => Room::Deletions,
             _ => Room::BookKeeping,
@@ -367,11 +366,37 @@ impl TableOp {
     }
 }
 
+/// Whether a change stores a record, in a table that is not exempt.
+fn adds_data(changes: &[Change], is_exempt: fn(TableId) -> bool) -> bool {
+    changes
+        .iter()
+        .any(|change| change.record.is_some() && !layout::table_of(&change.storage_key).is_some_and(is_exempt))
+}
+
+fn room_for_append(changes: &[Change]) -> Room {
+    if !adds_data(changes, TableId::is_metadata) {
+        return Room::BookKeeping;
+    }
+    // A deletion from a table with global indexes adds to its log, and then to the indexes' positions.
+    let adds_items = adds_data(changes, TableId::is_derived);
+    // An unlock stores only what its lock had.
+    let unlocks = changes.iter().any(|change| change.is_of_lock() && change.record.is_none());
+    if (adds_items && !unlocks) || changes.iter().any(Change::locks_a_value) {
+        Room::Everything
+    } else {
+        Room::Deletions
+    }
+}
+
 /// Why an operation or a read ends early.
 pub(crate) enum Failure {
+    /// The store has failed, or has refused the operation.
     Store(StoreError),
+    /// See [`Detail::OutOfOrder`].
     OutOfOrder,
+    /// The record under this storage key is damaged.
     Damaged(Bytes),
+    /// The client's request is refused.
     Refused(Error),
 }
 
@@ -393,7 +418,7 @@ impl From<Error> for Failure {
     }
 }
 
-pub(crate) fn checked(storage_key: &Bytes, stored: Bytes) -> Result<ItemRecord, Failure> {
+pub(crate) fn decode_item(storage_key: &Bytes, stored: Bytes) -> Result<ItemRecord, Failure> {
     ItemRecord::decode(storage_key, stored).map_err(|_| Failure::Damaged(storage_key.clone()))
 }
 
@@ -413,13 +438,13 @@ pub(crate) fn outcome(
     Ok(TableOutcome { state: live.tables.state(partition), detail })
 }
 
-pub(crate) fn answer(
+pub(crate) fn serve(
     engine: &dyn Reading,
     live: &Live,
     partition: u16,
     read: &TableRead,
 ) -> Result<TableOutcome, StoreError> {
-    let reader = compare::Reader { engine, live, partition };
+    let reader = compare::PartitionReader { engine, live, partition };
     let result = match read {
         TableRead::Serve(request) => served(live, request, query::serve_unless_locked(engine, live, request)),
         TableRead::Emptiness { table, run } => Ok(Detail::Empty(live.tables.empty(*table, *run))),
@@ -436,16 +461,24 @@ pub(crate) fn answer(
 }
 
 /// Answers without waiting, if the response is in memory.
-pub(crate) fn at_hand(live: &Live, partition: u16, read: &TableRead) -> Option<Result<TableOutcome, StoreError>> {
-    let TableRead::Serve(request) = read else {
-        return matches!(read, TableRead::Emptiness { .. }).then(|| answer(&*live.engine, live, partition, read));
+pub(crate) fn serve_from_memory(
+    live: &Live,
+    partition: u16,
+    read: &TableRead,
+) -> Option<Result<TableOutcome, StoreError>> {
+    let request = match read {
+        TableRead::Serve(request) => request,
+        TableRead::Emptiness { .. } => return Some(serve(&*live.engine, live, partition, read)),
+        _ => return None,
     };
+    if live.tables.may_block(request) {
+        return None;
+    }
     let response = match &request.action {
-        _ if live.tables.may_block(request) => return None,
         Action::Get(key) => {
             let storage_key = layout::storage_key(partition, request.table, key);
             let record =
-                ItemRecord::decode_unverified(&storage_key, live.engine.at_hand(Space::Data, &storage_key)?).ok()?;
+                ItemRecord::decode_unverified(&storage_key, live.engine.cached(Space::Data, &storage_key)?).ok()?;
             Ok(Response::Item(Some(Item::from_record(record.body).ok()?)))
         }
         Action::Count | Action::CountAll => query::serve(&*live.engine, live, request),

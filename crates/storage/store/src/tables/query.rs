@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_engine::{Page, Reading, Scan, Space};
 use dynamo_item::{Action, Error, Item, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, transaction::Locked};
 
-use super::{Failure, checked, layout};
+use super::{Failure, decode_item, layout};
 use crate::live::Live;
 
 /// Entries of an index to read at a time.
@@ -21,7 +21,7 @@ pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Res
                 Some(index) => by_index(&*live.engine.snapshot()?, &collection, index, query),
                 None => {
                     let (limit, bytes_max) = bounds(query.size);
-                    items_of(Range::new(Space::Data, collection, query).next(engine, limit, bytes_max)?)
+                    items_of(QueryRange::new(Space::Data, collection, query).next_page(engine, limit, bytes_max)?)
                 }
             }
         }
@@ -43,16 +43,21 @@ pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Res
 
 /// As [`serve`], but a consistent read looks for locks first. It is blocked by those that may change an item.
 pub(super) fn serve_unless_locked(engine: &dyn Reading, live: &Live, request: &Request) -> Result<Response, Failure> {
-    let Some(action) = live.tables.may_block(request).then(|| request.action.for_locks()).flatten() else {
-        return serve(engine, live, request);
-    };
-    // The cache of records may still have an item whose lock has just left the engine.
+    let action_on_locks = if live.tables.may_block(request) { request.action.for_locks() } else { None };
+    let Some(action) = action_on_locks else { return serve(engine, live, request) };
+
+    // Both reads use one snapshot. The cache of records may still have an item whose lock has just left the engine.
     let view = &*live.engine.snapshot()?;
-    if let Response::Page { items, end } =
-        serve(view, live, &Request { table: request.table.locks(), action, ..*request })?
-    {
-        let found = items.into_iter().map(|(key, record)| Locked::of(key, record)).collect::<Result<Vec<_>, _>>()?;
-        let locks: Vec<_> = found.into_iter().filter_map(|(lock, changes)| changes.then_some(lock)).collect();
+    let locks_request = Request { table: request.table.locks(), action, ..*request };
+    if let Response::Page { items, end } = serve(view, live, &locks_request)? {
+        let mut locks = Vec::new();
+        for (key, item) in items {
+            let (lock, may_change_item) = Locked::of(key, item)?;
+            if may_change_item {
+                locks.push(lock);
+            }
+        }
+        // If the page has not all locks, one of the others may block the read.
         if !locks.is_empty() || !end {
             return Ok(Response::Blocked { locks, is_all: end });
         }
@@ -60,6 +65,7 @@ pub(super) fn serve_unless_locked(engine: &dyn Reading, live: &Live, request: &R
     serve(view, live, request)
 }
 
+/// The most items and bytes in a page.
 fn bounds(size: PageSize) -> (usize, usize) {
     (size.items.max(1) as usize, size.bytes.clamp(1, PAGE_BYTES_MAX) as usize)
 }
@@ -69,7 +75,7 @@ fn get(engine: &dyn Reading, storage_key: &Bytes) -> Result<Option<Item>, Failur
 }
 
 fn item_of(storage_key: &Bytes, stored: Bytes) -> Result<Item, Failure> {
-    Ok(Item::from_record(checked(storage_key, stored)?.body)?)
+    Ok(Item::from_record(decode_item(storage_key, stored)?.body)?)
 }
 
 fn items_of(page: Page) -> Result<Response, Failure> {
@@ -81,13 +87,14 @@ fn items_of(page: Page) -> Result<Response, Failure> {
     Ok(Response::Page { items, end: page.end })
 }
 
+/// Serves a query of a local index: reads its entries in order, and the item of each.
 fn by_index(view: &dyn Reading, collection: &[u8], index: u8, query: &Query) -> Result<Response, Failure> {
     let (limit, bytes_max) = bounds(query.size);
-    let mut range = Range::new(Space::Indexes, [collection, &[index]].concat().into(), query);
+    let mut range = QueryRange::new(Space::Indexes, [collection, &[index]].concat().into(), query);
     let mut items = Vec::new();
     let mut bytes = 0;
     loop {
-        let page = range.next(view, INDEX_PAGE.min(limit + 1), usize::MAX)?;
+        let page = range.next_page(view, INDEX_PAGE.min(limit + 1), usize::MAX)?;
         for (entry, sort_key) in page.entries {
             if items.len() >= limit || bytes >= bytes_max {
                 return Ok(Response::Page { items, end: false });
@@ -95,8 +102,8 @@ fn by_index(view: &dyn Reading, collection: &[u8], index: u8, query: &Query) -> 
             let storage_key = Bytes::from([collection, &sort_key].concat());
             let order = &entry[collection.len() + 1..];
             // The entries of a damaged record stay behind when it is replaced.
-            let listed = |item: &Item| item.index_keys.iter().any(|key| key.index == index && key.order == order);
-            if let Some(item) = get(view, &storage_key)?.filter(listed) {
+            let has_entry = |item: &Item| item.index_keys.iter().any(|key| key.index == index && key.order == order);
+            if let Some(item) = get(view, &storage_key)?.filter(has_entry) {
                 bytes += storage_key.len() + item.value.len();
                 items.push((Key { partition_key: query.partition_key.clone(), sort_key }, item));
             }
@@ -108,7 +115,7 @@ fn by_index(view: &dyn Reading, collection: &[u8], index: u8, query: &Query) -> 
 }
 
 /// What is left of a query's range of keys.
-struct Range {
+struct QueryRange {
     space: Space,
     prefix: Bytes,
     from: Bytes,
@@ -116,22 +123,22 @@ struct Range {
     backward: bool,
 }
 
-impl Range {
-    fn new(space: Space, prefix: Bytes, query: &Query) -> Range {
+impl QueryRange {
+    fn new(space: Space, prefix: Bytes, query: &Query) -> QueryRange {
         let key = |bound: &Bytes| Bytes::from([&prefix[..], bound].concat());
         let from = key(&query.from);
         let until = query.until.as_ref().map(key);
-        Range { space, prefix, from, until, backward: query.backward }
+        QueryRange { space, prefix, from, until, backward: query.backward }
     }
 
-    fn next(&mut self, engine: &dyn Reading, limit: usize, bytes_max: usize) -> Result<Page, Failure> {
+    fn next_page(&mut self, engine: &dyn Reading, limit: usize, bytes_max: usize) -> Result<Page, Failure> {
         let space = self.space;
         let until = self.until.as_deref();
         let scan = Scan { space, prefix: &self.prefix, after: None, until, limit, bytes_max };
         let page = engine.range(scan, &self.from, self.backward)?;
-        match page.entries.last().filter(|_| !page.end) {
-            Some((last, _)) if self.backward => self.until = Some(last.clone()),
-            Some((last, _)) => self.from = [last, &[0][..]].concat().into(),
+        match page.resume_after() {
+            Some(last) if self.backward => self.until = Some(last.clone()),
+            Some(last) => self.from = [last, &[0][..]].concat().into(),
             None => {}
         }
         Ok(page)

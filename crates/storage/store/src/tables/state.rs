@@ -21,6 +21,8 @@ use crate::per_partition::PerPartition;
 
 /// Followed by the partition for its state, and also by a table for that table's count.
 const PREFIX: &[u8] = b"tables/";
+/// The length of a stored state with its checksum. A count is shorter.
+const ENTRY_BYTES_MAX: usize = 81;
 
 /// What a disk has of one partition's tables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,20 +66,23 @@ pub(crate) struct PartitionTables {
     pub unlocked_in: Option<u64>,
 }
 
-pub(crate) struct TableStates(PerPartition<Mutex<PartitionTables>>, AtomicU64);
+pub(crate) struct TableStates {
+    by_partition: PerPartition<Mutex<PartitionTables>>,
+    committed_batches: AtomicU64,
+}
 
 impl TableStates {
     pub fn new() -> TableStates {
-        TableStates(PerPartition::new(), AtomicU64::new(0))
+        TableStates { by_partition: PerPartition::new(), committed_batches: AtomicU64::new(0) }
     }
 
     /// The number of the batch that readers can't see yet.
     pub fn batch(&self) -> u64 {
-        self.1.load(Ordering::Acquire)
+        self.committed_batches.load(Ordering::Acquire)
     }
 
     pub fn on_committed(&self) {
-        self.1.fetch_add(1, Ordering::AcqRel);
+        self.committed_batches.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Whether a read has to look for locks. The counts lose a lock before a reader can see the unlocked item.
@@ -91,7 +96,7 @@ impl TableStates {
 
     /// Never hold the lock during I/O.
     pub fn lock(&self, partition: u16) -> MutexGuard<'_, PartitionTables> {
-        self.0.get_or(Partition(partition), Mutex::default).lock()
+        self.by_partition.get_or(Partition(partition), Mutex::default).lock()
     }
 
     pub fn state(&self, partition: u16) -> ReplicaState {
@@ -100,7 +105,7 @@ impl TableStates {
 
     /// The partitions that have any state.
     pub fn all(&self) -> Vec<(u16, ReplicaState)> {
-        let states = self.0.iter().map(|(partition, tables)| (partition.0, tables.lock().state));
+        let states = self.by_partition.iter().map(|(partition, tables)| (partition.0, tables.lock().state));
         states.filter(|(_, state)| *state != ReplicaState::default()).collect()
     }
 
@@ -111,39 +116,44 @@ impl TableStates {
 
     /// See [`Detail::Empty`](super::Detail::Empty).
     pub fn empty(&self, table: TableId, run: PartitionRun) -> Vec<(u16, LogPosition)> {
+        // The table counts as empty only if its locks and its drop marker are, too.
         let locks = table.is_dynamodb().then(|| table.locks());
-        let kinds = [Some(table), locks, table.marks().is_none().then(|| table.drop_marker())];
+        let drop_marker = table.marks().is_none().then(|| table.drop_marker());
+        let related = [Some(table), locks, drop_marker];
         let empty = |partition| {
-            let PartitionTables { state, counts, .. } = &*self.0.get(Partition(partition))?.lock();
-            let has_any = kinds.iter().flatten().any(|kind| counts.contains_key(kind));
+            let PartitionTables { state, counts, .. } = &*self.by_partition.get(Partition(partition))?.lock();
+            let has_any = related.iter().flatten().any(|table| counts.contains_key(table));
             (state.complete == state.applied && !has_any).then_some((partition, state.applied))
         };
         run.iter().filter_map(empty).collect()
     }
 
     pub fn stop_leading(&self) {
-        self.0.iter().for_each(|(_, tables)| tables.lock().state.leading = false);
+        for (_, tables) in self.by_partition.iter() {
+            tables.lock().state.leading = false;
+        }
     }
 
     /// Replaces everything by what the engine has.
     pub fn load(&self, engine: &dyn Reading) -> Result<(), EngineError> {
-        let limit = usize::MAX;
-        let bytes_max = usize::MAX;
-        let all = Scan { space: Space::Meta, prefix: PREFIX, after: None, until: None, limit, bytes_max };
+        // A partition of which the engine has nothing is reset.
         let mut found: BTreeMap<u16, PartitionTables> =
-            self.0.iter().map(|(partition, _)| (partition.0, PartitionTables::default())).collect();
-        for (key, value) in engine.scan(all)?.entries {
+            self.by_partition.iter().map(|(partition, _)| (partition.0, PartitionTables::default())).collect();
+        for (key, value) in engine.scan(Scan::all(Space::Meta, PREFIX))?.entries {
             read_entry(key.slice(PREFIX.len()..), value, &mut found)
                 .ok_or_else(|| EngineError::Damaged("the stored state of the tables is damaged".into()))?;
         }
         for partition in undo::partitions(engine)? {
             found.entry(partition).or_default().state.has_undo = true;
         }
-        found.into_iter().for_each(|(partition, tables)| *self.lock(partition) = tables);
+        for (partition, tables) in found {
+            *self.lock(partition) = tables;
+        }
         Ok(())
     }
 }
 
+/// Adds a stored state or count to `found`. `None` if it is damaged.
 fn read_entry(mut key: Bytes, mut value: Bytes, found: &mut BTreeMap<u16, PartitionTables>) -> Option<()> {
     let tables = found.entry(u16::take(&mut key)?).or_default();
     let check = value.split_off(value.len().checked_sub(8)?);
@@ -159,18 +169,21 @@ fn read_entry(mut key: Bytes, mut value: Bytes, found: &mut BTreeMap<u16, Partit
     Some(())
 }
 
+/// The key and the value under which a partition's state is stored.
 pub(crate) fn state_entry(partition: u16, state: &ReplicaState) -> (Bytes, Option<Bytes>) {
     let value = with_check(&((state.promised, state.incarnation), (state.complete, state.applied)));
     ([PREFIX, &partition.to_be_bytes()].concat().into(), Some(value))
 }
 
+/// The same for a table's count. That of an empty table is removed.
 pub(crate) fn count_entry(partition: u16, table: TableId, count: Count) -> (Bytes, Option<Bytes>) {
     let key = [PREFIX, &partition.to_be_bytes(), &table.0.to_be_bytes()].concat();
     (key.into(), (count.items > 0).then(|| with_check(&count)))
 }
 
+/// Encodes a value, and appends its checksum.
 fn with_check(value: &impl Codec) -> Bytes {
-    let mut out = Vec::with_capacity(81);
+    let mut out = Vec::with_capacity(ENTRY_BYTES_MAX);
     value.put(&mut out);
     xxh3_64(&out).put(&mut out);
     out.into()

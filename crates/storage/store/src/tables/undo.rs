@@ -43,11 +43,9 @@ pub(crate) fn change_back(storage_key: Bytes, saved: Bytes) -> Change {
 pub(super) fn partitions(engine: &dyn Reading) -> Result<Vec<u16>, EngineError> {
     let mut found = Vec::new();
     loop {
-        // No log position begins with these bytes.
-        let behind = found.last().map(|last| [&all_of(*last)[..], &[0xff; 25]].concat());
-        let space = Space::Meta;
-        let after = behind.as_deref();
-        let page = engine.scan(Scan { space, prefix: PREFIX, after, until: None, limit: 1, bytes_max: usize::MAX })?;
+        // Skips the rest of the last partition. No log position begins with these bytes.
+        let after = found.last().map(|last| [&all_of(*last)[..], &[0xff; 25]].concat());
+        let page = engine.scan(Scan { after: after.as_deref(), limit: 1, ..Scan::all(Space::Meta, PREFIX) })?;
         match page.entries.first().and_then(|(key, _)| u16::take(&mut key.slice(PREFIX.len()..))) {
             Some(partition) if found.last() < Some(&partition) => found.push(partition),
             _ => return Ok(found),

@@ -14,7 +14,7 @@ use crate::{
     record::{Head, RecordError},
 };
 
-/// The key that marks the stored leaves as valid. Its value is the shape and the number of places for notes for which
+/// The key that marks the stored leaves as valid. Its value is the shape and the number of slots for notes for which
 /// they were stored. Without it, stored leaves do not count.
 pub(crate) const MARK_KEY: &[u8] = b"store/trees";
 /// Entries and bytes to read at a time. Records come with their values, though only their heads are needed.
@@ -32,18 +32,18 @@ pub(crate) struct Loaded {
     /// The notes that were found.
     pub notes: Notes,
     /// True if the stored leaves are marked as valid, and all notes are there.
-    pub marked: bool,
+    pub is_complete: bool,
 }
 
 /// Reads all leaves.
-pub(crate) fn load(engine: &dyn Reading, shape: Shape, places: u16) -> Result<Loaded, EngineError> {
+pub(crate) fn load(engine: &dyn Reading, shape: Shape, slots: u16) -> Result<Loaded, EngineError> {
     let mut loaded =
-        Loaded { trees: BTreeMap::new(), damaged: BTreeSet::new(), notes: Notes::new(places), marked: false };
-    if engine.get(Space::Meta, MARK_KEY)?.as_deref() == Some(&mark_of(shape, places)) {
+        Loaded { trees: BTreeMap::new(), damaged: BTreeSet::new(), notes: Notes::new(slots), is_complete: false };
+    if engine.get(Space::Meta, MARK_KEY)?.as_deref() == Some(&mark_of(shape, slots)) {
         loaded.read_pages(engine, shape)?;
-        loaded.marked = loaded.read_notes(engine, shape, places)?;
+        loaded.is_complete = loaded.read_notes(engine, shape, slots)?;
     }
-    if !loaded.marked {
+    if !loaded.is_complete {
         loaded.damaged = occupied(engine)?;
     }
     loaded.trees.retain(|partition, _| !loaded.damaged.contains(partition));
@@ -53,45 +53,56 @@ pub(crate) fn load(engine: &dyn Reading, shape: Shape, places: u16) -> Result<Lo
 impl Loaded {
     fn read_pages(&mut self, engine: &dyn Reading, shape: Shape) -> Result<(), EngineError> {
         for_each(engine, Space::Trees, &[], None, None, |key, value| {
-            let page = PageId::from_key(&key);
-            match page.and_then(|page| Some(decode_page(page, &value)?.collect::<Vec<_>>())) {
+            let partition = partition_of(&key)?;
+            let leaves: Option<Vec<_>> =
+                PageId::from_key(&key).and_then(|page| Some(decode_page(page, &value)?.collect()));
+            match leaves {
                 Some(leaves) if leaves.iter().all(|(leaf, _)| *leaf < shape.leaves()) => {
-                    let tree = self.trees.entry(partition_of(&key)?).or_insert_with(|| Tree::new(shape));
-                    leaves.into_iter().for_each(|(leaf, sum)| tree.set_leaf(leaf, sum));
+                    let tree = self.trees.entry(partition).or_insert_with(|| Tree::new(shape));
+                    for (leaf, sum) in leaves {
+                        tree.set_leaf(leaf, sum);
+                    }
                 }
-                _ => drop(self.damaged.insert(partition_of(&key)?)),
+                _ => {
+                    self.damaged.insert(partition);
+                }
             }
             Ok(())
         })
     }
 
     /// Returns false if a note is damaged or missing. It is then unknown which leaves it named.
-    fn read_notes(&mut self, engine: &dyn Reading, shape: Shape, places: u16) -> Result<bool, EngineError> {
+    fn read_notes(&mut self, engine: &dyn Reading, shape: Shape, slots: u16) -> Result<bool, EngineError> {
         let mut found = BTreeMap::new();
-        let mut whole = true;
+        let mut is_complete = true;
         for_each(engine, Space::Meta, NOTES_PREFIX, None, None, |_, value| {
             match decode_note(&value) {
-                Some((number, leaves)) => drop(found.insert(number, leaves)),
-                None => whole = false,
+                Some((number, leaves)) => {
+                    found.insert(number, leaves);
+                }
+                None => is_complete = false,
             }
             Ok(())
         })?;
-        whole &= found.len() == usize::from(places) || found.keys().next().is_none_or(|first| *first == 0);
+
+        // Either all slots are in use, or the first note is still there. Otherwise the oldest notes are missing.
+        is_complete &= found.len() == usize::from(slots) || found.keys().next().is_none_or(|first| *first == 0);
         for (number, leaves) in found {
-            whole &= self.notes.found(number, &leaves) && leaves.iter().all(|leaf| leaf.leaf < shape.leaves());
-            if whole {
+            is_complete &=
+                self.notes.add_loaded(number, &leaves) && leaves.iter().all(|leaf| leaf.leaf < shape.leaves());
+            if is_complete {
                 for leaf in leaves {
                     self.trees.entry(leaf.partition).or_insert_with(|| Tree::new(shape)).set_leaf(leaf.leaf, leaf.sum);
                 }
             }
         }
-        Ok(whole)
+        Ok(is_complete)
     }
 }
 
-fn mark_of(shape: Shape, places: u16) -> [u8; 3] {
-    let [a, b] = places.to_be_bytes();
-    [shape.depth(), a, b]
+fn mark_of(shape: Shape, slots: u16) -> [u8; 3] {
+    let [high, low] = slots.to_be_bytes();
+    [shape.depth(), high, low]
 }
 
 /// From now on, no stored leaf counts.
@@ -100,8 +111,8 @@ pub(crate) fn unmark(batch: &mut Batch) {
 }
 
 /// Marks the stored pages as valid, and deletes all notes. All leaves must be in pages.
-pub(crate) fn mark(engine: &dyn Reading, shape: Shape, places: u16, batch: &mut Batch) -> Result<(), EngineError> {
-    batch.put(Space::Meta, Bytes::from_static(MARK_KEY), Bytes::copy_from_slice(&mark_of(shape, places)));
+pub(crate) fn mark(engine: &dyn Reading, shape: Shape, slots: u16, batch: &mut Batch) -> Result<(), EngineError> {
+    batch.put(Space::Meta, Bytes::from_static(MARK_KEY), Bytes::copy_from_slice(&mark_of(shape, slots)));
     for_each(engine, Space::Meta, NOTES_PREFIX, None, None, |key, _| {
         batch.delete(Space::Meta, key);
         Ok(())
@@ -132,7 +143,8 @@ pub(crate) fn replace(
     }
     for_each(engine, Space::Trees, &partition_prefix(partition), None, None, |key, _| {
         // A batch changes a key only once. So the pages that are written below are not removed here.
-        if !key.first_chunk().is_some_and(|page| key.len() == 4 && pages.contains_key(page)) {
+        let is_rewritten = <[u8; 4]>::try_from(&key[..]).is_ok_and(|page| pages.contains_key(&page));
+        if !is_rewritten {
             batch.delete(Space::Trees, key);
         }
         Ok(())
@@ -149,29 +161,30 @@ pub(crate) fn for_each_head(
     prefix: &[u8],
     after: Option<&[u8]>,
     until: Option<&[u8]>,
-    mut each: impl FnMut(Bytes, Result<Head, RecordError>),
+    mut visit: impl FnMut(Bytes, Result<Head, RecordError>),
 ) -> Result<(), EngineError> {
     for_each(engine, Space::Data, prefix, after, until, |key, value| {
         let head = Head::decode(&key, &value);
-        each(key, head);
+        visit(key, head);
         Ok(())
     })
 }
 
+/// Visits all entries of a range, page by page.
 fn for_each(
     engine: &dyn Reading,
     space: Space,
     prefix: &[u8],
     after: Option<&[u8]>,
     until: Option<&[u8]>,
-    mut each: impl FnMut(Bytes, Bytes) -> Result<(), EngineError>,
+    mut visit: impl FnMut(Bytes, Bytes) -> Result<(), EngineError>,
 ) -> Result<(), EngineError> {
     let mut after = after.map(Bytes::copy_from_slice);
     loop {
         let scan = Scan { space, prefix, after: after.as_deref(), until, limit: PAGE, bytes_max: PAGE_BYTES };
         let page = engine.scan(scan)?;
         after = page.entries.last().map(|(key, _)| key.clone());
-        page.entries.into_iter().try_for_each(|(key, value)| each(key, value))?;
+        page.entries.into_iter().try_for_each(|(key, value)| visit(key, value))?;
         if page.end || after.is_none() {
             return Ok(());
         }

@@ -25,12 +25,13 @@ pub const TREE_DEPTH_MAX: u8 = 4;
 pub(crate) struct Trees {
     shape: Shape,
     /// Each lock is held for a few additions, and never during I/O.
-    of: PerPartition<RwLock<Tree>>,
+    by_partition: PerPartition<RwLock<Tree>>,
 }
 
 impl Trees {
     pub fn new(shape: Shape) -> Trees {
-        Trees { shape, of: PerPartition::new() }
+        assert!(shape.depth() <= TREE_DEPTH_MAX, "the settings were checked: a leaf is a range of keys");
+        Trees { shape, by_partition: PerPartition::new() }
     }
 
     pub fn shape(&self) -> Shape {
@@ -38,16 +39,16 @@ impl Trees {
     }
 
     pub fn with<T>(&self, partition: Partition, read: impl FnOnce(&Tree) -> T) -> T {
-        match self.of.get(partition) {
+        match self.by_partition.get(partition) {
             Some(tree) => read(&tree.read()),
             None => read(&Tree::new(self.shape)),
         }
     }
 
     /// Shows the changes of a committed batch to readers.
-    pub fn settle(&self, planned: &PlannedLeaves) {
+    pub fn on_committed(&self, planned: &PlannedLeaves) {
         for changes in planned.by_partition() {
-            let mut tree = self.slot(changes[0].partition).write();
+            let mut tree = self.tree_of(changes[0].partition).write();
             for change in changes {
                 tree.set_leaf(change.leaf, change.after);
             }
@@ -55,19 +56,16 @@ impl Trees {
     }
 
     pub fn install(&self, partition: Partition, tree: Tree) {
-        *self.slot(partition).write() = tree;
+        *self.tree_of(partition).write() = tree;
     }
 
     /// The partitions whose trees are not empty.
     pub fn occupied(&self) -> Vec<Partition> {
-        let not_empty = |(partition, tree): (Partition, &RwLock<Tree>)| {
-            let empty = *tree.read() == Tree::new(self.shape);
-            (!empty).then_some(partition)
-        };
-        self.of.iter().filter_map(not_empty).collect()
+        let empty = Tree::new(self.shape);
+        self.by_partition.iter().filter(|(_, tree)| *tree.read() != empty).map(|(partition, _)| partition).collect()
     }
 
-    fn slot(&self, partition: Partition) -> &RwLock<Tree> {
-        self.of.get_or(partition, || RwLock::new(Tree::new(self.shape)))
+    fn tree_of(&self, partition: Partition) -> &RwLock<Tree> {
+        self.by_partition.get_or(partition, || RwLock::new(Tree::new(self.shape)))
     }
 }

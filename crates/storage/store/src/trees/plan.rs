@@ -42,7 +42,7 @@ impl PlannedLeaves {
         after: Option<u64>,
     ) -> PlannedLeaf {
         let sum = |digest: Option<u64>| digest.map_or(0, |digest| entry_sum(hash, digest));
-        let planned = self.at(trees, partition, trees.shape().leaf_of(hash));
+        let planned = self.touch(trees, partition, trees.shape().leaf_of(hash));
         let added = sum(after).wrapping_sub(sum(before));
         let before = planned.after;
         planned.after = before.wrapping_add(added);
@@ -51,7 +51,7 @@ impl PlannedLeaves {
 
     /// Sets the sum of a leaf that was summed up again.
     pub fn set(&mut self, trees: &Trees, partition: Partition, leaf: u32, sum: u64) {
-        self.at(trees, partition, leaf).after = sum;
+        self.touch(trees, partition, leaf).after = sum;
     }
 
     /// The sums of a partition's leaves after the changes so far. Sums of 0 are left out.
@@ -62,8 +62,8 @@ impl PlannedLeaves {
     /// As [`PlannedLeaves::sums`], for a range of leaves.
     pub fn sums_in(&self, trees: &Trees, partition: Partition, range: Range<u32>) -> Vec<(u32, u64)> {
         let mut sums: Vec<(u32, u64)> = trees.with(partition, |tree| tree.leaves_in(range.clone()).collect());
-        let [from, to] = [range.start, range.end].map(|leaf| self.position(partition, leaf).unwrap_or_else(|at| at));
-        let touched = &self.leaves[from..to];
+        let first_from = |leaf| self.position(partition, leaf).unwrap_or_else(|at| at);
+        let touched = &self.leaves[first_from(range.start)..first_from(range.end)];
         if !touched.is_empty() {
             sums.retain(|(leaf, _)| self.position(partition, *leaf).is_err());
             sums.extend(touched.iter().map(|planned| (planned.leaf, planned.after)).filter(|(_, sum)| *sum != 0));
@@ -82,11 +82,13 @@ impl PlannedLeaves {
         self.leaves.iter().filter(|planned| planned.before != planned.after)
     }
 
+    /// The index of a leaf, or where it would be inserted.
     fn position(&self, partition: Partition, leaf: u32) -> Result<usize, usize> {
         self.leaves.binary_search_by_key(&(partition, leaf), |planned| (planned.partition, planned.leaf))
     }
 
-    fn at(&mut self, trees: &Trees, partition: Partition, leaf: u32) -> &mut PlannedLeaf {
+    /// The planned leaf, which begins with the sum in the committed tree.
+    fn touch(&mut self, trees: &Trees, partition: Partition, leaf: u32) -> &mut PlannedLeaf {
         let at = self.position(partition, leaf).unwrap_or_else(|at| {
             let sum = trees.with(partition, |tree| tree.leaf(leaf));
             self.leaves.insert(at, PlannedLeaf { partition, leaf, before: sum, after: sum });

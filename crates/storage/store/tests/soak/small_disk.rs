@@ -141,7 +141,7 @@ fn a_merge_of_fjall_that_has_no_room_stops_early_and_is_not_begun_again() {
         until("the merge has failed", || engine.check().is_err());
         assert!(free(disk) > 0 && engine.stray_bytes() > MIB);
         engine.reopen().unwrap();
-        assert!(engine.needs().merge_bytes < 20 * MIB, "{:?}", engine.needs());
+        assert!(engine.space_needs().merge_bytes < 20 * MIB, "{:?}", engine.space_needs());
         change(&engine, [(0, None)]);
         engine.check().unwrap();
     });

@@ -324,7 +324,8 @@ let records = everything(&world.engine, Space::Data);
             prop_assert_eq!(found, real);
         }
         for partition in (0..PARTITIONS).map(Partition) {
-            let of = records.iter().filter(|(storage_key, _)| RecordKey::decode(storage_key).unwrap().partition() == partition);
+            let partition_of = |storage_key: &[u8]| RecordKey::decode(storage_key).unwrap().partition();
+            let of = records.iter().filter(|(storage_key, _)| partition_of(storage_key) == partition);
             let expected = Tree::build(SHAPE, of.map(|(storage_key, value)| {
                 (tree_hash(storage_key), Head::decode(storage_key, value).unwrap().digest)
             }));

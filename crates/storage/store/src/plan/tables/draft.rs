@@ -16,17 +16,19 @@ pub(super) struct StoreDraft<'a, 'b> {
     partition: u16,
     position: LogPosition,
     clock: WallClock,
-    opened: BTreeMap<Bytes, Opened>,
+    items: BTreeMap<Bytes, DraftItem>,
 }
 
 /// An item that the write has read or changed.
-struct Opened {
+struct DraftItem {
     /// What was stored before the write.
     stored: Option<Bytes>,
+    /// What the write has set. `Some(None)` is a deletion.
     changed_to: Option<Option<Item>>,
 }
 
-impl Opened {
+impl DraftItem {
+    /// Deleting a missing item is no change.
     fn is_changed(&self) -> bool {
         self.changed_to.as_ref().is_some_and(|item| item.is_some() || self.stored.is_some())
     }
@@ -34,33 +36,34 @@ impl Opened {
 
 impl<'a, 'b> StoreDraft<'a, 'b> {
     pub fn new(planner: &'a mut Planner<'b>, partition: u16, position: LogPosition, clock: WallClock) -> Self {
-        StoreDraft { planner, partition, position, clock, opened: BTreeMap::new() }
+        StoreDraft { planner, partition, position, clock, items: BTreeMap::new() }
     }
 
-    fn open(&mut self, storage_key: Bytes) -> Result<&mut Opened, Failure> {
-        Ok(match self.opened.entry(storage_key) {
-            Entry::Occupied(known) => known.into_mut(),
+    /// Reads what is stored for an item, the first time that the write touches it.
+    fn open(&mut self, storage_key: Bytes) -> Result<&mut DraftItem, Failure> {
+        Ok(match self.items.entry(storage_key) {
+            Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(new) => {
-                let stored = self.planner.raw(Space::Data, new.key())?;
-                new.insert(Opened { stored, changed_to: None })
+                let stored = self.planner.get(Space::Data, new.key())?;
+                new.insert(DraftItem { stored, changed_to: None })
             }
         })
     }
 
     pub fn has_changes(&self) -> bool {
-        self.opened.values().any(Opened::is_changed)
+        self.items.values().any(DraftItem::is_changed)
     }
 
     /// Adds the changes to the batch, and returns them in key order.
     pub fn commit(self) -> Vec<Change> {
-        let mut changes = Vec::with_capacity(self.opened.len());
-        for (storage_key, opened) in self.opened {
-            if !opened.is_changed() {
+        let mut changes = Vec::with_capacity(self.items.len());
+        for (storage_key, item) in self.items {
+            if !item.is_changed() {
                 continue;
             }
-            let record = opened.changed_to.flatten().map(|item| ItemRecord::of(&item).into_parts());
+            let record = item.changed_to.flatten().map(|item| ItemRecord::of(&item).into_parts());
             let change = Change { storage_key, record };
-            self.planner.replace(self.partition, opened.stored, &change);
+            self.planner.replace(self.partition, item.stored, &change);
             changes.push(change);
         }
         changes
@@ -84,13 +87,15 @@ impl Draft for StoreDraft<'_, '_> {
 
     fn get(&mut self, table: TableId, key: &Key, if_damaged: IfDamaged) -> Result<Option<Item>, Failure> {
         let storage_key = layout::storage_key(self.partition, table, key);
-        let opened = self.open(storage_key.clone())?;
-        if let Some(changed) = &opened.changed_to {
+        let item = self.open(storage_key.clone())?;
+        if let Some(changed) = &item.changed_to {
             return Ok(changed.clone());
         }
-        match opened.stored.clone().map(|stored| tables::checked(&storage_key, stored)) {
-            Some(Err(_)) if if_damaged == IfDamaged::Ignore => Ok(None),
-            record => Ok(record.transpose()?.map(|record| Item::from_record(record.body)).transpose()?),
+        let Some(stored) = item.stored.clone() else { return Ok(None) };
+        match tables::decode_item(&storage_key, stored) {
+            Ok(record) => Ok(Some(Item::from_record(record.body)?)),
+            Err(_) if if_damaged == IfDamaged::Ignore => Ok(None),
+            Err(failure) => Err(failure),
         }
     }
 

@@ -10,7 +10,7 @@ use dynamo_item::{Ballot, LogPosition};
 use super::DELETIONS_MAX;
 use crate::{
     StoreError,
-    plan::Planner,
+    plan::{Planner, ranges::SweepStep},
     tables::{Change, Detail, Failure, undo},
 };
 
@@ -27,10 +27,11 @@ impl Planner<'_> {
         stored: &[Option<Bytes>],
     ) -> Result<(), StoreError> {
         let prefix = undo::back_to(partition, complete);
+        // They reach the batch only when all reads have succeeded.
         let mut saved = Vec::new();
         for (change, stored) in changes.iter().zip(stored) {
             let key = Bytes::from([&prefix[..], &change.storage_key].concat());
-            if self.raw(Space::Meta, &key)?.is_none() {
+            if self.get(Space::Meta, &key)?.is_none() {
                 saved.push(((Space::Meta, key), Some(stored.clone().unwrap_or_default())));
             }
         }
@@ -38,32 +39,36 @@ impl Planner<'_> {
         Ok(())
     }
 
-    pub(super) fn revert_some(
+    /// Restores some items from their undo records, and deletes these.
+    pub(super) fn revert_step(
         &mut self,
         partition: u16,
         complete: LogPosition,
         quarantine_below: Option<Ballot>,
     ) -> Result<Detail, Failure> {
         let prefix = undo::back_to(partition, complete);
-        let (found, go_on) = self.some_records(Space::Meta, &prefix, DELETIONS_MAX)?;
-        let back = |(key, saved): &(Bytes, Bytes)| undo::change_back(key.slice(prefix.len()..), saved.clone());
-        let changes: Vec<Change> = found.iter().map(back).collect();
+        let step = self.next_sweep_step(Space::Meta, &prefix, DELETIONS_MAX)?;
+        let change_back = |(key, saved): &(Bytes, Bytes)| undo::change_back(key.slice(prefix.len()..), saved.clone());
+        let changes: Vec<Change> = step.records.iter().map(change_back).collect();
         let stored = self.stored_for(&changes)?;
         self.replace_all(partition, &changes, stored, quarantine_below);
-        Ok(Detail::Reverted { records: changes.len(), left: self.delete_undo(&prefix, found, go_on) })
+        Ok(Detail::Reverted { records: changes.len(), left: self.delete_undo(&prefix, step) })
     }
 
-    /// Returns whether the partition has more.
-    pub(super) fn discard_some_undo(&mut self, partition: u16) -> Result<bool, Failure> {
+    /// Deletes some undo records. Returns whether the partition has more.
+    pub(super) fn discard_undo_step(&mut self, partition: u16) -> Result<bool, Failure> {
         let prefix = undo::all_of(partition);
-        let (found, go_on) = self.some_records(Space::Meta, &prefix, DISCARDS_MAX)?;
-        Ok(self.delete_undo(&prefix, found, go_on))
+        let step = self.next_sweep_step(Space::Meta, &prefix, DISCARDS_MAX)?;
+        Ok(self.delete_undo(&prefix, step))
     }
 
-    fn delete_undo(&mut self, prefix: &[u8], found: Vec<(Bytes, Bytes)>, go_on: Option<Bytes>) -> bool {
-        self.overlay.extend(found.into_iter().map(|(key, _)| ((Space::Meta, key), None)));
-        let left = go_on.is_some();
-        self.sweeps.advance(prefix, go_on);
+    /// Returns whether there are more with this prefix.
+    fn delete_undo(&mut self, prefix: &[u8], step: SweepStep) -> bool {
+        for (key, _) in step.records {
+            self.overlay.insert((Space::Meta, key), None);
+        }
+        let left = step.resume_after.is_some();
+        self.sweeps.advance(prefix, step.resume_after);
         left
     }
 }

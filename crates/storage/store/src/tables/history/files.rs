@@ -54,14 +54,17 @@ impl HistoryFiles for HistoryFolder {
 
     fn append(&self, file: u64, bytes: &[u8]) -> io::Result<()> {
         let mut appending = self.appending.lock();
-        if let Some((_, handle)) = appending.as_mut().filter(|(number, _)| *number == file) {
+        if let Some((number, handle)) = appending.as_mut()
+            && *number == file
+        {
             return handle.write_all(bytes);
         }
         if !self.path.exists() {
             fs::create_dir(&self.path)?;
         }
         let handle = File::options().create(true).append(true).open(self.path_of(file))?;
-        appending.insert((file, handle)).1.write_all(bytes)
+        let (_, handle) = appending.insert((file, handle));
+        handle.write_all(bytes)
     }
 
     fn read(&self, file: u64, offset: u64, length: usize) -> Option<Bytes> {

@@ -3,7 +3,7 @@
 //! ```text
 //! block     length (u32) | checksum (u64) | content
 //! tail      a block for each batch, with: partition | log position | transition, ...
-//! segment   a block with the places of all frames, and a block for each frame, with: transition, ...
+//! segment   a block with the locations of all frames, and a block for each frame, with: transition, ...
 //! ```
 //!
 //! The version is the seed of the checksums. So a release takes the files of another version for damaged ones.
@@ -33,6 +33,7 @@ pub(super) struct Frame {
 pub(super) struct FrameLocation {
     pub partition: u16,
     pub since: LogPosition,
+    /// In the file it counts from the end of the first block.
     pub offset: u64,
 }
 
@@ -44,6 +45,7 @@ pub(super) fn put_block(content: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(content);
 }
 
+/// Takes the next block from the input, and returns its content. `None` if it is torn or damaged.
 pub(super) fn take_block(input: &mut Bytes) -> Option<Bytes> {
     let (length, checksum) = <(u32, u64)>::take(input)?;
     let is_whole = xxh3_64_with_seed(input.get(..length as usize)?, VERSION) == checksum;
@@ -60,23 +62,25 @@ pub(super) fn read_block(files: &dyn HistoryFiles, file: u64, offset: u64) -> Op
 
 pub(super) fn encode_segment(frames: &BTreeMap<u16, Vec<Frame>>) -> Vec<u8> {
     let all = || frames.iter().flat_map(|(partition, frames)| frames.iter().map(|frame| (*partition, frame)));
-    let mut places = Vec::new();
+    let mut locations = Vec::new();
     let mut offset = 0;
     for (partition, frame) in all() {
-        places.push(FrameLocation { partition, since: frame.since, offset: offset as u64 });
+        locations.push(FrameLocation { partition, since: frame.since, offset: offset as u64 });
         offset += HEAD_BYTES + frame.transitions.len();
     }
     let mut segment = Vec::new();
-    put_block(&places.encode(), &mut segment);
+    put_block(&locations.encode(), &mut segment);
     segment.reserve(offset);
-    all().for_each(|(_, frame)| put_block(&frame.transitions, &mut segment));
+    for (_, frame) in all() {
+        put_block(&frame.transitions, &mut segment);
+    }
     segment
 }
 
 /// The frames of a segment, each with its offset in the file. A damaged segment has none.
-pub(super) fn read_places(files: &dyn HistoryFiles, segment: u64) -> Vec<FrameLocation> {
+pub(super) fn read_locations(files: &dyn HistoryFiles, segment: u64) -> Vec<FrameLocation> {
     let block = read_block(files, segment, 0).unwrap_or_default();
     let start = (HEAD_BYTES + block.len()) as u64;
-    let places = Vec::<FrameLocation>::decode(block).unwrap_or_default();
-    places.into_iter().map(|place| FrameLocation { offset: start + place.offset, ..place }).collect()
+    let locations = Vec::<FrameLocation>::decode(block).unwrap_or_default();
+    locations.into_iter().map(|location| FrameLocation { offset: start + location.offset, ..location }).collect()
 }

@@ -18,17 +18,18 @@ use parking_lot::Mutex;
 
 pub(crate) use self::files::HistoryFolder;
 pub use self::files::{HistoryFiles, HistoryInMemory};
-use self::format::{BLOCK_BYTES_MAX, Frame, encode_segment, put_block, read_block, read_places, take_block};
+use self::format::{BLOCK_BYTES_MAX, Frame, encode_segment, put_block, read_block, read_locations, take_block};
 use super::ReplicaState;
 
+/// The number of the tail file. Segments have higher numbers.
 const TAIL: u64 = 0;
 /// What the history keeps while no replica is behind: about 130,000 changes of items with short keys.
 const USUAL_BYTES: u64 = 8 << 20;
 /// What it may keep for a replica that is behind, however small the store is.
 const SMALL_STORE_BYTES: u64 = 64 << 20;
 const SEGMENT_BYTES_MAX: u64 = 2 << 20;
-/// A page has this part of a segment, and a frame this part of a page.
-const PART: usize = 8;
+const PAGES_IN_SEGMENT: usize = 8;
+const FRAMES_IN_PAGE: usize = 8;
 /// A page ends after so many segments, even if it is empty.
 const PAGE_SEGMENTS: usize = 16;
 /// The applying thread deletes only a few segments at a time.
@@ -47,7 +48,7 @@ pub struct Transition {
     pub after: u64,
 }
 
-/// A place in one partition's history.
+/// A position in one partition's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryCursor {
     /// The segment.
@@ -147,7 +148,7 @@ impl History {
     }
 
     fn add_to_frame(&mut self, partition: u16, since: LogPosition, transition: &Transition) {
-        let frame_bytes = self.segment_bytes() / PART / PART;
+        let frame_bytes = self.segment_bytes() / PAGES_IN_SEGMENT / FRAMES_IN_PAGE;
         let frames = self.frames.entry(partition).or_default();
         if frames.last().is_none_or(|frame| frame.transitions.len() > frame_bytes) {
             frames.push(Frame { since, transitions: Vec::new() });
@@ -158,6 +159,7 @@ impl History {
         self.frames_bytes += transitions.len() - before;
     }
 
+    /// Gives each partition a frame, so that each segment says how far back it reaches even for an idle partition.
     fn add_empty_frames(&mut self) {
         for (partition, since) in &self.positions {
             self.frames.entry(*partition).or_insert_with(|| vec![Frame { since: *since, transitions: Vec::new() }]);
@@ -165,7 +167,7 @@ impl History {
     }
 
     /// Gives the operating system the transitions of a batch. Call it before the batch's commit.
-    pub fn write_down(&mut self) {
+    pub fn flush(&mut self) {
         if self.frames_bytes > self.segment_bytes() {
             self.end_segment();
         } else if !self.unwritten.is_empty() {
@@ -178,7 +180,10 @@ impl History {
 
     fn append(&mut self, file: u64, bytes: &[u8]) {
         let failure = self.files.append(file, bytes).err();
-        if let Some(error) = failure.as_ref().filter(|_| !self.is_failing) {
+        // Only the first failure of a series is logged.
+        if let Some(error) = &failure
+            && !self.is_failing
+        {
             tracing::warn!(
                 %error,
                 "store/history can't be written: nothing is lost, but catching up is slower; check its space and rights"
@@ -187,6 +192,7 @@ impl History {
         self.is_failing = failure.is_some();
     }
 
+    /// Writes the frames in memory as a segment, and begins a new tail.
     fn end_segment(&mut self) {
         if self.frames_bytes > 0 {
             let segment = encode_segment(&std::mem::take(&mut self.frames));
@@ -223,8 +229,8 @@ pub(super) fn beginning(history: &Mutex<History>, partition: u16) -> LogPosition
     };
     let files = history.files.clone();
     drop(history);
-    let first = read_places(&*files, oldest).into_iter().find(|place| place.partition == partition);
-    first.map(|place| place.since).unwrap_or_default()
+    let first = read_locations(&*files, oldest).into_iter().find(|location| location.partition == partition);
+    first.map(|location| location.since).unwrap_or_default()
 }
 
 /// The page before a cursor. `leaves` are in ascending order. The applying thread does not wait for the files.
@@ -233,26 +239,30 @@ pub(super) fn page(history: &Mutex<History>, partition: u16, leaves: &[u32], cur
     let files = history.files.clone();
     let segments = history.segments.range(..=cursor.segment).rev().take(PAGE_SEGMENTS + 1);
     let segments = Vec::from_iter(segments.map(|(segment, _)| *segment));
-    let mut found = FoundFrames { cursor, room: (history.segment_bytes() / PART).max(1), frames: Vec::new() };
-    for (number, frame) in history.frames.get(&partition).map_or(&[][..], Vec::as_slice).iter().enumerate().rev() {
-        found.offer(history.next_segment, number, frame.since, || Bytes::copy_from_slice(&frame.transitions));
+    let mut found =
+        PageFrames { cursor, bytes_left: (history.segment_bytes() / PAGES_IN_SEGMENT).max(1), frames: Vec::new() };
+    let frames_in_memory = history.frames.get(&partition).map(Vec::as_slice).unwrap_or_default();
+    for (number, frame) in frames_in_memory.iter().enumerate().rev() {
+        found.add_if_wanted(history.next_segment, number, frame.since, || Bytes::copy_from_slice(&frame.transitions));
     }
     drop(history);
 
     for &segment in segments.iter().take(PAGE_SEGMENTS) {
-        if found.room == 0 {
+        if found.bytes_left == 0 {
             break;
         }
-        let mut places = read_places(&*files, segment);
-        places.retain(|place| place.partition == partition);
-        for (number, place) in places.iter().enumerate().rev() {
-            let read = || read_block(&*files, segment, place.offset).unwrap_or_default();
-            found.offer(segment, number, place.since, read);
+        let mut locations = read_locations(&*files, segment);
+        locations.retain(|location| location.partition == partition);
+        for (number, location) in locations.iter().enumerate().rev() {
+            let read = || read_block(&*files, segment, location.offset).unwrap_or_default();
+            found.add_if_wanted(segment, number, location.since, read);
         }
     }
-    let older = match found.room {
-        0 => Some(found.cursor),
-        _ => segments.get(PAGE_SEGMENTS).map(|&segment| HistoryCursor { segment, frames: u32::MAX }),
+    let older = if found.bytes_left == 0 {
+        Some(found.cursor)
+    } else {
+        // The page has all of its segments. The list has one more, if there is any.
+        segments.get(PAGE_SEGMENTS).map(|&segment| HistoryCursor { segment, frames: u32::MAX })
     };
     let mut page = HistoryPage { older, ..HistoryPage::default() };
     for (since, mut frame) in found.frames {
@@ -265,20 +275,22 @@ pub(super) fn page(history: &Mutex<History>, partition: u16, leaves: &[u32], cur
     page
 }
 
-/// The frames of a page, newest first.
-struct FoundFrames {
+/// Collects the frames of a page, newest first.
+struct PageFrames {
+    /// The position of the last frame that was added. Only older ones are wanted.
     cursor: HistoryCursor,
-    room: usize,
+    bytes_left: usize,
+    /// Each with its [`Frame::since`].
     frames: Vec<(LogPosition, Bytes)>,
 }
 
-impl FoundFrames {
-    fn offer(&mut self, segment: u64, number: usize, since: LogPosition, read: impl FnOnce() -> Bytes) {
-        let place = HistoryCursor { segment, frames: number as u32 };
-        if self.room > 0 && place < self.cursor {
+impl PageFrames {
+    fn add_if_wanted(&mut self, segment: u64, number: usize, since: LogPosition, read: impl FnOnce() -> Bytes) {
+        let location = HistoryCursor { segment, frames: number as u32 };
+        if self.bytes_left > 0 && location < self.cursor {
             let transitions = read();
-            self.room = self.room.saturating_sub(transitions.len());
-            self.cursor = place;
+            self.bytes_left = self.bytes_left.saturating_sub(transitions.len());
+            self.cursor = location;
             self.frames.push((since, transitions));
         }
     }

@@ -14,13 +14,14 @@ use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use super::{EngineError, preallocate::Preallocator};
 use parking_lot::{Mutex, MutexGuard};
 use rustix::{
     fs::{Mode, OFlags},
     io::Errno,
 };
 use tracing::debug;
+
+use super::{EngineError, preallocate::Preallocator};
 
 /// fjall starts a new journal only beyond this length. So a shorter journal that has a successor was truncated.
 pub(super) const SEALED_LENGTH_MIN: u64 = 64_000_000;

@@ -9,13 +9,14 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for developers may end by a failed write")]
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use dynamo_engine::{Engine, FjallEngine, FjallSettings, MemoryEngine};
 use dynamo_merkle::Shape;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_store::{Core, CoreSettings, Identity, LEAF_NOTES, Op, OpenFacts, RecordKey};
 use dynamo_version::{Mode, Payload, SiblingSet, Timestamp};
-use std::sync::Arc;
 
 const KEYS: u32 = 100_000;
 const PARTITIONS: u32 = 256;

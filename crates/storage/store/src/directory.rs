@@ -13,9 +13,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustix::{fs::FlockOperation, io::Errno};
-
 use dynamo_files::{Readers, write_atomically};
+use rustix::{fs::FlockOperation, io::Errno};
 
 use crate::error::StoreError;
 

@@ -11,7 +11,6 @@
 //! key counts as damaged. Replicas compare the digest, which is also the checksum of the body.
 
 use bytes::Bytes;
-
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// The record format that this program writes.

@@ -1,15 +1,16 @@
 //! One test suite for both engines, each with and without a cache of records. It checks what the rest of the crate
 //! relies on.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use bytes::Bytes;
 use dynamo_engine::{
     Batch, Engine, EngineError, FjallEngine, FjallSettings, MemoryEngine, Page, Pipeline, Reading, RecordCache, Scan,
     Space,
 };
 use proptest::prelude::*;
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 fn fjall(path: &Path) -> FjallEngine {
     FjallEngine::open(FjallSettings { cache_bytes: 4 << 20, ..FjallSettings::new(path) }).unwrap()

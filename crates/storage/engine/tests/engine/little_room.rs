@@ -14,7 +14,6 @@ use std::{
 use bytes::Bytes;
 use dynamo_engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
 use dynamo_test_long::long;
-use rand::prelude::*;
 
 use crate::support::*;
 

@@ -246,6 +246,7 @@ fn start<C: Completion>(
     };
     let (mut core, opened) =
         Core::try_open(engine, core_settings, facts).map_err(|error| StoreError::opening(&location, error))?;
+
     let mut high_water = None;
     let mut directory = None;
     let mut fjall_engine = None;
@@ -314,6 +315,7 @@ fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>, co
         let shared = shared.clone();
         move || reader::run_long(shared, long_rx)
     })?;
+
     let mut merging = Vec::new();
     if let (Some(compactor), Some(engine)) = (compactor, &shared.on_disk) {
         merging.push(named("store-compact").spawn(|| compactor.run())?);

@@ -26,6 +26,8 @@ use crate::{
 /// larger batch, and no other thread has to wake up. Measured on two cores, that gives 12 percent more operations a
 /// second. Waiting for more writes before a sync loses as much instead.
 const SYNC_HERE_US: u64 = 2_000;
+/// The results of a batch may take this many times the bytes of its operations.
+const RESULTS_PER_BATCH_BYTE: usize = 4;
 pub(super) struct Writer<C: Completion> {
     pub shared: Arc<Shared>,
     pub ops: Receiver<Command<C>>,
@@ -146,7 +148,7 @@ impl<C: Completion> Writer<C> {
         let mut waiting = ops.drain(..);
         let bounds = Bounds {
             siblings_bytes_max: settings.siblings_bytes_max,
-            results_bytes_max: 4 * settings.batch_bytes_max,
+            results_bytes_max: RESULTS_PER_BATCH_BYTE * settings.batch_bytes_max,
             reserve: &mut |index, bytes| callers[index].completion.reserve(bytes),
         };
         let applied = reserved.and_then(|_| self.core.try_apply(&mut waiting, bounds, &mut results));

@@ -42,11 +42,11 @@ fn record(partition: u16, number: u32) -> RecordKey {
 }
 
 /// Repeats operations while the disk is full. False if it stays full, because the store has nothing to compact.
-fn is_taken(store: &Store<Tell>, ops: &[Op]) -> bool {
+fn is_taken(store: &Store<Notifier>, ops: &[Op]) -> bool {
     let mut idle = 0;
     until("a write is taken, or nothing is left to do", || {
-        let told: Vec<_> = ops.iter().map(|op| submit(store, op.clone())).collect();
-        match told.iter().try_for_each(|told| end_of(told).1.map(|_| ())) {
+        let notifications: Vec<_> = ops.iter().map(|op| submit(store, op.clone())).collect();
+        match notifications.iter().try_for_each(|notifications| end_of(notifications).1.map(|_| ())) {
             Ok(()) => idle = -1,
             Err(StoreError::DiskFull) if store.compaction().phase == CompactionPhase::Idle => idle += 1,
             Err(StoreError::DiskFull) => idle = 0,
@@ -63,7 +63,7 @@ fn fills_deletes_and_overwrites(disk: &Path, length: usize) {
     let reserve_bytes = 16 * MIB;
     let compaction_delay = Duration::from_millis(100);
     let settings = Settings { reserve_bytes, memtable_bytes: MIB, compaction_delay, ..small() };
-    let (store, _) = Store::<Tell>::open(DataDir::take(disk.join("data")).unwrap(), settings, ME).unwrap();
+    let (store, _) = Store::<Notifier>::open(DataDir::take(disk.join("data")).unwrap(), settings, ME).unwrap();
     assert!(store.compaction().is_compressed);
     let mut least_free = u64::MAX;
     let nth = |number: u32| record((number % 5) as u16, number.wrapping_mul(2_654_435_761));
@@ -115,24 +115,31 @@ fn a_full_disk_of_small_values_takes_writes_again_after_deletions() {
     on_a_disk_of(80, |disk| fills_deletes_and_overwrites(disk, 3_500));
 }
 
+/// Stores a value of 2,000 bytes under each number.
+fn batch_of(numbers: impl Iterator<Item = u32>, seed: u64) -> Batch {
+    let mut batch = Batch::new();
+    for number in numbers {
+        batch.put(Space::Data, number.to_be_bytes().to_vec().into(), noise(seed + u64::from(number), 2_000));
+    }
+    batch
+}
+
 /// Something else has filled the disk.
 #[test]
 fn a_merge_of_fjall_that_has_no_room_stops_early_and_is_not_begun_again() {
     on_a_disk_of(200, |disk| {
         let settings = FjallSettings { memtable_bytes: MIB, compressed: true, ..FjallSettings::new(disk.join("data")) };
         let engine = FjallEngine::open(FjallSettings { floor_bytes: 8 * MIB, ..settings }).unwrap();
-        let values = |seed| (0..20_000).map(move |number| (number, Some(noise(seed + u64::from(number), 2_000))));
-        change(&engine, values(0));
+        for first in (0..20_000).step_by(200) {
+            engine.commit(batch_of(first..first + 200, 0)).unwrap();
+        }
         engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
         engine.delete_journals(0).unwrap();
         until("the old files are gone", || free(disk) > 150 * MIB);
         std::fs::write(disk.join("ballast"), vec![1; (free(disk) - 48 * MIB) as usize]).unwrap();
         // Each of these fills a memtable. The last ones may be refused.
         for first in 0..12 {
-            let mut batch = Batch::new();
-            for (number, value) in values(1).skip(first).step_by(37) {
-                batch.put(Space::Data, storage_key(number), value.unwrap());
-            }
+            let batch = batch_of((first..20_000).step_by(37), 1);
             let flushes = engine.files().flushes;
             let _ = engine.commit(batch);
             let has_flushed = || engine.files().flushes > flushes && engine.stats().flushes_waiting == 0;
@@ -142,7 +149,7 @@ fn a_merge_of_fjall_that_has_no_room_stops_early_and_is_not_begun_again() {
         assert!(free(disk) > 0 && engine.stray_bytes() > MIB);
         engine.reopen().unwrap();
         assert!(engine.space_needs().merge_bytes < 20 * MIB, "{:?}", engine.space_needs());
-        change(&engine, [(0, None)]);
+        engine.commit(batch_of(0..1, 2)).unwrap();
         engine.check().unwrap();
     });
 }
@@ -162,7 +169,7 @@ fn fill(data: &Path, ballast: &Path, reserve_bytes: u64) {
     std::fs::write(ballast, vec![1; 24 << 20]).unwrap();
     let settings = Settings { reserve_bytes, memtable_bytes: 1 << 20, ..small() };
     let directory = DataDir::take(data).unwrap();
-    let (store, _) = Store::<Tell>::open_with_probe(directory, settings.clone(), ME, disk_probe(data)).unwrap();
+    let (store, _) = Store::<Notifier>::open_with_probe(directory, settings.clone(), ME, disk_probe(data)).unwrap();
     let big = "x".repeat(60_000);
     let mut acknowledged = Vec::new();
     let error = loop {

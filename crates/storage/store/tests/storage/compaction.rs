@@ -20,7 +20,7 @@ fn record(partition: u16, number: u32) -> RecordKey {
     RecordKey::new(Partition(partition), b"bucket", &number.to_be_bytes(), None).unwrap()
 }
 
-fn open_with(path: &Path, free: &Arc<AtomicU64>) -> Store<Tell> {
+fn open_with(path: &Path, free: &Arc<AtomicU64>) -> Store<Notifier> {
     let settings = Settings { compaction_delay: Duration::from_millis(10), memtable_bytes: 8 * MIB, ..small() };
     let free = free.clone();
     let probe = move || Ok(free.load(Ordering::SeqCst));
@@ -28,7 +28,7 @@ fn open_with(path: &Path, free: &Arc<AtomicU64>) -> Store<Tell> {
 }
 
 /// Stores 48 MiB in each of two partitions, and gives one of them up.
-fn give_away_half(store: &Store<Tell>) {
+fn give_away_half(store: &Store<Notifier>) {
     let value = noisy_text(100_000);
     for number in 0..500 {
         (0..2).for_each(|partition| drop(applied(store, put(record(partition, number), &value))));
@@ -46,7 +46,7 @@ fn give_away_half(store: &Store<Tell>) {
     }
 }
 
-fn wait_for(store: &Store<Tell>, phase: CompactionPhase) {
+fn wait_for(store: &Store<Notifier>, phase: CompactionPhase) {
     until(&format!("{phase:?}"), || store.compaction().phase == phase);
 }
 
@@ -126,8 +126,8 @@ fn overwritten_large_values_give_their_space_back_without_a_turn() {
     let mut turns = 0..;
     let mut overwrite = |count| {
         let write = |turn| submit(&store, set(key(&random.random_range(0..2_000).to_string()), turn, 20 << 10));
-        let told: Vec<_> = turns.by_ref().take(count).map(write).collect();
-        told.iter().for_each(|told| drop(end_of(told).1.unwrap()));
+        let notifications: Vec<_> = turns.by_ref().take(count).map(write).collect();
+        notifications.iter().for_each(|notifications| drop(end_of(notifications).1.unwrap()));
     };
     (0..200).for_each(|_| overwrite(50));
     let blobs = dir.path().join("engine/keyspaces/2/blobs");

@@ -1,14 +1,15 @@
 //! The core, driven on one thread over an engine in memory: trees, fences and key epochs, also after crashes.
 
-use dynamo_test_long::long;
+use std::sync::Arc;
 
-use crate::support::*;
 use bytes::Bytes;
 use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
 use dynamo_store::{Core, CoreSettings, OpOutcome, OpenFacts, Opened, StoreError, tree_hash};
-use std::sync::Arc;
+use dynamo_test_long::long;
+
+use crate::support::*;
 
 fn settings() -> CoreSettings {
     let hints_bytes_max = 1 << 30;

@@ -24,11 +24,11 @@ fn wait_for<C: Completion>(store: &Store<C>, state: DiskState) {
     until(&format!("the disk is {state:?}"), || store.counters().disk() == state);
 }
 
-fn refused(store: &Store<Tell>, op: Op) -> bool {
+fn refused(store: &Store<Notifier>, op: Op) -> bool {
     matches!(run(store, op), Err(StoreError::DiskFull))
 }
 
-fn goes_full_and_recovers(store: &Store<Tell>, free: &AtomicU64) {
+fn goes_full_and_recovers(store: &Store<Notifier>, free: &AtomicU64) {
     wait_for(store, DiskState::Ok);
     let one = applied(store, put(key("before"), "1"));
     let old = applied(store, put(key("old"), "1"));

@@ -1,9 +1,10 @@
 //! After any operations, refusals, losses and damage, the trees match the records, the counters match a recount, and
 //! no fence has gone down.
 
-use dynamo_test_long::long;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::support::*;
 use bytes::Bytes;
 use dynamo_engine::{
     Batch, Engine, EngineError, EngineStats, FjallEngine, FjallSettings, MemoryEngine, Page, Reading, Scan, Space,
@@ -14,11 +15,11 @@ use dynamo_store::record::{HEAD_BYTES, Head, Record};
 use dynamo_store::{
     Core, CoreSettings, HighWater, HintCount, Op, OpOutcome, OpenFacts, Read, RecordKey, StoreError, tree_hash,
 };
+use dynamo_test_long::long;
 use dynamo_version::SiblingSet;
 use proptest::{collection, prelude::*};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::support::*;
 
 const PARTITIONS: u16 = 3;
 /// A tree with few leaves, so that keys share them.
@@ -441,7 +442,7 @@ fn once_a_fence_is_done_nothing_older_is_applied() {
             let keys = store.counters().keys();
             let tree = store.with_tree(partition, Tree::clone);
             let results = writers.into_iter().flat_map(|writer| writer.join().unwrap());
-            let applied = results.filter(|told| match end_of(told).1 {
+            let applied = results.filter(|notifications| match end_of(notifications).1 {
                 Ok(_) => true,
                 Err(StoreError::Sealed { fence: 1 }) => false,
                 Err(error) => panic!("{error}"),

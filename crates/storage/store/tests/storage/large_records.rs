@@ -52,15 +52,15 @@ impl Completion for Asking {
 fn a_batch_ends_with_a_large_result_and_a_write_without_memory_changes_nothing() {
     let settings = Settings { batch_bytes_max: 10_000, ..small() };
     let (store, _) = Store::<Asking>::in_memory(MemoryEngine::new(), settings, ME, plenty).unwrap();
-    let (tell, told) = channel();
+    let (notifier, notifications) = channel();
     let leave = [value('a'), "b".into(), "c".into(), "d".into()].map(|value| {
         let (leave, asked) = channel();
-        assert!(store.submit(put(key("k"), &value), Asking(asked, tell.clone())).is_ok());
+        assert!(store.submit(put(key("k"), &value), Asking(asked, notifier.clone())).is_ok());
         leave
     });
     // The small writes have waited together, and would fit into one batch.
     leave.iter().zip([true, true, true, false]).for_each(|(leave, given)| leave.send(given).unwrap());
-    let told = Vec::from_iter(told.iter().take(8));
-    assert_eq!(told, ["asks", "applied", "asks", "applied", "asks", "applied", "asks", "refused"]);
+    let notifications = Vec::from_iter(notifications.iter().take(8));
+    assert_eq!(notifications, ["asks", "applied", "asks", "applied", "asks", "applied", "asks", "refused"]);
     assert_eq!(values(&state_in(store.read_now(&request(key("k"), &[])).unwrap()).unwrap()).len(), 3);
 }

@@ -1,10 +1,11 @@
 //! Requests about many records: the leaves of a tree, records by their keys, and whether a partition has hints.
 
-use crate::support::*;
 use bytes::Bytes;
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
 use dynamo_store::{OpOutcome, Read, RecordKey, Settings, Store, StoreError, tree_hash};
+
+use crate::support::*;
 
 const PARTITION: Partition = Partition(3);
 
@@ -17,7 +18,7 @@ fn shallow() -> Settings {
 }
 
 fn leaf(
-    store: &Store<Tell>,
+    store: &Store<Notifier>,
     leaf: u32,
     after: Option<Bytes>,
     entries_max: usize,
@@ -29,7 +30,7 @@ fn leaf(
     }
 }
 
-fn whole_leaf(store: &Store<Tell>, number: u32) -> Vec<(Bytes, u64)> {
+fn whole_leaf(store: &Store<Notifier>, number: u32) -> Vec<(Bytes, u64)> {
     let (entries, end) = leaf(store, number, None, usize::MAX, usize::MAX);
     assert!(end);
     entries

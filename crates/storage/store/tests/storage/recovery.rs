@@ -182,7 +182,7 @@ enum Found {
     /// The store opened without a complaint, and every record is there.
     All,
     /// The store reported a loss when it was opened.
-    Told,
+    Notification,
     /// The store could not be opened, and the error names the directory.
     Refused,
     /// A read found the damage and reported it.
@@ -192,7 +192,7 @@ enum Found {
 /// Opens a damaged directory. Panics if anything is silently missing or wrong.
 fn examine(dir: &Path, count: u64) -> Found {
     let opened = DataDir::take(dir)
-        .and_then(|held| Store::<Tell>::open_with_probe(held, settings(Durability::Fsync), ME, plenty));
+        .and_then(|held| Store::<Notifier>::open_with_probe(held, settings(Durability::Fsync), ME, plenty));
     let (store, opened) = match opened {
         Ok(opened) => opened,
         Err(error) => {
@@ -210,7 +210,7 @@ fn examine(dir: &Path, count: u64) -> Found {
         }
     }
     match (opened.lost_tail, failed) {
-        (true, _) => Found::Told,
+        (true, _) => Found::Notification,
         (false, true) => Found::ReadFailed,
         (false, false) => Found::All,
     }
@@ -372,7 +372,7 @@ fn a_loss_is_told_at_each_opening_until_the_node_says_that_it_knows() {
     fs::write(journal(image.path()), &bytes[..bytes.len() / 2]).unwrap();
     let open = || {
         let held = DataDir::take(image.path()).unwrap();
-        Store::<Tell>::open_with_probe(held, settings(Durability::Fsync), ME, plenty).unwrap()
+        Store::<Notifier>::open_with_probe(held, settings(Durability::Fsync), ME, plenty).unwrap()
     };
     // The store is closed in order each time. The process may end before it has reacted to the loss.
     for _ in 0..2 {

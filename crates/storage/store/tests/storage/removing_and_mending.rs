@@ -1,13 +1,14 @@
 //! The operations `Forget`, `Collect`, `Prune` and `Mend`: what each refuses, and that trees and counters match the
 //! records afterwards.
 
-use crate::support::*;
 use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use dynamo_store::record::HEAD_BYTES;
 use dynamo_store::{Hinted, Op, OpOutcome, Read, RecordKey, Store, StoreError};
 use dynamo_version::{Actor, Dot, Mode, Payload, SiblingSet, Timestamp};
+
+use crate::support::*;
 
 const PARTITION: Partition = Partition(3);
 const EMPTY: Tree = Tree::new(match dynamo_merkle::Shape::new(3) {
@@ -19,33 +20,33 @@ fn in_partition(n: usize) -> RecordKey {
     RecordKey::new(PARTITION, b"cart", n.to_string().as_bytes(), None).unwrap()
 }
 
-fn forget(store: &Store<Tell>, epoch: u64, limit: usize) -> Result<bool, StoreError> {
+fn forget(store: &Store<Notifier>, epoch: u64, limit: usize) -> Result<bool, StoreError> {
     match run(store, Op::Forget { partition: PARTITION, epoch, limit })? {
         OpOutcome::Forgot { left } => Ok(left),
         other => panic!("{other:?}"),
     }
 }
 
-fn yes(store: &Store<Tell>, op: Op) -> bool {
+fn yes(store: &Store<Notifier>, op: Op) -> bool {
     match run(store, op).unwrap() {
         OpOutcome::Collected(done) | OpOutcome::Pruned(done) | OpOutcome::Mended(done) => done,
         other => panic!("{other:?}"),
     }
 }
 
-fn tree(store: &Store<Tell>) -> Tree {
+fn tree(store: &Store<Notifier>) -> Tree {
     store.with_tree(PARTITION, Tree::clone)
 }
 
 /// Builds a tree from the undamaged records that a scan finds.
-fn scanned(store: &Store<Tell>) -> Tree {
+fn scanned(store: &Store<Notifier>) -> Tree {
     let scan = Read::Scan { partition: PARTITION, after: None, limit: usize::MAX, bytes_max: usize::MAX };
     let OpOutcome::Scan { entries, .. } = store.read_now(&scan).unwrap() else { panic!() };
     let whole = entries.iter().filter_map(|entry| Some((entry.key.tree_hash(), entry.state.as_ref().ok()?.1)));
     Tree::build(EMPTY.shape(), whole)
 }
 
-fn tombstone(store: &Store<Tell>, key: RecordKey) -> u64 {
+fn tombstone(store: &Store<Notifier>, key: RecordKey) -> u64 {
     let context = state(store, key.clone()).map(|state| set_of(&state).causality().clone()).unwrap_or_default();
     applied(store, delete(key, context)).digest
 }
@@ -136,7 +137,7 @@ fn only_what_is_deleted_unchanged_and_without_hints_is_collected() {
     });
 }
 
-fn hinted_now(store: &Store<Tell>) -> Hinted {
+fn hinted_now(store: &Store<Notifier>) -> Hinted {
     match store.read_now(&Read::Hinted).unwrap() {
         OpOutcome::Hinted(hinted) => hinted,
         other => panic!("{other:?}"),

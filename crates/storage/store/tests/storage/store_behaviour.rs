@@ -1,6 +1,10 @@
 //! The store over both engines: writes, merges, hints, counters, key epochs, queues, and closing.
 
-use crate::support::*;
+use std::collections::BTreeSet;
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
 use bytes::Bytes;
 use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Space};
 use dynamo_ring::Partition;
@@ -9,10 +13,8 @@ use dynamo_store::{
     Store, StoreError,
 };
 use dynamo_version::{Mode, Timestamp};
-use std::collections::BTreeSet;
-use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+
+use crate::support::*;
 
 #[test]
 fn a_write_is_applied_then_durable_then_read() {
@@ -28,7 +30,7 @@ fn a_write_is_applied_then_durable_then_read() {
 }
 
 #[test]
-fn what_was_written_is_at_hand_and_is_told_as_any_answer_is() {
+fn what_was_written_is_served_from_memory_as_any_read_is() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path(), small());
     assert!(store.at_hand(&request(key("milk"), &[])).is_none(), "it is nowhere, which only the engine knows");
@@ -75,10 +77,10 @@ fn a_write_says_how_it_was_stamped_for_what_follows_it_elsewhere() {
 #[test]
 fn writes_of_one_key_in_one_batch_see_each_other() {
     on_both(small(), |store| {
-        let told: Vec<_> = (0..200).map(|n| submit(store, put(key("milk"), &n.to_string()))).collect();
-        let dots: BTreeSet<_> = told
+        let notifications: Vec<_> = (0..200).map(|n| submit(store, put(key("milk"), &n.to_string()))).collect();
+        let dots: BTreeSet<_> = notifications
             .iter()
-            .map(|told| match end_of(told).1.unwrap() {
+            .map(|notifications| match end_of(notifications).1.unwrap() {
                 OpOutcome::Applied(applied) => applied.dot.unwrap(),
                 other => panic!("{other:?}"),
             })
@@ -91,7 +93,7 @@ fn writes_of_one_key_in_one_batch_see_each_other() {
 
 #[test]
 fn the_limit_of_siblings_is_for_values_that_differ() {
-    let refused = |store: &Store<Tell>, name: &str, value: &str| {
+    let refused = |store: &Store<Notifier>, name: &str, value: &str| {
         matches!(run(store, put(key(name), value)), Err(StoreError::TooManySiblings { .. }))
     };
     on_both(Settings { siblings_max: 3, ..small() }, |store| {
@@ -168,7 +170,7 @@ fn last_write_wins_keeps_one() {
     });
 }
 
-fn hint_page(store: &Store<Tell>, after: Option<RecordKey>, limit: usize) -> (Vec<(RecordKey, u64)>, bool) {
+fn hint_page(store: &Store<Notifier>, after: Option<RecordKey>, limit: usize) -> (Vec<(RecordKey, u64)>, bool) {
     match store.read_now(&Read::HintPage { target: OTHER, after, limit }).unwrap() {
         OpOutcome::Hints { entries, end } => {
             (entries.into_iter().map(|entry| (entry.key, entry.digest)).collect(), end)
@@ -177,14 +179,14 @@ fn hint_page(store: &Store<Tell>, after: Option<RecordKey>, limit: usize) -> (Ve
     }
 }
 
-fn hint(store: &Store<Tell>, name: &str) -> Option<(Bytes, u64)> {
+fn hint(store: &Store<Notifier>, name: &str) -> Option<(Bytes, u64)> {
     match store.read_now(&Read::Hint { target: OTHER, key: key(name) }).unwrap() {
         OpOutcome::State(state) => state,
         other => panic!("{other:?}"),
     }
 }
 
-fn drop_hint(store: &Store<Tell>, name: &str, digest: u64) -> bool {
+fn drop_hint(store: &Store<Notifier>, name: &str, digest: u64) -> bool {
     match run(store, Op::DropHint { target: OTHER, key: key(name), digest }).unwrap() {
         OpOutcome::HintDropped(dropped) => dropped,
         other => panic!("{other:?}"),
@@ -333,7 +335,7 @@ fn a_partition_is_scanned_in_pages_on_a_snapshot() {
 fn the_nodes_own_values_are_kept_apart() {
     let dir = tempfile::tempdir().unwrap();
     let meta = |value: Option<&'static str>| Op::PutMeta { key: "ring".into(), value: value.map(Bytes::from) };
-    let read = |store: &Store<Tell>| match store.read_now(&Read::Meta { key: "ring".into() }).unwrap() {
+    let read = |store: &Store<Notifier>| match store.read_now(&Read::Meta { key: "ring".into() }).unwrap() {
         OpOutcome::Meta(value) => value,
         other => panic!("{other:?}"),
     };
@@ -353,7 +355,7 @@ fn counters_and_epochs_survive_a_clean_end() {
     assert!(opened.new && opened.clean && !opened.lost_tail);
     let first = applied(&store, put(key("a"), "1")).dot.unwrap();
     applied(&store, hinted(put(key("h"), "1"), OTHER));
-    let statistics = |store: &Store<Tell>| {
+    let statistics = |store: &Store<Notifier>| {
         let counters = store.counters();
         (counters.keys(), counters.bytes(), counters.hints(), counters.hint_bytes())
     };
@@ -441,29 +443,29 @@ fn a_full_queue_hands_the_completion_back() {
         let mut waiting = Vec::new();
         let mut refused = 0;
         for n in 0..2_000 {
-            let (tell, told) = channel();
-            match store.submit(put(key(&n.to_string()), "v"), Tell(tell)) {
-                Ok(()) => waiting.push((n, told)),
+            let (notifier, notifications) = channel();
+            match store.submit(put(key(&n.to_string()), "v"), Notifier(notifier)) {
+                Ok(()) => waiting.push((n, notifications)),
                 Err((_, busy)) => {
                     assert_eq!(busy, Busy::Full);
                     refused += 1;
                 }
             }
         }
-        for (_, told) in &waiting {
-            end_of(told).1.unwrap();
+        for (_, notifications) in &waiting {
+            end_of(notifications).1.unwrap();
         }
         assert!(refused > 0, "4 places for 2,000 writes");
         assert_eq!(store.counters().keys(), waiting.len() as u64);
         // More bytes than may ever wait are taken when nothing else does.
-        let (tell, told) = channel();
-        let mut tell = Tell(tell);
-        while let Err((back, busy)) = store.submit(put(key("big"), &"x".repeat(20_000)), tell) {
+        let (notifier, notifications) = channel();
+        let mut notifier = Notifier(notifier);
+        while let Err((back, busy)) = store.submit(put(key("big"), &"x".repeat(20_000)), notifier) {
             assert_eq!(busy, Busy::Full);
-            tell = back;
+            notifier = back;
             std::thread::yield_now();
         }
-        end_of(&told).1.unwrap();
+        end_of(&notifications).1.unwrap();
     });
 }
 
@@ -471,9 +473,9 @@ fn a_full_queue_hands_the_completion_back() {
 fn requests_are_answered_by_the_reading_threads() {
     on_both(small(), |store| {
         applied(store, put(key("a"), "1"));
-        let (tell, told) = channel();
-        assert!(store.read(request(key("a"), &[]), Tell(tell)).is_ok());
-        let (_, result) = end_of(&told);
+        let (notifier, notifications) = channel();
+        assert!(store.read(request(key("a"), &[]), Notifier(notifier)).is_ok());
+        let (_, result) = end_of(&notifications);
         let OpOutcome::State(Some(state)) = result.unwrap() else { panic!() };
         assert_eq!(values(&state), ["1"]);
     });
@@ -483,15 +485,15 @@ fn requests_are_answered_by_the_reading_threads() {
 fn closing_finishes_what_was_taken_and_refuses_the_rest() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path(), small());
-    let told: Vec<_> = (0..300).map(|n| submit(&store, put(key(&n.to_string()), "v"))).collect();
+    let notifications: Vec<_> = (0..300).map(|n| submit(&store, put(key(&n.to_string()), "v"))).collect();
     store.close();
-    for told in &told {
-        end_of(told).1.unwrap();
+    for notifications in &notifications {
+        end_of(notifications).1.unwrap();
     }
-    let (tell, _told) = channel();
-    assert!(matches!(store.submit(put(key("late"), "v"), Tell(tell)), Err((_, Busy::Closed))));
-    let (tell, _told) = channel();
-    assert!(matches!(store.read(request(key("late"), &[]), Tell(tell)), Err((_, Busy::Closed))));
+    let (notifier, _told) = channel();
+    assert!(matches!(store.submit(put(key("late"), "v"), Notifier(notifier)), Err((_, Busy::Closed))));
+    let (notifier, _told) = channel();
+    assert!(matches!(store.read(request(key("late"), &[]), Notifier(notifier)), Err((_, Busy::Closed))));
     assert!(store.read_now(&request(key("0"), &[])).is_err());
     drop(store);
     let (store, opened) = open(dir.path(), small());
@@ -503,9 +505,9 @@ fn closing_finishes_what_was_taken_and_refuses_the_rest() {
 fn group_commit_takes_fewer_syncs_than_writes() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path(), small());
-    let told: Vec<_> = (0..2_000).map(|n| submit(&store, put(key(&n.to_string()), "v"))).collect();
-    for told in &told {
-        end_of(told).1.unwrap();
+    let notifications: Vec<_> = (0..2_000).map(|n| submit(&store, put(key(&n.to_string()), "v"))).collect();
+    for notifications in &notifications {
+        end_of(notifications).1.unwrap();
     }
     let syncs = store.counters().syncs();
     assert!(syncs < 1_000, "{syncs} syncs for 2,000 writes that were all waiting");
@@ -533,7 +535,7 @@ fn a_directory_in_use_or_of_another_format_is_refused() {
 #[test]
 fn settings_without_sense_are_refused() {
     let settings = Settings { read_threads: 0, ..small() };
-    let result = Store::<Tell>::in_memory(MemoryEngine::new(), settings, ME, plenty);
+    let result = Store::<Notifier>::in_memory(MemoryEngine::new(), settings, ME, plenty);
     assert!(matches!(result.map(|_| ()), Err(StoreError::Settings(_))));
 }
 

@@ -16,7 +16,7 @@ use dynamo_test_long::long;
 use dynamo_version::SiblingSet;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
-use crate::support::{Tell, end_of, in_memory, on_both, open, run, small, submit};
+use crate::support::{Notifier, end_of, in_memory, on_both, open, run, small, submit};
 
 const PARTITION: u16 = 3;
 const TABLE: TableId = TableId(7);
@@ -45,22 +45,22 @@ fn write(table: TableId, key: Key, value: Option<&[u8]>) -> TableOp {
     }
 }
 
-fn apply(store: &Store<Tell>, op: TableOp) -> TableOutcome {
+fn apply(store: &Store<Notifier>, op: TableOp) -> TableOutcome {
     let Ok(OpOutcome::Table(outcome)) = run(store, Op::Table(PARTITION, op)) else { panic!("not applied") };
     *outcome
 }
 
-fn apply_all(store: &Store<Tell>, ops: impl IntoIterator<Item = TableOp>) {
+fn apply_all(store: &Store<Notifier>, ops: impl IntoIterator<Item = TableOp>) {
     let waiting: Vec<_> = ops.into_iter().map(|op| submit(store, Op::Table(PARTITION, op))).collect();
-    waiting.iter().for_each(|told| drop(end_of(told).1.unwrap()));
+    waiting.iter().for_each(|notifications| drop(end_of(notifications).1.unwrap()));
 }
 
-fn read(store: &Store<Tell>, read: TableRead) -> Detail {
+fn read(store: &Store<Notifier>, read: TableRead) -> Detail {
     let Ok(OpOutcome::Table(outcome)) = store.read_now(&Read::Table(PARTITION, Box::new(read))) else { panic!() };
     outcome.detail
 }
 
-fn serve(store: &Store<Tell>, table: TableId, action: Action) -> Result<Response, Error> {
+fn serve(store: &Store<Notifier>, table: TableId, action: Action) -> Result<Response, Error> {
     match read(store, TableRead::Serve(Request { partition: PARTITION, table, consistent: true, action })) {
         Detail::Served { result, .. } => result,
         Detail::Damaged(_) => Err(Error::Damaged),
@@ -68,11 +68,11 @@ fn serve(store: &Store<Tell>, table: TableId, action: Action) -> Result<Response
     }
 }
 
-fn lead(store: &Store<Tell>) {
+fn lead(store: &Store<Notifier>) {
     apply_all(store, [TableOp::Promise(FIRST), TableOp::Lead { ballot: FIRST, incarnation: 1 }]);
 }
 
-fn memory() -> (MemoryEngine, Store<Tell>) {
+fn memory() -> (MemoryEngine, Store<Notifier>) {
     let engine = MemoryEngine::new();
     let (store, _) = in_memory(&engine, small());
     (engine, store)
@@ -89,13 +89,13 @@ fn changes(outcome: TableOutcome) -> Vec<Change> {
     changes
 }
 
-fn leaves(store: &Store<Tell>) -> BTreeSet<(u32, u64)> {
+fn leaves(store: &Store<Notifier>) -> BTreeSet<(u32, u64)> {
     let Detail::Leaves { leaves, .. } = read(store, TableRead::Leaves) else { panic!() };
     leaves.into_iter().collect()
 }
 
 /// Makes the follower equal to the leader in these leaves. Returns how many records travelled.
-fn copy(leader: &Store<Tell>, follower: &Store<Tell>, leaves: &[u32]) -> usize {
+fn copy(leader: &Store<Notifier>, follower: &Store<Notifier>, leaves: &[u32]) -> usize {
     apply(follower, TableOp::Follow(SECOND.at(0)));
     let mut after = None;
     let mut travelled = 0;
@@ -407,7 +407,7 @@ const THIRD: Ballot = Ballot { epoch: 1, number: 3 };
 
 /// Returns a replica that was complete with 600 items, and has since copied 600 others, half of them under the same
 /// keys. Also returns its items, index entries and leaves from before.
-fn half_caught_up() -> (MemoryEngine, Store<Tell>, Snapshot) {
+fn half_caught_up() -> (MemoryEngine, Store<Notifier>, Snapshot) {
     let (_, leader) = memory();
     let (engine, follower) = memory();
     for (store, numbers, value) in [(&follower, 0..600_u16, b"old"), (&leader, 300..900, b"new")] {
@@ -423,7 +423,7 @@ fn half_caught_up() -> (MemoryEngine, Store<Tell>, Snapshot) {
 
 type Snapshot = ([Vec<(Bytes, Bytes)>; 2], BTreeSet<(u32, u64)>, Result<Response, Error>);
 
-fn snapshot(engine: &MemoryEngine, store: &Store<Tell>) -> Snapshot {
+fn snapshot(engine: &MemoryEngine, store: &Store<Notifier>) -> Snapshot {
     (
         [Space::Data, Space::Indexes].map(|space| stored(engine, space)),
         leaves(store),
@@ -436,7 +436,7 @@ fn undo_records(engine: &MemoryEngine) -> Vec<(Bytes, Bytes)> {
 }
 
 /// Returns whether there is more to revert.
-fn revert(store: &Store<Tell>) -> bool {
+fn revert(store: &Store<Notifier>) -> bool {
     apply(store, TableOp::Promise(THIRD));
     let detail = apply(store, TableOp::Revert { ballot: THIRD, quarantine: false }).detail;
     let Detail::Reverted { left, .. } = detail else { panic!("{detail:?}") };

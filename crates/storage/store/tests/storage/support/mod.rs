@@ -1,7 +1,7 @@
 //! Shared by the store's tests: keys, operations, and a completion for which a test can wait.
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, FjallEngine, FjallSettings, MemoryEngine, Reading, Scan, Space};
+use dynamo_engine::MemoryEngine;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_store::{
     Applied, Completion, DataDir, Identity, Op, OpOutcome, Opened, Read, RecordKey, Settings, Store, StoreError,
@@ -10,7 +10,6 @@ pub use dynamo_test_support::files::copy_folder as copy;
 use dynamo_version::{Causality, Mode, Payload, SiblingSet, Timestamp};
 use rand::prelude::*;
 use smallvec::SmallVec;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
@@ -21,31 +20,31 @@ pub const MIB: u64 = 1 << 20;
 
 /// The calls that a completion got, in order.
 #[derive(Debug)]
-pub enum Told {
+pub enum Notification {
     Applied(Applied),
     Done(Result<OpOutcome, StoreError>),
 }
 
-pub struct Tell(pub Sender<Told>);
+pub struct Notifier(pub Sender<Notification>);
 
-impl Completion for Tell {
+impl Completion for Notifier {
     fn applied(&mut self, applied: &Applied) {
-        let _ = self.0.send(Told::Applied(applied.clone()));
+        let _ = self.0.send(Notification::Applied(applied.clone()));
     }
 
     fn done(self, result: Result<OpOutcome, StoreError>) {
-        let _ = self.0.send(Told::Done(result));
+        let _ = self.0.send(Notification::Done(result));
     }
 }
 
 /// Waits until an operation is done. The timeout only turns a hang into a failure.
-pub fn end_of(told: &Receiver<Told>) -> (Option<Applied>, Result<OpOutcome, StoreError>) {
+pub fn end_of(notifications: &Receiver<Notification>) -> (Option<Applied>, Result<OpOutcome, StoreError>) {
     let mut applied = None;
     loop {
-        match told.recv_timeout(Duration::from_secs(60)).expect("every completion is called") {
-            Told::Applied(one) => assert!(applied.replace(one).is_none(), "applied twice"),
-            Told::Done(result) => {
-                assert!(told.recv().is_err(), "told something after the end");
+        match notifications.recv_timeout(Duration::from_secs(60)).expect("every completion is called") {
+            Notification::Applied(one) => assert!(applied.replace(one).is_none(), "applied twice"),
+            Notification::Done(result) => {
+                assert!(notifications.recv().is_err(), "notified after the end");
                 return (applied, result);
             }
         }
@@ -62,25 +61,25 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-pub fn submit(store: &Store<Tell>, op: Op) -> Receiver<Told> {
-    let (tell, told) = channel();
-    let mut tell = Tell(tell);
+pub fn submit(store: &Store<Notifier>, op: Op) -> Receiver<Notification> {
+    let (notifier, notifications) = channel();
+    let mut notifier = Notifier(notifier);
     loop {
-        match store.submit(op.clone(), tell) {
-            Ok(()) => return told,
+        match store.submit(op.clone(), notifier) {
+            Ok(()) => return notifications,
             Err((back, _)) => {
-                tell = back;
+                notifier = back;
                 std::thread::yield_now();
             }
         }
     }
 }
 
-pub fn run(store: &Store<Tell>, op: Op) -> Result<OpOutcome, StoreError> {
+pub fn run(store: &Store<Notifier>, op: Op) -> Result<OpOutcome, StoreError> {
     end_of(&submit(store, op)).1
 }
 
-pub fn applied(store: &Store<Tell>, op: Op) -> Applied {
+pub fn applied(store: &Store<Notifier>, op: Op) -> Applied {
     match run(store, op).unwrap() {
         OpOutcome::Applied(applied) => applied,
         other => panic!("{other:?}"),
@@ -157,7 +156,7 @@ pub fn request(key: RecordKey, hints: &[NodeId]) -> Read {
 }
 
 /// Reads a record from the store, and checks that the response from memory is the same.
-pub fn state(store: &Store<Tell>, key: RecordKey) -> Option<(Bytes, u64)> {
+pub fn state(store: &Store<Notifier>, key: RecordKey) -> Option<(Bytes, u64)> {
     let peer_request = request(key, &[]);
     let at_hand = store.at_hand(&peer_request).map(|response| state_in(response.unwrap()));
     let found = state_in(store.read_now(&peer_request).unwrap());
@@ -191,7 +190,7 @@ pub fn values(state: &(Bytes, u64)) -> Vec<String> {
     values
 }
 
-pub fn stored(store: &Store<Tell>, name: &str) -> Vec<String> {
+pub fn stored(store: &Store<Notifier>, name: &str) -> Vec<String> {
     state(store, key(name)).map(|state| values(&state)).unwrap_or_default()
 }
 
@@ -203,16 +202,16 @@ pub fn small() -> Settings {
     Settings { cache_bytes: 4 << 20, ..Settings::default() }
 }
 
-pub fn open(path: &Path, settings: Settings) -> (Store<Tell>, Opened) {
+pub fn open(path: &Path, settings: Settings) -> (Store<Notifier>, Opened) {
     Store::open_with_probe(DataDir::take(path).unwrap(), settings, ME, plenty).unwrap()
 }
 
-pub fn in_memory(engine: &MemoryEngine, settings: Settings) -> (Store<Tell>, Opened) {
+pub fn in_memory(engine: &MemoryEngine, settings: Settings) -> (Store<Notifier>, Opened) {
     Store::in_memory(engine.clone(), settings, ME, plenty).unwrap()
 }
 
 /// Runs a test on a store over each engine.
-pub fn on_both(settings: Settings, test: impl Fn(&Store<Tell>)) {
+pub fn on_both(settings: Settings, test: impl Fn(&Store<Notifier>)) {
     let (store, _) = in_memory(&MemoryEngine::new(), settings.clone());
     test(&store);
     store.close();
@@ -220,17 +219,6 @@ pub fn on_both(settings: Settings, test: impl Fn(&Store<Tell>)) {
     let (store, _) = open(dir.path(), settings);
     test(&store);
     store.close();
-}
-
-/// A compressed engine with small memtables, so that its files and levels change during a test.
-pub fn busy_engine(path: &Path) -> FjallEngine {
-    let settings = FjallSettings { memtable_bytes: 1 << 20, compressed: true, ..FjallSettings::new(path) };
-    FjallEngine::open(settings).unwrap()
-}
-
-/// The key of a number. Their order is the same.
-pub fn storage_key(number: u32) -> Bytes {
-    Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
 /// Bytes that can't be compressed. They are the same for the same seed.
@@ -243,30 +231,6 @@ pub fn noise(seed: u64, length: usize) -> Bytes {
 /// The same as text.
 pub fn noisy_text(length: usize) -> String {
     noise(0, length).iter().map(|byte| char::from(b'!' + byte % 90)).collect()
-}
-
-/// Commits changes of records, in batches of 200.
-pub fn change(engine: &dyn Engine, changes: impl IntoIterator<Item = (u32, Option<Bytes>)>) {
-    let changes: Vec<_> = changes.into_iter().collect();
-    for changes in changes.chunks(200) {
-        let mut batch = Batch::new();
-        for (number, value) in changes {
-            match value {
-                Some(value) => batch.put(Space::Data, storage_key(*number), value.clone()),
-                None => batch.delete(Space::Data, storage_key(*number)),
-            }
-        }
-        engine.commit(batch).unwrap();
-    }
-}
-
-pub fn assert_holds(engine: &dyn Reading, model: &BTreeMap<u32, Bytes>) {
-    let expected: Vec<_> = model.iter().map(|(number, value)| (storage_key(*number), value.clone())).collect();
-    assert!(engine.scan(first(usize::MAX)).unwrap().entries == expected, "the engine has other entries");
-}
-
-pub fn first(limit: usize) -> Scan<'static> {
-    Scan { space: Space::Data, prefix: &[], after: None, until: None, limit, bytes_max: usize::MAX }
 }
 
 pub fn files(of: &Path, into: &mut Vec<PathBuf>) {

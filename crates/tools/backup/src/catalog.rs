@@ -1,4 +1,4 @@
-//! Finds the backups in a place, and tells their state.
+//! Finds the backups in a location, and tells their state.
 
 use std::fmt;
 
@@ -63,8 +63,10 @@ pub struct Listed {
 
 /// A finished backup.
 pub(crate) struct Entry {
+    /// The name of its manifest.
     pub object: String,
     pub id: String,
+    /// The run that has finished it.
     pub run: String,
     pub summary: Result<Summary, Corruption>,
 }
@@ -84,6 +86,7 @@ impl Repository {
         let catalog = self.catalog().await?;
         let inventory = self.inventory().await?;
         let mut listed = concurrently(LARGE, catalog.iter().map(|entry| self.assess(entry, &inventory))).await?;
+        // Of several runs at one backup, the newest one stands for it.
         for summary in runs.into_iter().rev().filter_map(|run| run.summary) {
             if listed.iter().all(|backup| backup.id != summary.id) {
                 let id = summary.id.clone();
@@ -94,6 +97,7 @@ impl Repository {
         Ok(listed)
     }
 
+    /// Reads a backup's manifest, and compares it with the parts that exist.
     pub(crate) async fn assess(&self, entry: &Entry, inventory: &Inventory) -> Result<Listed> {
         let (state, problem) = match self.read_manifest(&entry.object).await? {
             Ok(manifest) => state_of(&manifest, inventory),
@@ -112,6 +116,7 @@ impl Repository {
     pub(crate) async fn catalog(&self) -> Result<Vec<Entry>> {
         let objects = self.manifest_objects().await?;
         let mut entries = concurrently(SMALL, objects.iter().map(|object| self.entry(object))).await?;
+        // `prune` has removed these since the listing.
         entries.retain(|entry| entry.summary != Err(Corruption::Missing));
         entries.sort_by_cached_key(|entry| (entry.summary.as_ref().ok().map(Summary::order), entry.object.clone()));
         entries.reverse();
@@ -131,7 +136,8 @@ impl Repository {
         if end > FIRST_READ_BYTES {
             start = self.get_range(&object.name, 0..object.bytes.min(end)).await?;
         }
-        Ok(start.ok_or(Corruption::Missing).and_then(|start| Ok(Header::decode(&start)?.0.backup)))
+        let Some(start) = start else { return Ok(Err(Corruption::Missing)) };
+        Ok(Header::decode(&start).map(|(header, _)| header.backup))
     }
 
     pub(crate) async fn read_manifest(&self, object: &str) -> Result<Result<Manifest, Corruption>> {
@@ -147,30 +153,32 @@ impl Repository {
     /// The finished backups with this ID, or all of them, the newest first. Refuses if there is none.
     pub(crate) async fn find(&self, id: Option<&str>) -> Result<Vec<Entry>> {
         self.open().await?;
-        let place = &self.location;
+        let location = &self.location;
         let mut found = self.catalog().await?;
         found.retain(|entry| id.is_none_or(|id| entry.id == id));
         if !found.is_empty() {
             return Ok(found);
         }
+
         let mut unfinished = self.runs().await?.into_iter().rev().filter_map(|run| run.summary);
         if let Some(Summary { id, .. }) = unfinished.find(|summary| id.is_none_or(|id| summary.id == id)) {
             refuse!(
                 Incomplete,
-                "the backup {id} in {place} is unfinished, so it can't be used: wait for it, or run `dynamo backup \
+                "the backup {id} in {location} is unfinished, so it can't be used: wait for it, or run `dynamo backup \
                  create` again if it was interrupted"
             );
         }
         match id {
-            Some(id) => refuse!(NoSuchBackup, "{place} has no backup {id}: `dynamo backup list` shows its backups"),
+            Some(id) => refuse!(NoSuchBackup, "{location} has no backup {id}: `dynamo backup list` shows its backups"),
             None => refuse!(
                 NoSuchBackup,
-                "{place} has no finished backup: if it is a copy, copy the folder `manifests`, too"
+                "{location} has no finished backup: if it is a copy, copy the folder `manifests`, too"
             ),
         }
     }
 }
 
+/// A backup's state, and why it is damaged.
 pub(crate) fn state_of(manifest: &Manifest, inventory: &Inventory) -> (State, Option<String>) {
     match inventory.first_problem(manifest) {
         Some(problem) => (State::Damaged, Some(problem)),

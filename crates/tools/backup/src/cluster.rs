@@ -9,7 +9,7 @@ use dynamo_wire::v1::{
     Coverage, CreateDatasetResponse, Dataset, DescribeDatasetsResponse, Record, ScanRequest, ScanResponse,
 };
 
-/// The calls of `records.proto`. Each one waits through passing failures, so its errors end the command.
+/// The calls of `records.proto`. Each one waits through transient failures, so its errors end the command.
 #[async_trait]
 pub trait Cluster: Send + Sync {
     /// All datasets, and the cluster's shape and limits.
@@ -73,7 +73,7 @@ impl ClusterIdentity {
     /// Whether the described cluster may go on in this one's location. A cluster of the same name may, once an
     /// administrator has accepted its loss: its nodes have reported that they replace lost disks.
     pub fn is_continued_by(&self, description: &DescribeDatasetsResponse) -> bool {
-        *self == Self::of(description) || self.name == description.cluster && description.has_accepted_loss
+        *self == Self::of(description) || (self.name == description.cluster && description.has_accepted_loss)
     }
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn new_scan() -> u64 {
     rand::random_range(1..=u64::MAX)
 }
 
-/// Checks what the callers of a scan rely on, so that a wrong answer causes no panic and no endless loop.
+/// Checks what the callers of a scan rely on, so that a wrong response causes no panic and no endless loop.
 pub(crate) fn check_page(page: &ScanResponse, after: &[u8], datasets: usize) -> Result<(), crate::Error> {
     if !page.next.is_empty() && page.next[..] <= *after {
         return Err(bad_response("a cursor that does not advance"));
@@ -112,6 +112,7 @@ pub(crate) fn check_page(page: &ScanResponse, after: &[u8], datasets: usize) -> 
     Ok(())
 }
 
+/// The error for a response that no correct node sends.
 pub(crate) fn bad_response(what: &str) -> crate::Error {
     crate::Error::Failed(format!("a node sent {what}: the command stopped; check the nodes' logs, and run it again"))
 }

@@ -8,6 +8,9 @@ use dynamo_item::Key;
 use dynamo_wire::v1::Dataset;
 use serde::Serialize;
 
+/// A message names at most this many datasets.
+const LABELS_SHOWN_MAX: usize = 8;
+
 /// Names a dataset. A bucket and a DynamoDB table may have the same name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Label {
@@ -57,8 +60,8 @@ impl Selection {
 }
 
 /// The first few labels, for a message.
-pub(crate) fn enumerate(labels: &[Label]) -> String {
-    let shown = Vec::from_iter(labels.iter().take(8).map(Label::to_string));
+pub(crate) fn list_labels(labels: &[Label]) -> String {
+    let shown = Vec::from_iter(labels.iter().take(LABELS_SHOWN_MAX).map(Label::to_string));
     match labels.len() - shown.len() {
         0 => shown.join(", "),
         more => format!("{} and {more} more", shown.join(", ")),

@@ -34,7 +34,7 @@ pub enum Error {
 pub enum Refusal {
     /// An option is invalid, or names a dataset that does not exist.
     BadOption,
-    /// The place is empty, or holds other files.
+    /// The location is empty, or holds other files.
     NoRepository,
     /// A later release wrote the backup.
     NewerFormat,
@@ -42,7 +42,7 @@ pub enum Refusal {
     NoSuchBackup,
     /// The backup is unfinished, or may lack acknowledged writes.
     Incomplete,
-    /// The place holds the backups or the archive of another cluster.
+    /// The location holds the backups or the archive of another cluster.
     OtherCluster,
     /// The target has another mode, other keys or lower limits.
     Conflict,

@@ -73,9 +73,11 @@ impl Repository {
 
     /// Records damage that a listing does not show. Returns whether later commands will know of the corruption.
     pub(crate) async fn mark(&self, object: &str, corruption: Corruption) -> bool {
+        if matches!(corruption, Corruption::Missing | Corruption::Size { .. }) {
+            return true;
+        }
         let note = format!("{object} {corruption}\n");
-        matches!(corruption, Corruption::Missing | Corruption::Size { .. })
-            || optional(self.put(&names::mark(object), note.into())).await.is_some()
+        optional(self.put(&names::mark(object), note.into())).await.is_some()
     }
 }
 

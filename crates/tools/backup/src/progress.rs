@@ -17,9 +17,9 @@ pub enum Phase {
     Restore,
     /// It waits until the archive has reached the time to restore.
     Wait,
-    /// It reads pieces of the archive, and checks them.
+    /// It reads log segments of the archive, and checks them.
     CheckLog,
-    /// It writes the changes of these pieces into the cluster.
+    /// It writes the changes of these log segments into the cluster.
     Replay,
 }
 
@@ -54,7 +54,7 @@ impl Meter {
     }
 
     /// A part of a long step is done, so the command has not stalled.
-    pub fn note_life(&self) {
+    pub fn report_activity(&self) {
         self.add(0, 0, 0);
     }
 

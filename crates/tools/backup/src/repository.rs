@@ -1,4 +1,4 @@
-//! A place that holds backups. Each command adds its methods in its own module.
+//! A location that holds backups. Each command adds its methods in its own module.
 
 use std::{
     collections::BTreeSet,
@@ -88,8 +88,14 @@ pub struct Repository {
 impl Repository {
     /// Reads and writes nothing yet.
     pub fn new(location: Location) -> Self {
-        let (limits, read_bytes, written_bytes, held) = Default::default();
-        Self { location, limits, listener: Arc::new(|_| ()), read_bytes, written_bytes, held }
+        Self {
+            location,
+            limits: Limits::default(),
+            listener: Arc::new(|_| ()),
+            read_bytes: Arc::default(),
+            written_bytes: Arc::default(),
+            held: Arc::default(),
+        }
     }
 
     /// Calls `listener` whenever a command has advanced.
@@ -107,11 +113,14 @@ impl Repository {
         Self { read_bytes: Arc::default(), written_bytes: Arc::default(), ..self.clone() }
     }
 
-    /// Refuses a place that holds no backups. A lost marker alone does not make them useless.
+    /// Refuses a location that holds no backups. A lost marker alone does not make them useless.
     pub(crate) async fn open(&self) -> Result<()> {
         if !self.has_marker().await? && !self.has_backups_or_archive().await? {
-            let place = &self.location;
-            refuse!(NoRepository, "{place} holds no backups: nothing was changed; name the URL that `create --to` got");
+            let location = &self.location;
+            refuse!(
+                NoRepository,
+                "{location} holds no backups: nothing was changed; name the URL that `create --to` got"
+            );
         }
         Ok(())
     }
@@ -120,21 +129,22 @@ impl Repository {
         Ok(!self.manifest_objects().await?.is_empty() || self.archive().exists().await?)
     }
 
-    /// Whether no backup and no archiver has ever stored data here. A place with other files is refused.
+    /// Whether no backup and no archiver has ever stored data here. A location with other files is refused.
     pub async fn is_blank(&self) -> Result<bool> {
         if self.location.is_empty().await? {
             return Ok(true);
         }
         self.open().await?;
-        for folder in [names::MANIFESTS, names::PARTS, names::LEDGER, "archive/spans", "archive/parts"] {
+        let of_archive = ["archive/spans", "archive/parts", "archive/manifests"];
+        for folder in [names::MANIFESTS, names::PARTS, names::LEDGER].into_iter().chain(of_archive) {
             if !self.location.list(folder).await?.is_empty() {
                 return Ok(false);
             }
         }
-        Ok(self.location.list("archive/manifests").await?.is_empty())
+        Ok(true)
     }
 
-    /// Makes an empty place a repository.
+    /// Makes an empty location a repository.
     pub(crate) async fn initialize(&self) -> Result<()> {
         // In this order, because another first backup may write the marker in between.
         let is_empty = self.location.is_empty().await?;
@@ -142,12 +152,16 @@ impl Repository {
             return Ok(());
         }
         if !is_empty && !self.has_backups_or_archive().await? {
-            let place = &self.location;
-            refuse!(NoRepository, "{place} holds other files and no backups: nothing was written; name a new folder");
+            let location = &self.location;
+            refuse!(
+                NoRepository,
+                "{location} holds other files and no backups: nothing was written; name a new folder"
+            );
         }
         self.put(names::MARKER, format!("{MAGIC} {VERSION}\n").into()).await
     }
 
+    /// Whether the object `FORMAT` is there and readable. Refuses a newer format.
     pub(crate) async fn has_marker(&self) -> Result<bool> {
         match first_line(&self.get(names::MARKER).await?.unwrap_or_default()) {
             Err(corruption @ Corruption::Newer(_)) => Err(self.unusable(names::MARKER, corruption, "")),
@@ -196,11 +210,12 @@ impl Repository {
     }
 
     pub(crate) async fn delete_all(&self, objects: &[String]) -> Result<()> {
-        concurrently(SMALL, objects.iter().map(|object| self.delete(object))).await.map(drop)
+        concurrently(SMALL, objects.iter().map(|object| self.delete(object))).await?;
+        Ok(())
     }
 }
 
-/// Tries a write that the command can do without, because the place may be read-only, full or unreachable.
+/// Tries a write that the command can do without, because the location may be read-only, full or unreachable.
 pub(crate) async fn optional<T>(write: impl Future<Output = Result<T>>) -> Option<T> {
     tokio::time::timeout(OPTIONAL_WRITE, write).await.ok()?.ok()
 }

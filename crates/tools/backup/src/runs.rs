@@ -13,6 +13,7 @@ pub(crate) struct Run {
     pub name: String,
     /// From checkpoint 0. `None` if that is missing or unreadable.
     pub summary: Option<Summary>,
+    /// Whether checkpoint 0 exists.
     pub is_open: bool,
     pub checkpoints: Vec<String>,
     /// Whether the run was about to write its manifest.
@@ -24,10 +25,9 @@ pub(crate) struct Run {
 impl Run {
     /// Whether a later backup holds everything that this run was to hold.
     pub fn is_superseded_by(&self, backup: &Summary) -> bool {
-        self.summary.as_ref().is_some_and(|own| {
-            let covers = || backup.everything || own.labels().iter().all(|label| backup.labels().contains(label));
-            own.identity() == backup.identity() && own.order() <= backup.order() && covers()
-        })
+        let Some(planned) = &self.summary else { return false };
+        let is_later = planned.identity() == backup.identity() && planned.order() <= backup.order();
+        is_later && (backup.everything || planned.labels().iter().all(|label| backup.labels().contains(label)))
     }
 }
 
@@ -40,8 +40,11 @@ impl Repository {
             let Some(name) = commit.or(names::run_of_checkpoint(&object.name)) else { continue };
             let run = runs.entry(name.to_owned()).or_insert(Run { name: name.to_owned(), ..Run::default() });
             run.modified = run.modified.max(object.modified);
-            run.has_commit |= commit.is_some();
-            run.checkpoints.extend(commit.is_none().then(|| object.name.clone()));
+            if commit.is_some() {
+                run.has_commit = true;
+            } else {
+                run.checkpoints.push(object.name.clone());
+            }
             if object.name == names::checkpoint(name, 0) {
                 run.is_open = true;
                 run.summary = self.read_summary(&object).await?.ok();

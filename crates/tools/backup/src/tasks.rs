@@ -17,6 +17,7 @@ pub(crate) fn concurrently<'a, T: Send + 'a>(
     Box::pin(stream::iter(steps).buffer_unordered(width).try_collect())
 }
 
+/// Runs a computation on a thread for blocking work. A panic goes on in the caller.
 pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
         Ok(result) => result,

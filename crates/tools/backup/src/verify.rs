@@ -45,7 +45,7 @@ pub struct AffectedKey {
 pub struct Damage {
     /// The backup's ID.
     pub backup: String,
-    /// The object's name within the place.
+    /// The object's name within the location.
     pub object: String,
     /// Words that follow the name, such as "is missing".
     pub problem: String,
@@ -71,7 +71,7 @@ pub struct Verified {
     pub backups: Vec<String>,
     /// The number of their parts. Each was read once.
     pub parts: u64,
-    /// The number of the archive's pieces.
+    /// The number of the archive's log segments.
     pub pieces: u64,
     /// The bytes that were read from the store.
     pub read_bytes: u64,
@@ -89,15 +89,16 @@ struct Finding {
     is_recorded: bool,
 }
 
-type Listener<'a> = &'a (dyn Fn(AffectedKey) + Sync);
+type AffectedKeyListener<'a> = &'a (dyn Fn(AffectedKey) + Sync);
 
 impl Repository {
-    /// Finds only the missing backups. That is all there is to verify in a place without a manifest.
+    /// Finds only the missing backups. That is all there is to verify in a location without a manifest.
     pub async fn verify_ledger(&self) -> Result<Verified> {
         Ok(Verified { damage: self.missing().await?.into_iter().map(Damage::from).collect(), ..Verified::default() })
     }
 
-    /// Verifies one backup, or all. If the place is writable, it marks damaged parts so that no backup builds on them.
+    /// Verifies one backup, or all. If the location is writable, it marks damaged parts so that no backup builds on
+    /// them.
     pub async fn verify(&self, id: Option<&str>, affected: &(dyn Fn(AffectedKey) + Sync)) -> Result<Verified> {
         let repository = self.with_new_counters();
         let mut entries = repository.find(id).await?;
@@ -105,15 +106,12 @@ impl Repository {
         let parts = repository.parts_of(&entries).await?;
         let inventory = repository.inventory().await?;
         let meter = Meter::start(&self.listener, Phase::Verify, parts.iter().map(|(part, _)| part.bytes).sum());
-        let checks = concurrently(
-            LARGE,
-            parts.iter().map(|(part, hashing)| repository.check(part, *hashing, &inventory, &meter)),
-        );
-        let findings: HashMap<_, _> = checks.await?.into_iter().flatten().collect();
+        let checks = parts.iter().map(|(part, hashing)| repository.check_part(part, *hashing, &inventory, &meter));
+        let findings: HashMap<_, _> = concurrently(LARGE, checks).await?.into_iter().flatten().collect();
 
         let mut verified = Verified { parts: parts.len() as u64, ..Verified::default() };
         for entry in &entries {
-            repository.report(entry, &findings, affected, &mut verified).await?;
+            repository.report_backup(entry, &findings, affected, &mut verified).await?;
         }
         if id.is_none() {
             verified.damage.extend(repository.verify_ledger().await?.damage);
@@ -128,6 +126,7 @@ impl Repository {
         Ok(Verified { read_bytes: repository.read_bytes.load(Relaxed), ..verified })
     }
 
+    /// Each part of these backups once. A damaged manifest is reported later.
     async fn parts_of(&self, entries: &[Entry]) -> Result<Vec<(Part, Hashing)>> {
         let mut parts = BTreeMap::new();
         for entry in entries {
@@ -145,7 +144,8 @@ impl Repository {
         Ok(parts.into_values().collect())
     }
 
-    async fn check(
+    /// Reads both objects of a part, and updates their damage marks. Returns the part's name if it is damaged.
+    async fn check_part(
         &self,
         part: &Part,
         hashing: Hashing,
@@ -153,6 +153,7 @@ impl Repository {
         meter: &Meter,
     ) -> Result<Option<(String, Finding)>> {
         let (values, index) = match (self.rebuild_index(part, hashing).await?, self.read_index(part).await?) {
+            // The values have passed their checksum, so a difference is the fault of the index.
             (Ok(rebuilt), Ok(index)) => (None, (rebuilt != index).then_some(Corruption::Malformed)),
             (rebuilt, index) => (rebuilt.err(), index.err()),
         };
@@ -161,12 +162,17 @@ impl Repository {
             match (corruption, inventory.is_marked(&object)) {
                 (Some(corruption), false) => is_recorded &= self.mark(&object, corruption).await,
                 // The object was put back from a copy.
-                (None, true) => _ = optional(self.delete(&names::mark(&object))).await,
+                (None, true) => {
+                    optional(self.delete(&names::mark(&object))).await;
+                }
                 _ => {}
             }
         }
         meter.add(part.bytes, part.records.into(), part.bytes);
-        Ok(values.or(index).map(|_| (part.name.clone(), Finding { values, index, is_recorded })))
+        if values.is_none() && index.is_none() {
+            return Ok(None);
+        }
+        Ok(Some((part.name.clone(), Finding { values, index, is_recorded })))
     }
 
     /// Computes a part's index from its values.
@@ -176,11 +182,11 @@ impl Repository {
     }
 
     /// Reads the manifest again, so that only one is in memory, and a backup that was pruned meanwhile is no damage.
-    async fn report(
+    async fn report_backup(
         &self,
         entry: &Entry,
         findings: &HashMap<String, Finding>,
-        affected: Listener<'_>,
+        affected: AffectedKeyListener<'_>,
         verified: &mut Verified,
     ) -> Result<()> {
         let id = &entry.id;
@@ -199,7 +205,9 @@ impl Repository {
                 }
                 for group in &manifest.groups {
                     for (layers, finding) in damaged_layers(group, findings) {
-                        verified.damage.extend(self.explain(&manifest, group, &layers, finding, affected).await?);
+                        verified
+                            .damage
+                            .extend(self.name_affected_keys(&manifest, group, &layers, finding, affected).await?);
                     }
                 }
             }
@@ -209,23 +217,27 @@ impl Repository {
     }
 
     /// Names the live keys of a damaged part, from the one of its objects that is intact.
-    async fn explain(
+    async fn name_affected_keys(
         &self,
         manifest: &Manifest,
         group: &Group,
         layers: &[&Layer],
         finding: &Finding,
-        affected: Listener<'_>,
+        affected: AffectedKeyListener<'_>,
     ) -> Result<Vec<Damage>> {
         let part = &layers[0].part;
         let backup = &manifest.summary.id;
         let lost = finding.values.is_some();
         let intact =
             if lost { self.read_index(part).await? } else { self.rebuild_index(part, manifest.hashing(group)).await? };
-        let corruptions = part.objects().into_iter().zip([finding.values, finding.index]);
-        let mut damage = Vec::from_iter(
-            corruptions.filter_map(|((object, _), corruption)| Some(Damage::unnamed(backup, object, corruption?, 0))),
-        );
+        let mut damage = Vec::new();
+        for ((object, _), corruption) in part.objects().into_iter().zip([finding.values, finding.index]) {
+            if let Some(corruption) = corruption {
+                damage.push(Damage::unnamed(backup, object, corruption, 0));
+            }
+        }
+
+        // The keys count with the first damaged object only.
         let first = &mut damage[0];
         let Ok(Index { digests, keys }) = intact else {
             first.keys = layers.iter().map(|layer| u64::from(layer.records)).sum();
@@ -235,13 +247,19 @@ impl Repository {
         first.lost = lost;
         let members = manifest.summary.members(&group.name);
         let format = members.first().and_then(|dataset| item_format(&dataset.to_dataset()));
-        let datasets = Vec::from_iter(digests.names.iter().map(|name| members.iter().find(|own| own.name == *name)));
-        for number in layers.iter().flat_map(|layer| layer.live()) {
-            let Some(dataset) = digests.datasets.get(number).and_then(|own| datasets[*own as usize]) else { continue };
-            let key = show_key(format.as_ref(), &keys.keys[number], &keys.sort_keys[number]);
-            let backup = backup.clone();
-            let object = first.object.clone();
-            affected(AffectedKey { backup, object, dataset: dataset.label(), key, lost });
+        // A dataset that the summary lacks was deleted during the run, so its records do not count.
+        let member_named = |name: &String| members.iter().find(|member| member.name == *name);
+        let datasets = Vec::from_iter(digests.names.iter().map(member_named));
+        for row in layers.iter().flat_map(|layer| layer.live()) {
+            let Some(dataset) = digests.datasets.get(row).and_then(|index| datasets[*index as usize]) else { continue };
+            let key = show_key(format.as_ref(), &keys.keys[row], &keys.sort_keys[row]);
+            affected(AffectedKey {
+                backup: backup.clone(),
+                object: first.object.clone(),
+                dataset: dataset.label(),
+                key,
+                lost,
+            });
             first.keys += 1;
         }
         Ok(damage)
@@ -259,7 +277,8 @@ fn damaged_layers<'a>(group: &'a Group, findings: &'a HashMap<String, Finding>) 
     let mut parts = BTreeMap::new();
     for layer in group.layers() {
         if let Some(finding) = findings.get(&layer.part.name) {
-            parts.entry(&layer.part.name).or_insert((Vec::new(), finding)).0.push(layer);
+            let (layers, _) = parts.entry(&layer.part.name).or_insert((Vec::new(), finding));
+            layers.push(layer);
         }
     }
     parts.into_values().collect()

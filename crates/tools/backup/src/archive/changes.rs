@@ -22,23 +22,24 @@ use crate::{
 
 /// What to replay of one table.
 #[derive(Clone)]
-pub(super) struct Source {
+pub(super) struct ReplaySource {
     pub window: RecoveryWindow,
     pub base: Base,
+    /// The replay ends at this time.
     pub time_us: u64,
 }
 
 /// Some sources, and the segments that they need.
 #[derive(Clone, Default)]
 pub(super) struct Changes {
-    pub sources: Vec<Source>,
+    pub sources: Vec<ReplaySource>,
     segments: BTreeSet<LogSegmentName>,
 }
 
 /// One pass over [`Changes`].
 pub(super) struct Pass<'a> {
     archive: &'a Archive,
-    sources: &'a [Source],
+    sources: &'a [ReplaySource],
     replays: Vec<Replay>,
     reader: Reader<'a>,
     /// The end of each error.
@@ -46,22 +47,23 @@ pub(super) struct Pass<'a> {
 }
 
 impl Changes {
+    /// Adds a table, which is replayed from the reach's base up to this time, or to the reach's end.
     pub fn add(&mut self, contents: &Contents, &Reach { window, base, until_us, .. }: &Reach<'_>, time_us: u64) {
         let time_us = time_us.min(until_us);
         let segments = contents.segments_from(window, base.first_segment);
         self.segments.extend(segments);
-        self.sources.push(Source { window: window.clone(), base: base.clone(), time_us });
+        self.sources.push(ReplaySource { window: window.clone(), base: base.clone(), time_us });
     }
 
     /// About how many segments a pass reads.
     pub fn segments(&self) -> u64 {
-        let time_us = self.sources.iter().map(|source| source.time_us).max().unwrap_or(0);
-        self.segments.iter().position(|name| name.until_us >= time_us).map_or(self.segments.len(), |last| last + 1)
-            as u64
+        let latest_us = self.sources.iter().map(|source| source.time_us).max().unwrap_or(0);
+        let last_needed = self.segments.iter().position(|name| name.until_us >= latest_us);
+        last_needed.map_or(self.segments.len(), |index| index + 1) as u64
     }
 
     pub fn pass<'a>(&'a self, archive: &'a Archive, advice: &str) -> Pass<'a> {
-        let begin = |Source { window, base, time_us }: &Source| {
+        let begin = |ReplaySource { window, base, time_us }: &ReplaySource| {
             Replay::new(TableId(window.id), &base.positions, base.from_us, *time_us)
         };
         let reader = Reader::new(archive, self.segments.iter().copied().collect());
@@ -75,16 +77,19 @@ impl Pass<'_> {
         self.replays.iter().all(Replay::is_complete)
     }
 
-    /// Reads one segment, and shows each of its changes with the place of its source.
-    pub async fn step(&mut self, mut take: impl FnMut(usize, &Archived) + Send) -> Result<()> {
+    /// Reads one segment, and passes each of its changes to `visit`, with the index of its source.
+    pub async fn step(&mut self, mut visit: impl FnMut(usize, &Archived) + Send) -> Result<()> {
         let inner = &self.archive.inner;
         let advice = &self.advice;
         let Some((name, segment)) = self.reader.next().await? else {
             return Err(Error::Damaged(format!("the pieces in {} end before the time: {advice}", inner.location)));
         };
         let log_segment = segment.map_err(|corruption| inner.unusable(&name.object(), corruption, advice))?;
-        let begun = self.replays.iter_mut().zip(self.sources).enumerate();
-        for (at, (replay, source)) in begun.filter(|(_, (_, source))| name.last >= source.base.first_segment) {
+        for (index, (replay, source)) in self.replays.iter_mut().zip(self.sources).enumerate() {
+            // The segment is there for a table with an older base.
+            if name.last < source.base.first_segment {
+                continue;
+            }
             let changes = replay.take(&log_segment).map_err(|why| {
                 let url = inner.url(&name.object());
                 let table = &source.window.table;
@@ -95,19 +100,21 @@ impl Pass<'_> {
                     }
                 })
             })?;
-            changes.into_iter().for_each(|change| take(at, change));
+            for change in changes {
+                visit(index, change);
+            }
         }
         Ok(())
     }
 }
 
 /// [`Changes`] as a restore reads them. Each segment gives one batch.
-pub(super) struct Log {
+pub(super) struct ArchiveLog {
     pub archive: Archive,
     pub changes: Changes,
 }
 
-impl ChangeLog for Log {
+impl ChangeLog for ArchiveLog {
     fn batches(&self) -> u64 {
         self.changes.segments()
     }
@@ -135,12 +142,13 @@ fn record_of(key: Key, value: Option<Bytes>) -> Record {
 
 /// The last value of each item of one table.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct LastValues {
     values: BTreeMap<Key, Option<Bytes>>,
+    /// The memory that they take, roughly.
     pub bytes: usize,
 }
 
-impl Batch {
+impl LastValues {
     pub fn add(&mut self, change: &Archived) {
         // Copies, because a small change would keep its whole segment in memory.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);

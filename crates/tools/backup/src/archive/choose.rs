@@ -19,8 +19,9 @@ use crate::{
 };
 
 /// An archive that is further behind has stopped.
-pub(super) const BEHIND: SignedDuration = SignedDuration::from_mins(5);
+pub(super) const LAG_MAX: SignedDuration = SignedDuration::from_mins(5);
 
+/// What a restore to a time takes from the archive.
 pub(super) struct Choice<'a> {
     pub history: History,
     pub time_us: u64,
@@ -33,21 +34,38 @@ pub(super) struct Choice<'a> {
     pub warnings: Vec<String>,
 }
 
+/// The reaches of each table, the oldest first. The key is the table's name.
+type ReachesByTable<'a> = BTreeMap<&'a String, Vec<Reach<'a>>>;
+
+/// How well a history fits a time. A later variant fits better.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    /// Nothing of it can be restored.
+    Empty,
+    BeginsLater,
+    /// It begins before the time, but ends or has a gap there.
+    LacksTime,
+    /// It has the time, but its clocks were wrong then.
+    Uncertain,
+    Certain,
+}
+
 /// It looks only at the recovery windows of the tables that `options` name.
 struct Chooser<'a> {
     contents: &'a Contents,
     options: &'a RecoverOptions,
-    place: &'a str,
+    location: &'a str,
 }
 
-pub(super) fn choose<'a>(contents: &'a Contents, options: &'a RecoverOptions, place: &'a str) -> Result<Choice<'a>> {
-    let chooser = Chooser { contents, options, place };
+pub(super) fn choose<'a>(contents: &'a Contents, options: &'a RecoverOptions, location: &'a str) -> Result<Choice<'a>> {
+    let chooser = Chooser { contents, options, location };
     let mut warnings = Vec::new();
     let history = chooser.history(&mut warnings)?;
     let tables = chooser.tables(&history)?;
     let time_us = options.time.map_or_else(|| latest_us(&tables, !options.tables.is_empty()), microseconds);
     chooser.check_end_is_whole(&tables, time_us)?;
     chooser.check_none_lags(&tables, time_us)?;
+
     let mut choice =
         Choice { history, time_us, reaches: Vec::new(), lacking: Vec::new(), switched_off: Vec::new(), warnings };
     for (name, reaches) in &tables {
@@ -57,41 +75,44 @@ pub(super) fn choose<'a>(contents: &'a Contents, options: &'a RecoverOptions, pl
         let time = timestamp(time_us);
         refuse!(NoSuchBackup, "the archive has no table at {time}: {UNTOUCHED}; see `dynamo backup list`");
     }
-    // A table that is younger than the archiver's last backup has no base yet.
-    let was_there = |window: &&RecoveryWindow| {
-        window.table_created_ms <= time_us / 1000
-            && (window.end.is_none() || time_us < contents.until_us_of(window.segments()))
-    };
-    let baseless = chooser.windows(choice.history.number).filter(|window| !tables.contains_key(&window.table));
-    choice.lacking.extend(baseless.filter(was_there).map(|window| window.table.clone()));
-    choice.lacking.dedup();
+    chooser.add_tables_without_base(&tables, &mut choice);
     chooser.check_clocks(&mut choice)?;
     chooser.warn_of_better_times(&tables, &mut choice);
     Ok(choice)
 }
 
-fn is_over(reach: &Reach<'_>) -> bool {
+/// Whether the archive has stopped following the table on purpose.
+fn is_left_for_good(reach: &Reach<'_>) -> bool {
     matches!(reach.ending, Some(Ending::Deleted | Ending::SwitchedOff))
 }
 
+/// The last reach of each table.
+fn last_reaches<'t, 'a>(tables: &'t ReachesByTable<'a>) -> impl Iterator<Item = &'t Reach<'a>> {
+    tables.values().filter_map(|reaches| reaches.last())
+}
+
 /// The last time that all tables have, except those that the archive has left for good.
-fn latest_us(tables: &BTreeMap<&String, Vec<Reach<'_>>>, are_named: bool) -> u64 {
-    let lasts = || tables.values().filter_map(|reaches| reaches.last());
-    let counts = |reach: &&Reach<'_>| !is_over(reach) || are_named && reach.ending != Some(Ending::Deleted);
-    let all_have = lasts().filter(counts).map(|reach| reach.until_us).min();
-    all_have.or(lasts().map(|reach| reach.until_us).max()).unwrap_or_default()
+fn latest_us(tables: &ReachesByTable<'_>, are_named: bool) -> u64 {
+    // A table that the user has named counts even if its recovery was switched off.
+    let limits_time =
+        |reach: &&Reach<'_>| !is_left_for_good(reach) || (are_named && reach.ending != Some(Ending::Deleted));
+    let common_us = last_reaches(tables).filter(limits_time).map(|reach| reach.until_us).min();
+    let furthest_us = last_reaches(tables).map(|reach| reach.until_us).max();
+    common_us.or(furthest_us).unwrap_or_default()
 }
 
 impl<'a> Chooser<'a> {
+    /// The windows of a history that the options select.
     fn windows(&self, history: u32) -> impl Iterator<Item = &'a RecoveryWindow> + use<'a> {
         let options = self.options;
-        let is_chosen =
-            move |window: &&RecoveryWindow| options.tables.is_empty() || options.tables.contains(&window.table);
-        let is_meant =
-            move |window: &&RecoveryWindow| options.window.map_or(!window.is_for_backup, |id| id == window.id);
-        self.contents.windows.iter().filter(move |window| window.history == history).filter(is_chosen).filter(is_meant)
+        self.contents.windows.iter().filter(move |window| {
+            let has_table = options.tables.is_empty() || options.tables.contains(&window.table);
+            let has_id = options.window.map_or(!window.is_for_backup, |id| id == window.id);
+            window.history == history && has_table && has_id
+        })
     }
 
+    /// The reaches of these windows that have any time to restore.
     fn reaches(&self, history: u32) -> Vec<Reach<'a>> {
         let reaches = self.windows(history).flat_map(|window| self.contents.reaches(window));
         reaches.filter(|reach| reach.base.from_us <= reach.until_us).collect()
@@ -100,7 +121,7 @@ impl<'a> Chooser<'a> {
     /// For a time: the newest history that has it. Otherwise the newest one, unless that has nothing yet.
     fn history(&self, warnings: &mut Vec<String>) -> Result<History> {
         let mut histories = self.contents.histories();
-        let location = self.place;
+        let location = self.location;
         if let Some(number) = self.options.history {
             let Some(named) = histories.into_iter().find(|history| history.number == number) else {
                 refuse!(
@@ -111,21 +132,11 @@ impl<'a> Chooser<'a> {
             return Ok(named);
         }
         if let Some(time_us) = self.options.time.map(microseconds) {
-            let fit = |history: &History| {
-                let reaches = self.reaches(history.number);
-                let begun = Vec::from_iter(reaches.iter().filter(|reach| reach.base.from_us <= time_us));
-                let covering = begun.iter().filter(|reach| time_us <= reach.until_us);
-                let certain = covering.map(|reach| reach.window.uncertainty_at(time_us).is_none()).max();
-                (certain, !begun.is_empty(), !reaches.is_empty())
-            };
-            histories.sort_by_cached_key(fit);
+            // The sort is stable, so the newest of the best histories comes last.
+            histories.sort_by_cached_key(|history| self.fit(history, time_us));
         }
         let Some(mut chosen) = histories.pop() else { return self.refuse_unknown(self.options.tables.first(), 0) };
-        let is_empty = |history: &History| {
-            let mut windows = self.contents.windows.iter().filter(|window| window.history == history.number);
-            self.reaches(history.number).is_empty() && windows.all(|window| self.contents.periods(window).is_empty())
-        };
-        while self.options.time.is_none() && is_empty(&chosen) {
+        while self.options.time.is_none() && self.is_empty(&chosen) {
             let (Some(before), History { number, cluster, .. }) = (histories.pop(), &chosen) else { break };
             if before.is_abandoned() {
                 refuse!(
@@ -141,13 +152,35 @@ impl<'a> Chooser<'a> {
         Ok(chosen)
     }
 
+    fn fit(&self, history: &History, time_us: u64) -> Fit {
+        let fit_of = |reach: Reach<'_>| {
+            if time_us < reach.base.from_us {
+                Fit::BeginsLater
+            } else if time_us > reach.until_us {
+                Fit::LacksTime
+            } else if reach.window.uncertainty_at(time_us).is_some() {
+                Fit::Uncertain
+            } else {
+                Fit::Certain
+            }
+        };
+        self.reaches(history.number).into_iter().map(fit_of).max().unwrap_or(Fit::Empty)
+    }
+
+    /// Whether nothing of a history can be restored yet, not even a table that the options leave out.
+    fn is_empty(&self, history: &History) -> bool {
+        let mut windows = self.contents.windows.iter().filter(|window| window.history == history.number);
+        self.reaches(history.number).is_empty() && windows.all(|window| self.contents.periods(window).is_empty())
+    }
+
+    /// The refusal for a table that the history lacks, or for a history without tables.
     fn refuse_unknown<T>(&self, table: Option<&String>, history: u32) -> Result<T> {
-        let location = self.place;
+        let location = self.location;
         let what = table.map_or("any table".to_owned(), |name| format!("the table {name}"));
-        let has_it = |window: &&RecoveryWindow| {
+        let has_table = |window: &&RecoveryWindow| {
             table.is_none_or(|name| *name == window.table) && !self.contents.periods(window).is_empty()
         };
-        if let Some(RecoveryWindow { history: other, cluster, .. }) = self.contents.windows.iter().rfind(has_it) {
+        if let Some(RecoveryWindow { history: other, cluster, .. }) = self.contents.windows.iter().rfind(has_table) {
             refuse!(
                 NoSuchBackup,
                 "history {history} of the archive has nothing of {what}: {UNTOUCHED}; add --history {other} for that \
@@ -160,21 +193,25 @@ impl<'a> Chooser<'a> {
         )
     }
 
-    fn tables(&self, history: &History) -> Result<BTreeMap<&'a String, Vec<Reach<'a>>>> {
-        let mut tables = BTreeMap::<&String, Vec<Reach<'_>>>::new();
-        self.reaches(history.number)
-            .into_iter()
-            .for_each(|reach| tables.entry(&reach.window.table).or_default().push(reach));
-        match self.options.tables.iter().find(|name| !tables.contains_key(name)) {
-            None if !tables.is_empty() => Ok(tables),
-            unknown => self.refuse_unknown(unknown, history.number),
+    /// Refuses if the history lacks a named table, or has none at all.
+    fn tables(&self, history: &History) -> Result<ReachesByTable<'a>> {
+        let mut tables = ReachesByTable::new();
+        for reach in self.reaches(history.number) {
+            tables.entry(&reach.window.table).or_default().push(reach);
         }
+        let unknown = self.options.tables.iter().find(|name| !tables.contains_key(name));
+        if unknown.is_some() || tables.is_empty() {
+            return self.refuse_unknown(unknown, history.number);
+        }
+        Ok(tables)
     }
 
     /// `latest` must not stop at a missing log segment, because a script would lose the later writes unnoticed.
-    fn check_end_is_whole(&self, tables: &BTreeMap<&String, Vec<Reach<'_>>>, time_us: u64) -> Result<()> {
-        let mut lasts = tables.values().filter_map(|reaches| reaches.last()).filter(|_| self.options.time.is_none());
-        let Some(Reach { window, .. }) = lasts.find(|reach| reach.ending == Some(Ending::Damage)) else {
+    fn check_end_is_whole(&self, tables: &ReachesByTable<'_>, time_us: u64) -> Result<()> {
+        if self.options.time.is_some() {
+            return Ok(());
+        }
+        let Some(Reach { window, .. }) = last_reaches(tables).find(|reach| reach.ending == Some(Ending::Damage)) else {
             return Ok(());
         };
         Err(Error::Damaged(format!(
@@ -186,13 +223,12 @@ impl<'a> Chooser<'a> {
     }
 
     /// `latest` must not cut the other tables off at the end of one whose archive has a gap.
-    fn check_none_lags(&self, tables: &BTreeMap<&String, Vec<Reach<'_>>>, time_us: u64) -> Result<()> {
-        let lasts = || tables.values().filter_map(|reaches| reaches.last());
+    fn check_none_lags(&self, tables: &ReachesByTable<'_>, time_us: u64) -> Result<()> {
         let time = timestamp(time_us);
-        let furthest = timestamp(lasts().map(|reach| reach.until_us).max().unwrap_or(0));
+        let furthest = timestamp(last_reaches(tables).map(|reach| reach.until_us).max().unwrap_or(0));
         if self.options.time.is_none()
-            && furthest.duration_since(time) > BEHIND
-            && let Some(Reach { window, .. }) = lasts().find(|reach| reach.until_us == time_us)
+            && furthest.duration_since(time) > LAG_MAX
+            && let Some(Reach { window, .. }) = last_reaches(tables).find(|reach| reach.until_us == time_us)
         {
             refuse!(
                 Incomplete,
@@ -204,27 +240,29 @@ impl<'a> Chooser<'a> {
         Ok(())
     }
 
+    /// Chooses a table's base. Refuses if the archive lacks the table at the time, unless it may be left out.
     fn add_table(&self, name: &String, reaches: &[Reach<'a>], choice: &mut Choice<'a>) -> Result<()> {
         let time_us = choice.time_us;
         let is_named = !self.options.tables.is_empty();
-        // A deleted table does not change any more.
+        // A deleted table does not change any more, so its last state is also its latest.
+        let wants_last_state = is_named && self.options.time.is_none();
         let ends_in_time = |reach: &Reach<'_>| {
-            time_us <= reach.until_us
-                || is_named && self.options.time.is_none() && reach.ending == Some(Ending::Deleted)
+            time_us <= reach.until_us || (wants_last_state && reach.ending == Some(Ending::Deleted))
         };
         if let Some(reach) = reaches.iter().rfind(|reach| reach.base.from_us <= time_us && ends_in_time(reach)) {
             choice.reaches.push(*reach);
             return Ok(());
         }
+        // The archive lacks the table at the time. That is right only if it was over, or not created yet.
         let before = reaches.iter().rfind(|reach| reach.until_us < time_us);
         let next = self.windows(choice.history.number).find(|window| {
             window.table == *name && (window.end.is_none() || time_us <= self.contents.until_us_of(window.segments()))
         });
         let was_absent =
-            before.is_none_or(is_over) && next.is_none_or(|window| window.table_created_ms > time_us / 1000);
-        if is_named || !was_absent && !self.options.allow_partial {
-            let periods = self.contents.windows.iter().filter(|window| window.table == *name);
-            let periods = periods.flat_map(|window| self.contents.periods(window));
+            before.is_none_or(is_left_for_good) && next.is_none_or(|window| window.table_created_ms > time_us / 1000);
+        if is_named || (!was_absent && !self.options.allow_partial) {
+            let windows = self.contents.windows.iter().filter(|window| window.table == *name);
+            let periods = windows.flat_map(|window| self.contents.periods(window));
             let periods = Vec::from_iter(periods.map(|period| format!("{} to {}", period.from, period.until)));
             let why = before.and_then(|reach| reach.ending).map(|why| format!(" ({why})")).unwrap_or_default();
             refuse!(
@@ -235,19 +273,39 @@ impl<'a> Chooser<'a> {
                 if is_named { "" } else { "; or go on without it, with --allow-partial" }
             );
         }
-        choice.lacking.extend((!was_absent).then(|| name.clone()));
-        choice.switched_off.extend(before.filter(|reach| reach.ending == Some(Ending::SwitchedOff)));
+        if !was_absent {
+            choice.lacking.push(name.clone());
+        }
+        if let Some(reach) = before
+            && reach.ending == Some(Ending::SwitchedOff)
+        {
+            choice.switched_off.push(*reach);
+        }
         Ok(())
     }
 
-    /// The latest state is right whatever the clocks have said.
+    /// A table that is younger than the archiver's last backup has no base yet. It is lacking if it existed at the
+    /// time.
+    fn add_tables_without_base(&self, tables: &ReachesByTable<'_>, choice: &mut Choice<'_>) {
+        for window in self.windows(choice.history.number) {
+            let was_created = window.table_created_ms <= choice.time_us / 1000;
+            let was_followed = window.end.is_none() || choice.time_us < self.contents.until_us_of(window.segments());
+            if was_created && was_followed && !tables.contains_key(&window.table) {
+                choice.lacking.push(window.table.clone());
+            }
+        }
+        choice.lacking.dedup();
+    }
+
+    /// Refuses a time at which the clocks were wrong. The latest state does not depend on them.
     fn check_clocks(&self, choice: &mut Choice<'_>) -> Result<()> {
-        let uncertainty = choice.reaches.iter().find_map(|reach| reach.window.uncertainty_at(choice.time_us));
-        let Some(doubt) = uncertainty.filter(|_| self.options.time.is_some()).map(UncertainPeriod::of) else {
+        if self.options.time.is_none() {
             return Ok(());
-        };
+        }
+        let uncertainty = choice.reaches.iter().find_map(|reach| reach.window.uncertainty_at(choice.time_us));
+        let Some(period) = uncertainty.map(UncertainPeriod::of) else { return Ok(()) };
         let problem = format!(
-            "the clocks were wrong or did not agree {doubt}, so a restore to this time may have writes from after \
+            "the clocks were wrong or did not agree {period}, so a restore to this time may have writes from after \
              it, or lack some from before it"
         );
         if !self.options.ignore_clocks {
@@ -258,14 +316,16 @@ impl<'a> Chooser<'a> {
     }
 
     /// Why `latest` may not be what the user wants.
-    fn warn_of_better_times(&self, tables: &BTreeMap<&String, Vec<Reach<'_>>>, choice: &mut Choice<'_>) {
+    fn warn_of_better_times(&self, tables: &ReachesByTable<'_>, choice: &mut Choice<'_>) {
         if self.options.time.is_some() {
             return;
         }
         let last = timestamp(self.contents.until_us_of(choice.history.segments.clone()));
-        let slowest = choice.reaches.iter().min_by_key(|reach| reach.until_us).filter(|reach| !is_over(reach));
-        if let Some(reach) = slowest.filter(|_| last.duration_since(timestamp(choice.time_us)) > BEHIND) {
-            let table = &reach.window.table;
+        if last.duration_since(timestamp(choice.time_us)) > LAG_MAX
+            && let Some(slowest) = choice.reaches.iter().min_by_key(|reach| reach.until_us)
+            && !is_left_for_good(slowest)
+        {
+            let table = &slowest.window.table;
             choice
                 .warnings
                 .push(format!("the table {table} ends at this time, and the archive has others up to {last:.0}"));

@@ -25,6 +25,12 @@ use crate::{
     tasks::{SMALL, concurrently},
 };
 
+const SECOND_US: u64 = 1_000_000;
+const DAY_US: u64 = 24 * 3600 * SECOND_US;
+/// A lock may keep a round's time below that of the round before, but not for so many rounds.
+const ROUNDS_OUT_OF_ORDER_MAX: usize = 1000;
+
+/// What a listing of the archive shows, with its recovery windows.
 #[derive(Default)]
 pub(super) struct Contents {
     /// In the order in which they began.
@@ -34,6 +40,7 @@ pub(super) struct Contents {
     /// The ids of those whose objects do not name their history.
     pub unnumbered: Vec<u64>,
     pub segments: Listing,
+    /// The bases, and the backups that the API has ordered.
     pub backups: Vec<Listed>,
     /// The IDs of those without known damage.
     pub good: BTreeSet<String>,
@@ -81,7 +88,8 @@ pub struct UncertainPeriod {
 
 impl UncertainPeriod {
     pub(super) fn of((from_us, until_us): ClockUncertainty) -> Self {
-        let until = (until_us != OPEN).then(|| timestamp(until_us.saturating_add(999_999)));
+        // The end is shown in whole seconds, and must not be too early.
+        let until = (until_us != OPEN).then(|| timestamp(until_us.saturating_add(SECOND_US - 1)));
         Self { from: (from_us > 0).then(|| timestamp(from_us)), until }
     }
 }
@@ -114,13 +122,21 @@ impl Archive {
     /// An empty listing if the location has no archive.
     pub async fn list(&self) -> Result<ArchiveListing> {
         let contents = self.contents().await?.judged_at(Timestamp::now());
-        let unreadable =
-            contents.unreadable.iter().map(|(object, corruption)| format!("{} {corruption}", self.inner.url(object)));
-        let damaged =
-            contents.backups.iter().filter_map(|listed| Some(format!("{}: {}", listed.id, listed.problem.as_ref()?)));
-        let missing = if contents.windows.is_empty() { Vec::new() } else { self.inner.missing().await? };
-        let missing = missing.iter().map(|backup| format!("{} is missing", self.inner.url(&backup.object)));
-        let warnings = unreadable.chain(damaged).chain(missing).collect();
+        let mut warnings = Vec::new();
+        for (object, corruption) in &contents.unreadable {
+            warnings.push(format!("{} {corruption}", self.inner.url(object)));
+        }
+        for backup in &contents.backups {
+            if let Some(problem) = &backup.problem {
+                warnings.push(format!("{}: {problem}", backup.id));
+            }
+        }
+        if !contents.windows.is_empty() {
+            for backup in self.inner.missing().await? {
+                warnings.push(format!("{} is missing", self.inner.url(&backup.object)));
+            }
+        }
+
         let mut periods = Vec::from_iter(contents.windows.iter().flat_map(|window| contents.periods(window)));
         periods
             .sort_by(|one, other| (one.history, &one.table, one.from).cmp(&(other.history, &other.table, other.from)));
@@ -140,28 +156,23 @@ impl Archive {
         contents.unnumbered = history::number(&mut contents.windows);
         history::end_windows(&mut contents.windows);
         contents.backups = self.inner.list().await?;
-        contents.good = contents
-            .backups
-            .iter()
-            .filter(|listed| listed.state == State::Good)
-            .map(|listed| listed.id.clone())
-            .collect();
+        let good = contents.backups.iter().filter(|backup| backup.state == State::Good);
+        contents.good = good.map(|backup| backup.id.clone()).collect();
         Ok(contents)
     }
 
     /// As in [`Contents`]: the windows, and the objects that can't be read.
     pub(super) async fn windows(&self) -> Result<(Vec<RecoveryWindow>, Vec<(String, Corruption)>)> {
-        let objects = self.inner.location.list(WINDOWS).await?;
-        let objects = Vec::from_iter(
-            objects.into_iter().map(|object| object.name).filter(|name| RecoveryWindow::is_object(name)),
-        );
+        let mut names = Vec::from_iter(self.inner.location.list(WINDOWS).await?.into_iter().map(|object| object.name));
+        names.retain(|name| RecoveryWindow::is_object(name));
         let read = |name: String| async move { Ok((self.inner.get(&name).await?, name)) };
         let mut windows = Vec::new();
         let mut unreadable = Vec::new();
-        for (content, name) in concurrently(SMALL, objects.into_iter().map(read)).await? {
+        for (content, name) in concurrently(SMALL, names.into_iter().map(read)).await? {
             match content.as_deref().map(RecoveryWindow::decode) {
                 Some(Ok(window)) => windows.push(window),
                 Some(Err(corruption)) => unreadable.push((name, corruption)),
+                // `prune` has deleted it since the listing.
                 None => {}
             }
         }
@@ -175,6 +186,7 @@ impl Contents {
         history::of(&self.windows)
     }
 
+    /// The segments and bundles that have any of these numbers.
     fn segments_in(&self, numbers: Range<u64>) -> &[LogSegmentName] {
         let rest = &self.segments.names[self.segments.names.partition_point(|name| name.last < numbers.start)..];
         &rest[..rest.partition_point(|name| name.number < numbers.end)]
@@ -182,14 +194,15 @@ impl Contents {
 
     /// The segments of a window from a number on, up to the first one that is missing.
     pub fn segments_from(&self, window: &RecoveryWindow, first: u64) -> &[LogSegmentName] {
-        let rest = self.segments_in(first..window.end_segment());
-        let mut next = first;
-        let mut follows = |name: &&LogSegmentName| {
-            let follows = name.number <= next;
-            next = next.max(name.last + 1);
-            follows
-        };
-        &rest[..rest.iter().take_while(&mut follows).count()]
+        let segments = self.segments_in(first..window.end_segment());
+        let mut next_number = first;
+        for (index, name) in segments.iter().enumerate() {
+            if name.number > next_number {
+                return &segments[..index];
+            }
+            next_number = next_number.max(name.last + 1);
+        }
+        segments
     }
 
     /// Whether no segment of a window is missing from a number on.
@@ -199,16 +212,15 @@ impl Contents {
 
     /// The newest base of a window, if it is good and no later segment is missing.
     pub fn usable_base<'a>(&self, window: &'a RecoveryWindow) -> Option<&'a Base> {
-        window
-            .bases
-            .last()
-            .filter(|base| self.good.contains(&base.backup) && self.is_whole_from(window, base.first_segment))
+        let newest = window.bases.last()?;
+        let is_usable = self.good.contains(&newest.backup) && self.is_whole_from(window, newest.first_segment);
+        is_usable.then_some(newest)
     }
 
     /// These segments have all changes of their windows up to this time. 0 if there is none.
     pub fn until_us_of(&self, numbers: Range<u64>) -> u64 {
-        // A lock may keep a round below the one before it, but not for long.
-        self.segments_in(numbers).iter().rev().take(1000).map(|name| name.until_us).max().unwrap_or(0)
+        let newest = self.segments_in(numbers).iter().rev().take(ROUNDS_OUT_OF_ORDER_MAX);
+        newest.map(|name| name.until_us).max().unwrap_or(0)
     }
 
     /// The same for the newest history.
@@ -219,13 +231,14 @@ impl Contents {
     /// The time by which to prune. It stands still while no archiver runs, and for a day after a leap of more than a
     /// day. So neither a long outage nor wrong clocks empty the archive, even if all of them are wrong.
     pub fn lived_until_us(&self) -> u64 {
-        const DAY_US: u64 = 24 * 3600 * 1_000_000;
         let until_us = self.until_us();
-        let mut next_us = self.until_us();
+        // Goes back through the rounds of the last day, and looks for a leap between each and the next.
+        let mut next_us = until_us;
         for name in self.segments.names.iter().rev().filter(|name| name.until_us > 0) {
             if next_us + DAY_US < until_us {
                 break;
-            } else if name.until_us + DAY_US < next_us {
+            }
+            if name.until_us + DAY_US < next_us {
                 return name.until_us;
             }
             next_us = name.first_us();
@@ -242,23 +255,28 @@ impl Contents {
     /// The clock uncertainty of a history whose time has come to `clock_us`, which is ahead by `ahead_us`. The clocks
     /// went wrong in a leap of at least that length. It begins with the last such leap, or else with the history.
     pub fn uncertainty_of_lead(&self, history: &History, clock_us: u64, ahead_us: u64) -> ClockUncertainty {
+        let leap_us = ahead_us.saturating_sub(AGREE_US);
         let mut next_us = clock_us;
-        let mut rounds = self.segments_in(history.segments.clone()).iter().rev().filter(|name| name.until_us > 0);
-        let is_before_leap = |name: &&LogSegmentName| {
-            std::mem::replace(&mut next_us, name.first_us()) >= name.until_us + ahead_us.saturating_sub(AGREE_US)
-        };
-        (rounds.find(is_before_leap).map_or(0, |name| name.until_us + 1), OPEN)
+        for name in self.segments_in(history.segments.clone()).iter().rev().filter(|name| name.until_us > 0) {
+            if next_us >= name.until_us + leap_us {
+                return (name.until_us + 1, OPEN);
+            }
+            next_us = name.first_us();
+        }
+        (0, OPEN)
     }
 
-    /// Uncertainties the histories whose time is ahead of this machine's clock. The archiver may never have seen that.
+    /// Adds a clock uncertainty to each history whose time is ahead of this machine's clock. The archiver may never
+    /// have noticed that its cluster's clocks were ahead.
     pub fn judged_at(mut self, now: Timestamp) -> Self {
         for history in self.histories().into_iter().filter(|history| history.ending != Some(Ending::Clock)) {
             let until_us = self.until_us_of(history.segments.clone());
             let ahead_us = until_us.saturating_sub(microseconds(now));
             if ahead_us > AHEAD_US {
                 let uncertainty = self.uncertainty_of_lead(&history, until_us, ahead_us);
-                let windows = self.windows.iter_mut().filter(|window| window.history == history.number);
-                windows.for_each(|window| window.add_uncertainties([uncertainty]));
+                for window in self.windows.iter_mut().filter(|window| window.history == history.number) {
+                    window.add_uncertainties([uncertainty]);
+                }
             }
         }
         self
@@ -280,36 +298,46 @@ impl Contents {
     pub fn joined<'a>(&self, window: &'a RecoveryWindow) -> Vec<Reach<'a>> {
         let mut joined: Vec<Reach<'_>> = Vec::new();
         for reach in self.reaches(window).into_iter().filter(|reach| reach.base.from_us <= reach.until_us) {
-            match joined.last_mut().filter(|last| reach.base.from_us <= last.until_us) {
-                Some(last) => (last.until_us, last.ending) = (reach.until_us, reach.ending),
-                None => joined.push(reach),
+            match joined.last_mut() {
+                Some(last) if reach.base.from_us <= last.until_us => {
+                    last.until_us = reach.until_us;
+                    last.ending = reach.ending;
+                }
+                _ => joined.push(reach),
             }
         }
         joined
     }
 
+    /// The times to which a window's table can be restored, in whole seconds.
     pub fn periods(&self, window: &RecoveryWindow) -> Vec<Period> {
-        const SECOND_US: u64 = 1_000_000;
-        let period = |Reach { base, until_us, ending, .. }: Reach<'_>| Period {
-            table: window.table.clone(),
-            history: window.history,
-            cluster: window.cluster.clone(),
-            from: timestamp(base.from_us.next_multiple_of(SECOND_US)),
-            until: timestamp(until_us / SECOND_US * SECOND_US),
-            ending,
-            uncertainties: window
-                .uncertainties
-                .iter()
-                .filter(|its| its.0 <= until_us && base.from_us <= its.1)
-                .copied()
-                .map(UncertainPeriod::of)
-                .collect(),
-        };
-        let joined = self.joined(window).into_iter().filter(|_| !window.is_for_backup);
-        joined.map(period).filter(|period| period.from <= period.until).collect()
+        if window.is_for_backup {
+            return Vec::new();
+        }
+        let mut periods = Vec::new();
+        for Reach { base, until_us, ending, .. } in self.joined(window) {
+            let from = timestamp(base.from_us.next_multiple_of(SECOND_US));
+            let until = timestamp(until_us / SECOND_US * SECOND_US);
+            if from > until {
+                continue;
+            }
+            let overlaps = |&(start_us, end_us): &ClockUncertainty| start_us <= until_us && base.from_us <= end_us;
+            let uncertainties =
+                window.uncertainties.iter().copied().filter(overlaps).map(UncertainPeriod::of).collect();
+            periods.push(Period {
+                table: window.table.clone(),
+                history: window.history,
+                cluster: window.cluster.clone(),
+                from,
+                until,
+                ending,
+                uncertainties,
+            });
+        }
+        periods
     }
 
-    /// For the API's calls.
+    /// The restorable times of all tables, as the archiver reports them to the cluster for the API's calls.
     pub fn ranges(&self) -> Vec<RestorableRange> {
         let last_abandoned =
             self.histories().into_iter().rfind(History::is_abandoned).map_or(0, |history| history.number);
@@ -325,11 +353,7 @@ impl Contents {
             uncertainties: window.uncertainties.clone(),
             encryption: window.encryption.clone(),
         };
-        self.windows
-            .iter()
-            .filter(|window| !window.is_for_backup)
-            .flat_map(|window| self.joined(window))
-            .map(range)
-            .collect()
+        let windows = self.windows.iter().filter(|window| !window.is_for_backup);
+        windows.flat_map(|window| self.joined(window)).map(range).collect()
     }
 }

@@ -21,10 +21,14 @@ use crate::{
     },
 };
 
+/// The folders of the recovery windows and of the log segments. Their names are part of the format.
 pub const WINDOWS: &str = "spans";
 pub const SEGMENTS: &str = "pieces";
 /// The beginning of the IDs of the backups that the archiver makes by itself.
 pub const BASE: &str = "base-";
+
+/// What comes before a compressed segment: its number, and its plain length.
+const SEGMENT_HEAD_BYTES: usize = 8 + 4;
 
 /// An unbroken part of one table's changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,9 +57,8 @@ pub struct RecoveryWindow {
     /// The oldest first. Those whose backups are gone do not count.
     pub bases: Vec<Base>,
     pub end: Option<End>,
-    /// In order, and apart from each other.
-    #[serde(default)]
-    #[serde(rename = "doubts")]
+    /// The times at which the clocks were wrong. They are in order, and do not overlap.
+    #[serde(default, rename = "doubts")]
     pub uncertainties: Vec<ClockUncertainty>,
     /// The table has no recovery, and the window serves only a backup that the API has ordered.
     #[serde(default)]
@@ -77,6 +80,7 @@ pub struct Base {
     pub from_us: u64,
 }
 
+/// Where and why a recovery window has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct End {
     /// The first segment without the window.
@@ -129,6 +133,8 @@ impl std::fmt::Display for Ending {
     }
 }
 
+/// What the name of a log segment's object says.
+///
 /// Two archivers may have written the same number. Then either segment continues the one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogSegmentName {
@@ -151,10 +157,12 @@ pub struct Bundle {
     pub plain_bytes: u64,
 }
 
+/// Puts the first line, with the length and the checksum, before a body.
 fn seal(version: u32, body: &[u8]) -> Bytes {
     [format!("{MAGIC} {version} {} {}\n", body.len(), sha256(body)).as_bytes(), body].concat().into()
 }
 
+/// Checks the first line, and returns the body.
 fn unseal(object: &[u8]) -> Result<&[u8], Corruption> {
     let (words, offset) = first_line_up_to(object, VERSION_WITH_HISTORIES)?;
     let [_, checksum] = words[..] else { return Err(Corruption::Malformed) };
@@ -177,9 +185,9 @@ impl RecoveryWindow {
 
     pub fn encode(&self) -> Bytes {
         let has_new_end = self.end.is_some_and(|end| matches!(end.reason, Ending::Rollback | Ending::Clock));
-        let is_new = self.history > 1 || !self.uncertainties.is_empty() || has_new_end;
-        let version = if is_new { VERSION_WITH_HISTORIES } else { VERSION };
-        seal(version, (serde_json::to_string(self).expect("a span is JSON") + "\n").as_bytes())
+        let needs_new_version = self.history > 1 || !self.uncertainties.is_empty() || has_new_end;
+        let version = if needs_new_version { VERSION_WITH_HISTORIES } else { VERSION };
+        seal(version, (serde_json::to_string(self).expect("a recovery window is JSON") + "\n").as_bytes())
     }
 
     pub fn decode(object: &[u8]) -> Result<Self, Corruption> {
@@ -198,9 +206,9 @@ impl RecoveryWindow {
     /// Whether a backup has a later table of the same name, about which this window says nothing.
     pub fn has_successor_in(&self, backup: &Summary) -> bool {
         let is_other_table = |id| id != self.table_id || backup.identity() != self.identity();
-        let mut of_name = backup.datasets.iter().filter(|dataset| dataset.name == self.table);
+        let mut same_name = backup.datasets.iter().filter(|dataset| dataset.name == self.table);
         microseconds(backup.started) / 1000 >= self.table_created_ms
-            && of_name.any(|dataset| dataset.table_id().is_some_and(is_other_table))
+            && same_name.any(|dataset| dataset.table_id().is_some_and(is_other_table))
     }
 
     pub fn segments(&self) -> Range<u64> {
@@ -215,9 +223,11 @@ impl RecoveryWindow {
     pub fn add_uncertainties(&mut self, more: impl IntoIterator<Item = ClockUncertainty>) {
         self.uncertainties.extend(more);
         self.uncertainties.sort_unstable();
-        self.uncertainties.dedup_by(|next, before| {
-            let overlaps = next.0 <= before.1;
-            before.1 = if overlaps { before.1.max(next.1) } else { before.1 };
+        self.uncertainties.dedup_by(|(next_from_us, next_until_us), (_, until_us)| {
+            let overlaps = next_from_us <= until_us;
+            if overlaps {
+                *until_us = (*until_us).max(*next_until_us);
+            }
             overlaps
         });
     }
@@ -255,11 +265,15 @@ impl LogSegmentName {
         let number = number.parse().ok()?;
         let until_us = until_us.parse().ok()?;
         let run = u64::from_str_radix(run, 16).ok()?;
-        let (last, bundle) = match more.iter().map(|word| word.parse().ok()).collect::<Option<Vec<u64>>>()?[..] {
-            [last, from_us, plain_bytes] => (last, Some(Bundle { from_us, plain_bytes })),
-            _ => (number, None),
+        let more: Vec<u64> = more.iter().map(|word| word.parse().ok()).collect::<Option<_>>()?;
+        let name = match more[..] {
+            [last, from_us, plain_bytes] => {
+                Self { number, last, until_us, run, bundle: Some(Bundle { from_us, plain_bytes }) }
+            }
+            _ => Self { number, last: number, until_us, run, bundle: None },
         };
-        Some(Self { number, last, until_us, run, bundle }).filter(|name| name.object() == object && number <= last)
+        // The comparison refuses every other spelling, so a foreign file is never taken for a segment.
+        (name.object() == object && name.number <= name.last).then_some(name)
     }
 
     /// The body is the number, the plain length as a `u32`, and the compressed segment.
@@ -269,11 +283,13 @@ impl LogSegmentName {
     }
 
     pub fn unpack(self, object: &[u8]) -> Result<LogSegment, Corruption> {
-        let (head, packed) = unseal(object)?.split_at_checked(12).ok_or(Corruption::Malformed)?;
+        let (head, packed) = unseal(object)?.split_at_checked(SEGMENT_HEAD_BYTES).ok_or(Corruption::Malformed)?;
         let (number, plain_bytes) = <(u64, u32)>::decode(Bytes::copy_from_slice(head)).ok_or(Corruption::Malformed)?;
         let segment = LogSegment::decode(decompress(packed, plain_bytes as usize)?.into());
-        segment
-            .filter(|segment| (number, segment.until_us) == (self.number, self.until_us))
-            .ok_or(Corruption::Malformed)
+        match segment {
+            // An object that was stored under another name counts as damaged.
+            Some(segment) if number == self.number && segment.until_us == self.until_us => Ok(segment),
+            _ => Err(Corruption::Malformed),
+        }
     }
 }

@@ -16,6 +16,7 @@ pub(super) struct History {
     /// From 1 on.
     pub number: u32,
     pub cluster: ClusterIdentity,
+    /// The cluster's count of possible losses when it began.
     pub losses: u64,
     /// Up to the first one of the next history.
     pub segments: Range<u64>,
@@ -36,18 +37,11 @@ pub(super) fn number(windows: &mut [RecoveryWindow]) -> Vec<u64> {
     let mut numbered = Vec::new();
     let mut highest = 0;
     let mut rest = windows;
-    while let Some(first) = rest.first() {
-        let mut known = first.history;
-        let belongs = |window: &&RecoveryWindow| {
-            let fits = window.cluster == first.cluster && window.losses <= first.losses;
-            let fits = fits && (window.history == 0 || known == 0 || window.history == known);
-            known = if fits { known.max(window.history) } else { known };
-            fits
-        };
-        let length = rest.iter().take_while(belongs).count();
-        let (run, later) = rest.split_at_mut(length);
-        let number = if known == 0 { highest + 1 } else { known };
-        for window in run.iter_mut().filter(|window| window.history == 0) {
+    while !rest.is_empty() {
+        let FirstHistory { length, known_number } = first_history(rest);
+        let (members, later) = rest.split_at_mut(length);
+        let number = known_number.unwrap_or(highest + 1);
+        for window in members.iter_mut().filter(|window| window.history == 0) {
             window.history = number;
             numbered.push(window.id);
         }
@@ -57,26 +51,58 @@ pub(super) fn number(windows: &mut [RecoveryWindow]) -> Vec<u64> {
     numbered
 }
 
-/// The oldest first.
-pub(super) fn of(windows: &[RecoveryWindow]) -> Vec<History> {
-    let mut found = BTreeMap::new();
-    for window @ RecoveryWindow { history: number, losses, first_segment, end, .. } in windows {
-        let cluster = window.identity();
-        let segments = *first_segment..u64::MAX;
-        let new = History { number: *number, cluster, losses: *losses, segments, ending: None };
-        let history = found.entry(*number).or_insert(new);
-        history.ending = history.ending.or(end.map(|end| end.reason).filter(|reason| reason.ends_history()));
+/// The windows at the start of a list that belong to one history.
+struct FirstHistory {
+    length: usize,
+    /// `None` if none of them names its history.
+    known_number: Option<u32>,
+}
+
+fn first_history(windows: &[RecoveryWindow]) -> FirstHistory {
+    let first = &windows[0];
+    let mut history = FirstHistory { length: 0, known_number: None };
+    for window in windows {
+        let own_number = (window.history != 0).then_some(window.history);
+        let has_other_number = own_number.zip(history.known_number).is_some_and(|(own, known)| own != known);
+        if window.cluster != first.cluster || window.losses > first.losses || has_other_number {
+            break;
+        }
+        history.length += 1;
+        history.known_number = history.known_number.or(own_number);
     }
-    let mut histories = Vec::from_iter(found.into_values());
-    for at in 1..histories.len() {
-        let next = histories[at].clone();
-        let history = &mut histories[at - 1];
+    history
+}
+
+/// The histories of these windows, the oldest first.
+pub(super) fn of(windows: &[RecoveryWindow]) -> Vec<History> {
+    let mut by_number = BTreeMap::new();
+    for window in windows {
+        let history = by_number.entry(window.history).or_insert_with(|| History {
+            number: window.history,
+            cluster: window.identity(),
+            losses: window.losses,
+            segments: window.first_segment..u64::MAX,
+            ending: None,
+        });
+        if let Some(end) = window.end
+            && end.reason.ends_history()
+        {
+            history.ending.get_or_insert(end.reason);
+        }
+    }
+
+    // A history ends where the next one begins. If no window says why, the next history shows it.
+    let mut histories = Vec::from_iter(by_number.into_values());
+    for index in 1..histories.len() {
+        let next = histories[index].clone();
+        let history = &mut histories[index - 1];
         history.segments.end = next.segments.start.max(history.segments.start);
-        history.ending = match history.ending {
-            _ if next.cluster != history.cluster => Some(Ending::OtherCluster),
-            None if next.losses > history.losses => Some(Ending::Loss),
-            known => known.or(Some(Ending::Rollback)),
-        };
+        history.ending = Some(match history.ending {
+            _ if next.cluster != history.cluster => Ending::OtherCluster,
+            Some(known) => known,
+            None if next.losses > history.losses => Ending::Loss,
+            None => Ending::Rollback,
+        });
     }
     histories
 }
@@ -84,7 +110,10 @@ pub(super) fn of(windows: &[RecoveryWindow]) -> Vec<History> {
 /// Ends the windows with their histories. A replaced archiver may have stored one again before it has noticed.
 pub(super) fn end_windows(windows: &mut [RecoveryWindow]) {
     for History { number, segments, ending, .. } in of(windows) {
-        let late = windows.iter_mut().filter(|window| window.history == number && window.end_segment() > segments.end);
-        late.for_each(|window| window.end = ending.map(|reason| End { segment: segments.end, reason }));
+        for window in windows.iter_mut() {
+            if window.history == number && window.end_segment() > segments.end {
+                window.end = ending.map(|reason| End { segment: segments.end, reason });
+            }
+        }
     }
 }

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Archive, RecoverOptions,
-    choose::{BEHIND, Choice},
+    choose::{Choice, LAG_MAX},
     contents::Contents,
     format::RecoveryWindow,
     microseconds,
@@ -20,8 +20,8 @@ use crate::{
 };
 
 /// An archiver that has stored nothing for this long is not worth waiting for.
-const SILENCE: SignedDuration = SignedDuration::from_mins(1);
-const POLL: Duration = Duration::from_secs(1);
+const SILENCE_MAX: SignedDuration = SignedDuration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What has the latest state of some datasets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum Newest {
 }
 
 impl Archive {
-    /// Compares the archive's end with the newest backup. Damage to either does not change the response, so that a
+    /// Compares the archive's end with the newest backup. Damage to either does not change the result, so that a
     /// restore fails at that damage, and does not take the older state.
     pub async fn newest(&self, selection: &Selection) -> Result<Newest> {
         if selection.tables.is_empty() && !selection.buckets.is_empty() {
@@ -47,6 +47,7 @@ impl Archive {
         windows.retain(|window| Some(window.history) == history);
         let mut until_us = windows.iter().map(|window| contents.until_us_of(window.segments())).max();
         if !contents.unreadable.is_empty() {
+            // An unreadable window may be of these tables, and may reach to the last segment.
             until_us = Some(contents.until_us_of(0..u64::MAX));
         }
         let Some(until_us) = until_us else { return Ok(Newest::NoArchive) };
@@ -85,7 +86,7 @@ impl Archive {
             let labels = backup.labels();
             let shared = choice.reaches.iter().map(|reach| label_of(reach.window)).find(|label| labels.contains(label));
             if let Some(label) = shared
-                && backup.started.duration_since(time) > BEHIND
+                && backup.started.duration_since(time) > LAG_MAX
             {
                 refuse!(
                     Incomplete,
@@ -101,24 +102,27 @@ impl Archive {
     /// What the archive holds. If the time has passed and the archiver is about to store it, this waits for that.
     pub(super) async fn contents_reaching(&self, options: &RecoverOptions) -> Result<Contents> {
         let contents = self.contents().await?;
-        let goes_on = windows_of(&contents, &options.tables).any(|window| window.end.is_none());
-        let Some(time) = options.time.filter(|_| goes_on) else { return Ok(contents) };
+        let is_followed = windows_of(&contents, &options.tables).any(|window| window.end.is_none());
+        let time = match options.time {
+            Some(time) if is_followed => time,
+            _ => return Ok(contents),
+        };
         let is_coming = |until_us: u64| {
             let now = Timestamp::now();
-            until_us < microseconds(time) && time <= now && now.duration_since(timestamp(until_us)) < SILENCE
+            until_us < microseconds(time) && time <= now && now.duration_since(timestamp(until_us)) < SILENCE_MAX
         };
         let mut until_us = contents.until_us();
         if !is_coming(until_us) {
             return Ok(contents);
         }
         let meter = Meter::start(&self.inner.listener, Phase::Wait, 1);
-        let known = contents.next_segment();
+        let first_new_segment = contents.next_segment();
         while is_coming(until_us) {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let names = self.list_segments().await?.names;
-            until_us =
-                names.iter().filter(|name| name.last >= known).map(|name| name.until_us).fold(until_us, u64::max);
-            meter.note_life();
+            let new_segments = names.iter().filter(|name| name.last >= first_new_segment);
+            until_us = new_segments.map(|name| name.until_us).fold(until_us, u64::max);
+            meter.report_activity();
         }
         self.contents().await
     }

@@ -13,6 +13,7 @@
 //! | `ordered` | makes the backups of the DynamoDB API from it |
 //! | `transfers` | the API's exports to S3 and imports from there |
 //! | `choose`, `recover`, `changes` | what a restore to a time takes, how it goes, and its replay |
+//! | `other_datasets` | the ordinary backup from which such a restore takes what the archive lacks |
 //! | `latest` | whether the archive is newer than the backups, and the wait for its next round |
 //! | `upkeep` | verifies and prunes it |
 
@@ -25,6 +26,7 @@ mod history;
 mod jobs;
 mod latest;
 mod ordered;
+mod other_datasets;
 mod recover;
 mod segments;
 mod session;
@@ -51,6 +53,7 @@ use crate::{Repository, cluster::ClusterIdentity, error::Result};
 pub struct Archive {
     /// The location's own backups.
     outer: Repository,
+    /// The folder `archive` in it.
     inner: Repository,
 }
 
@@ -69,7 +72,8 @@ impl Archive {
 
     /// The cluster that has archived here last.
     pub(crate) async fn newest_cluster(&self) -> Result<Option<ClusterIdentity>> {
-        Ok(self.windows().await?.0.last().map(RecoveryWindow::identity))
+        let (windows, _unreadable) = self.windows().await?;
+        Ok(windows.last().map(RecoveryWindow::identity))
     }
 
     async fn write_window(&self, window: &RecoveryWindow) -> Result<()> {

@@ -10,7 +10,7 @@ use dynamo_wire::v1::Record;
 
 use super::{
     Archive,
-    changes::{Batch, Changes, Source},
+    changes::{Changes, LastValues, ReplaySource},
     contents::{Contents, UncertainPeriod},
     format::LogSegmentName,
     segments::Reader,
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     Error, Summary,
-    create::Amendments,
+    create::{Amendments, NewBackup},
     error::{Result, refuse},
     format::segment::{position_of, width},
 };
@@ -32,7 +32,8 @@ const ADVICE: &str = "no backup was made; make another one";
 /// An order whose time the archive has reached.
 pub(super) struct Ready {
     pub id: String,
-    asked_us: u64,
+    /// The time of the call.
+    ordered_us: u64,
     /// With one source.
     changes: Changes,
     /// The window's segments from its beginning to the backup's time.
@@ -42,7 +43,7 @@ pub(super) struct Ready {
 impl Ready {
     /// `None` while the order has to wait for a round or a base.
     pub fn find(contents: &Contents, order: &OrderedBackup) -> Option<Ready> {
-        let asked_us = order.created_ms * 1000;
+        let ordered_us = order.created_ms * 1000;
         let newest = contents.histories().pop()?;
         let windows = contents
             .windows
@@ -50,50 +51,52 @@ impl Ready {
             .filter(|window| window.table_id == order.table_id && window.history == newest.number);
         let mut reaches = Vec::from_iter(windows.flat_map(|window| contents.reaches(window)));
         reaches.retain(|reach| reach.base.from_us <= reach.until_us);
-        let exact = reaches.iter().rfind(|reach| reach.base.from_us <= asked_us && asked_us <= reach.until_us);
-        let reach = exact.or(reaches.iter().find(|reach| reach.base.from_us > asked_us))?;
+        // If no reach has the time of the call, the backup gets the first later time.
+        let exact = reaches.iter().rfind(|reach| reach.base.from_us <= ordered_us && ordered_us <= reach.until_us);
+        let reach = exact.or(reaches.iter().find(|reach| reach.base.from_us > ordered_us))?;
         let mut changes = Changes::default();
-        changes.add(contents, reach, asked_us.max(reach.base.from_us));
+        changes.add(contents, reach, ordered_us.max(reach.base.from_us));
         let segments = contents.segments_from(reach.window, reach.window.first_segment).to_vec();
-        Some(Ready { id: order.id.clone(), asked_us, changes, segments })
+        Some(Ready { id: order.id.clone(), ordered_us, changes, segments })
     }
 
-    fn source(&self) -> &Source {
+    /// The one table that is replayed.
+    fn source(&self) -> &ReplaySource {
         &self.changes.sources[0]
     }
 }
 
-struct Replayed<'a> {
+struct ReplayedChanges<'a> {
     archive: &'a Archive,
     ready: &'a Ready,
 }
 
 #[async_trait::async_trait]
-impl Amendments for Replayed<'_> {
+impl Amendments for ReplayedChanges<'_> {
     async fn records(&self, partitions: Range<u32>) -> Result<Option<Vec<Record>>> {
         let mut pass = self.ready.changes.pass(self.archive, ADVICE);
-        let mut batch = Batch::default();
+        let mut last_values = LastValues::default();
         let width = width(self.ready.source().window.partitions);
-        let is_meant = |key: &[u8]| partitions.contains(&((position_of(key) / width) as u32));
+        let is_in_partitions = |key: &[u8]| partitions.contains(&((position_of(key) / width) as u32));
         while !pass.is_complete() {
             pass.step(|_, change| {
-                if is_meant(&change.key.partition_key) {
-                    batch.add(change);
+                if is_in_partitions(&change.key.partition_key) {
+                    last_values.add(change);
                 }
             })
             .await?;
-            if batch.bytes > MEMORY_BYTES && partitions.len() > 1 {
+            if last_values.bytes > MEMORY_BYTES && partitions.len() > 1 {
                 return Ok(None);
             }
         }
-        Ok(Some(batch.into_records()))
+        Ok(Some(last_values.into_records()))
     }
 }
 
 impl Archive {
     /// The backup's `started` is the time of its state.
     pub(super) async fn make_ordered(&self, ready: &Ready) -> Result<Summary> {
-        let Source { window, base, time_us } = ready.source();
+        let ReplaySource { window, base, time_us } = ready.source();
         if let Some(uncertainty) = window.uncertainty_at(*time_us).map(UncertainPeriod::of) {
             refuse!(
                 Incomplete,
@@ -110,30 +113,31 @@ impl Archive {
             );
         }
         let time = timestamp(*time_us);
-        let replayed = Replayed { archive: self, ready };
-        self.inner.amend(&base.backup, window.table_id, (&ready.id, time), &replayed).await
+        let replayed = ReplayedChanges { archive: self, ready };
+        self.inner.amend(&base.backup, window.table_id, NewBackup { id: &ready.id, started: time }, &replayed).await
     }
 
+    /// Whether the table may have changed between a minute after the call and the backup's time.
     pub(super) async fn has_changed_late(&self, ready: &Ready) -> Result<bool> {
-        let (Source { window, time_us, .. }, limit_us) = (ready.source(), ready.asked_us + LATE_US);
+        let ReplaySource { window, time_us, .. } = ready.source();
+        let limit_us = ready.ordered_us + LATE_US;
         if *time_us <= limit_us {
             return Ok(false);
         }
         // The logs have no change from before the window's first round.
-        if ready.segments.iter().map(|name| name.first_us()).find(|us| *us > 0).is_none_or(|us| us > limit_us) {
+        let first_round_us = ready.segments.iter().map(|name| name.first_us()).find(|us| *us > 0);
+        if first_round_us.is_none_or(|us| us > limit_us) {
             return Ok(true);
         }
         let mut reader = Reader::new(self, ready.segments.clone());
         while let Some((name, segment)) = reader.next().await? {
             let log_segment = segment.map_err(|corruption| self.inner.unusable(&name.object(), corruption, ADVICE))?;
-            let runs = log_segment
-                .windows
-                .iter()
-                .filter(|segment| segment.window.0 == window.id)
-                .flat_map(|segment| &segment.runs);
-            if runs.flat_map(|run| &run.changes).any(|change| (limit_us..=*time_us).contains(&change.time_us)) {
+            let of_window = log_segment.windows.iter().filter(|segment| segment.window.0 == window.id);
+            let mut changes = of_window.flat_map(|segment| &segment.runs).flat_map(|run| &run.changes);
+            if changes.any(|change| (limit_us..=*time_us).contains(&change.time_us)) {
                 return Ok(true);
-            } else if log_segment.until_us >= *time_us {
+            }
+            if log_segment.until_us >= *time_us {
                 return Ok(false);
             }
         }

@@ -2,26 +2,22 @@
 //!
 //! The plan reads all that the restore needs, so a gap or damage shows before anything is written.
 
-use std::collections::BTreeSet;
-
 use dynamo_wire::v1::{Dataset, NodeStatus};
 use jiff::Timestamp;
 use serde::Serialize;
 
 use super::{
     Archive, Ending,
-    changes::{Changes, Log},
+    changes::{ArchiveLog, Changes},
     choose::{Choice, choose},
     contents::{Contents, Reach},
-    format::RecoveryWindow,
+    other_datasets::OtherDatasets,
     timestamp,
 };
 use crate::{
-    Checked, Cluster, DatasetPlan, DatasetSummary, Label, Plan, Restore, RestoreOptions, Restored, Selection, Summary,
-    Winner,
-    dataset::enumerate,
+    Checked, Cluster, DatasetPlan, Label, Plan, Restore, RestoreOptions, Restored, Winner,
     error::{Result, refuse},
-    restore::{TableBase, check_is_no_best_effort},
+    restore::TableBase,
 };
 
 pub(super) const UNTOUCHED: &str = "nothing was restored";
@@ -101,6 +97,7 @@ pub struct Recovery {
     archive: Archive,
     /// Of the archive's tables. `None` only while the plan is made.
     tables: Option<Restore>,
+    /// Of the other datasets, if a backup has any.
     others: Option<Restore>,
     plan: RecoveryPlan,
 }
@@ -120,6 +117,7 @@ impl Archive {
             refuse!(BadOption, "--as needs exactly one --table: {UNTOUCHED}");
         }
         self.check_is_latest(&choice, options).await?;
+
         let plan = RecoveryPlan {
             time: timestamp(choice.time_us),
             history: choice.history.number,
@@ -176,7 +174,7 @@ impl Recovery {
                 definition: window.definition.clone(),
             });
         }
-        let log = Box::new(Log { archive: self.archive.clone(), changes });
+        let log = Box::new(ArchiveLog { archive: self.archive.clone(), changes });
         let wanted = RestoreOptions { rename: options.rename.clone(), ..restore_options(options) };
         let restore = self.tables.insert(self.archive.inner.plan_replay(cluster, &bases, log, &wanted).await?);
         let plan = restore.plan();
@@ -196,55 +194,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// The backup for what the archive lacks. `summaries` are the newest first.
-    fn choose_backup<'a>(
-        &mut self,
-        summaries: &[&'a Summary],
-        (contents, choice): (&Contents, &Choice<'_>),
-        options: &RecoverOptions,
-    ) -> Result<Option<&'a Summary>> {
-        let RecoveryPlan { time, history, warnings, .. } = &mut self.plan;
-        let cluster = &choice.history.cluster;
-        if let Some(id) = &options.backup {
-            let Some(named) = summaries.iter().find(|summary| summary.id == *id) else {
-                refuse!(NoSuchBackup, "the location has no backup {id}: {UNTOUCHED}; see `dynamo backup list`");
-            };
-            return Ok(Some(named));
-        }
-        let is_latest = options.time.is_none() && choice.history.segments.end == u64::MAX;
-        match summaries.first().filter(|summary| is_latest && summary.started > *time) {
-            Some(other @ Summary { id, .. }) if other.identity() != *cluster && options.history.is_none() => refuse!(
-                OtherCluster,
-                "the archive is of the cluster {cluster}, but the cluster {} has made the newer backup {id}: \
-                 {UNTOUCHED}; restore that backup with --backup and without a time, or the archive with \
-                 --history {history}",
-                other.identity()
-            ),
-            _ => {}
-        }
-        let own = summaries.iter().filter(|summary| summary.identity() == *cluster);
-        let own = own.filter(|summary| is_latest || summary.finished <= *time);
-        let mut usable = own.clone().filter(|summary| !summary.is_best_effort());
-        let chosen = usable.clone().find(|summary| summary.everything).or_else(|| usable.next()).copied();
-        if !options.allow_partial {
-            for newer in own.take_while(|summary| Some(**summary) != chosen) {
-                check_may_be_skipped(newer, chosen, choice)?;
-            }
-        }
-        let rollback = contents
-            .histories()
-            .into_iter()
-            .rfind(|other| other.number < *history && other.ending == Some(Ending::Rollback));
-        let undone = rollback.map(|history| timestamp(contents.until_us_of(history.segments)));
-        if let Some(Summary { id, .. }) =
-            chosen.filter(|summary| undone.is_some_and(|undone| summary.started <= undone))
-        {
-            warnings.push(format!("the backup {id} is from before a rollback, and may have writes that were undone"));
-        }
-        Ok(chosen)
-    }
-
-    /// A restore of everything takes the rest from a backup, and leaves nothing out unless it is asked to.
+    /// A restore of everything takes what the archive lacks from an ordinary backup.
     async fn plan_others(
         &mut self,
         cluster: &dyn Cluster,
@@ -255,90 +205,18 @@ impl Recovery {
         if !options.tables.is_empty() {
             return Ok(());
         }
-        let catalog = self.archive.outer.catalog().await?;
-        let summaries = Vec::from_iter(catalog.iter().flat_map(|entry| &entry.summary));
-        let backup = self.choose_backup(&summaries, (contents, choice), options)?;
-        let is_accepted = if backup.is_some() { options.backup.is_some() } else { options.allow_partial };
-        if !is_accepted {
-            self.archive.outer.check_no_newer_is_missing(backup).await?;
-        }
-        let is_open = |backup: &Summary, dataset: &DatasetSummary| !is_settled(backup, dataset, contents, choice);
-        let in_backup =
-            backup.iter().flat_map(|summary| summary.datasets.iter().filter(|dataset| is_open(summary, dataset)));
-        let others = Vec::from_iter(in_backup.map(DatasetSummary::label));
-        // Without a backup of everything, any other one shows what else the cluster may have had.
-        let witnesses = summaries.iter().filter(|_| !backup.is_some_and(|summary| summary.everything));
-        let witness = witnesses.clone().find(|summary| summary.everything).or_else(|| witnesses.clone().next());
-        let filled = witness
-            .iter()
-            .flat_map(|summary| summary.datasets.iter().filter(|dataset| dataset.keys > 0 && is_open(summary, dataset)))
-            .map(DatasetSummary::label);
-        let outdated = self.tables_newer_than(backup, choice, options)?;
-        let lacking = choice.lacking.iter().chain(outdated).map(|name| Label { name: name.clone(), dynamodb: true });
-        let left_out = filled.chain(lacking).filter(|label| !others.contains(label));
-        self.plan.left_out = Vec::from_iter(BTreeSet::from_iter(left_out));
-        if !self.plan.left_out.is_empty() {
-            let left_out = enumerate(&self.plan.left_out);
-            let problem = format!("neither the archive nor a backup of its cluster has the {left_out} at this time");
-            if !options.allow_partial {
-                let other = witness
-                    .map(|summary| format!("take the rest from another backup with --backup {}, or ", summary.id));
-                refuse!(
-                    Incomplete,
-                    "{problem}: {UNTOUCHED}; {}go on without them with --allow-partial",
-                    other.unwrap_or_default()
-                );
-            }
-            self.plan.warnings.push(problem + ", so the restore leaves them out");
-        }
-        let Some(backup) = backup else {
-            let warning = "no backup ends before this time, so only the archive's tables are restored";
-            self.plan.warnings.extend(summaries.is_empty().then(|| warning.to_owned()));
-            return Ok(());
-        };
-        if others.is_empty() {
-            return Ok(());
-        }
-        let names = |dynamodb| {
-            others.iter().filter(|label| label.dynamodb == dynamodb).map(|label| label.name.clone()).collect()
-        };
-        let selection = Selection { buckets: names(false), tables: names(true) };
-        let wanted = RestoreOptions { backup: Some(backup.id.clone()), selection, ..restore_options(options) };
+        let others = OtherDatasets::choose(&self.archive.outer, contents, choice, options).await?;
+        self.plan.left_out = others.left_out;
+        self.plan.warnings.extend(others.warnings);
+        let Some((backup, selection)) = others.source else { return Ok(()) };
+
+        let wanted = RestoreOptions { backup: Some(backup), selection, ..restore_options(options) };
         let plan = self.others.insert(self.archive.outer.plan_restore(cluster, &wanted).await?).plan();
         self.plan.spares_others = plan.cluster == plan.backup.cluster;
         self.plan.bytes += plan.bytes;
         self.plan.warnings.extend(plan.warnings.iter().cloned());
         self.plan.others = Some(plan.clone());
         Ok(())
-    }
-
-    /// The tables whose recovery was switched off only after the backup, so that the archive has a newer state of
-    /// them. Only a partial restore may pass over that state.
-    fn tables_newer_than<'a>(
-        &mut self,
-        backup: Option<&Summary>,
-        choice: &Choice<'a>,
-        options: &RecoverOptions,
-    ) -> Result<Vec<&'a String>> {
-        let mut tables = Vec::new();
-        for &Reach { window, until_us, .. } in &choice.switched_off {
-            let table = &window.table;
-            let until = timestamp(until_us);
-            if backup.is_some_and(|backup| backup.started >= until) {
-                continue;
-            }
-            let problem = format!(
-                "the archive has the table {table} only up to {until}, when its recovery was switched off, and the \
-                 restore has no newer backup"
-            );
-            let remedy = format!("afterwards restore that table with --table {table} --at latest");
-            if !options.allow_partial {
-                refuse!(Incomplete, "{problem}: {UNTOUCHED}; add --allow-partial, and {remedy}");
-            }
-            self.plan.warnings.push(format!("{problem}; {remedy}"));
-            tables.push(table);
-        }
-        Ok(tables)
     }
 
     /// Each restore, and whether it deletes new keys.
@@ -350,6 +228,7 @@ impl Recovery {
     /// As [`Restore::apply`].
     pub async fn apply(&self, cluster: &dyn Cluster, winner: Option<Winner>, delete_new: bool) -> Result<Restored> {
         let restores = self.restores(delete_new);
+        // A refusal has to come before the first write of either restore.
         for (restore, _) in &restores {
             restore.plan().check_winner(winner)?;
         }
@@ -378,42 +257,6 @@ impl Recovery {
             restore.close().await;
         }
     }
-}
-
-/// Refuses to take `chosen` if a newer backup has later writes of a dataset that the archive lacks.
-fn check_may_be_skipped(newer: &Summary, chosen: Option<&Summary>, choice: &Choice<'_>) -> Result<()> {
-    let is_archived =
-        |label: &Label| label.dynamodb && choice.reaches.iter().any(|reach| reach.window.table == label.name);
-    let Some(label) = newer.labels().into_iter().find(|label| !is_archived(label)) else { return Ok(()) };
-    check_is_no_best_effort(newer, chosen)?;
-    if let Some(chosen) = chosen {
-        refuse!(
-            Incomplete,
-            "the backup {} has everything, but the backup {} has a newer state of the {label}: {UNTOUCHED}; choose one \
-             with --backup",
-            chosen.id,
-            newer.id
-        );
-    }
-    Ok(())
-}
-
-/// Whether the archive has a backup's table, or knows that the cluster did not have it at the time.
-fn is_settled(backup: &Summary, dataset: &DatasetSummary, contents: &Contents, choice: &Choice<'_>) -> bool {
-    let Some(id) = dataset.table_id() else { return false };
-    if choice.reaches.iter().any(|reach| reach.window.table == dataset.name) {
-        return true;
-    }
-    let is_too_young = |window: &RecoveryWindow| window.table_created_ms > choice.time_us / 1000;
-    // A table that was created after the time says nothing about an earlier one of its name.
-    let is_relevant = |window: &&RecoveryWindow| {
-        let is_of_name =
-            window.table == dataset.name && window.history <= choice.history.number && !window.is_for_backup;
-        is_of_name && (!is_too_young(window) || window.table_id == id)
-    };
-    let Some(last) = contents.windows.iter().rfind(is_relevant) else { return false };
-    let is_absent = last.was_deleted() || last.identity() != choice.history.cluster || is_too_young(last);
-    is_absent && !choice.lacking.contains(&dataset.name) && !last.has_successor_in(backup)
 }
 
 fn restore_options(options: &RecoverOptions) -> RestoreOptions {

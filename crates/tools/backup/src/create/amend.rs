@@ -8,12 +8,13 @@ use std::{
 };
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use dynamo_wire::v1::Record;
 use jiff::Timestamp;
 
 use super::{base::Base, writer::Writer};
 use crate::{
-    DatasetSummary, Error, Repository, Settings, Summary,
+    DatasetSummary, Error, Repository, Summary,
     error::Result,
     format::{
         manifest::{Group, Manifest},
@@ -33,46 +34,54 @@ pub(crate) trait Amendments: Sync {
     async fn records(&self, partitions: Range<u32>) -> Result<Option<Vec<Record>>>;
 }
 
+/// The backup to make.
+#[derive(Clone, Copy)]
+pub(crate) struct NewBackup<'a> {
+    pub id: &'a str,
+    /// The time of its state.
+    pub started: Timestamp,
+}
+
+/// What a backup has of one DynamoDB table.
+pub(crate) struct TableInBackup {
+    pub backup: Summary,
+    pub dataset: DatasetSummary,
+    pub group: Group,
+}
+
 impl Repository {
-    /// `new` is the ID of the new backup, and the time of its state. A backup with that ID counts as done.
+    /// Makes a backup of a table from the backup `old`. If one with the new ID exists, it returns that.
     pub(crate) async fn amend(
         &self,
         old: &str,
         table_id: u64,
-        new: (&str, Timestamp),
+        new: NewBackup<'_>,
         amendments: &dyn Amendments,
     ) -> Result<Summary> {
-        let lock = Lock::write(self, Purpose::Create, new.0).await?;
+        let lock = Lock::write(self, Purpose::Create, new.id).await?;
         let amended = Box::pin(self.amend_locked(old, table_id, new, amendments, &lock)).await;
         lock.release().await;
         amended
     }
 
-    /// A backup's summary, and what it has of one DynamoDB table.
-    pub(crate) async fn table_in(
-        &self,
-        backup: &str,
-        table_id: u64,
-        advice: &str,
-    ) -> Result<(Summary, DatasetSummary, Group)> {
+    /// Reads what a backup has of one DynamoDB table. `advice` ends the error if that is damaged.
+    pub(crate) async fn table_in(&self, backup: &str, table_id: u64, advice: &str) -> Result<TableInBackup> {
         let object = &self.find(Some(backup)).await?[0].object;
         let Manifest { summary, groups } =
             self.read_manifest(object).await?.map_err(|corruption| self.unusable(object, corruption, advice))?;
-        let is_it =
-            |dataset: &&DatasetSummary| matches!(dataset.settings, Settings::DynamoDb { id, .. } if id == table_id);
-        let dataset = summary.datasets.iter().find(is_it).cloned();
+        let dataset = summary.datasets.iter().find(|dataset| dataset.table_id() == Some(table_id)).cloned();
         let group = dataset.as_ref().and_then(|dataset| groups.into_iter().find(|group| group.name == dataset.group()));
         let (Some(group), Some(dataset)) = (group, dataset) else {
             return Err(Error::Damaged(format!("{} lacks the table: {advice}", self.url(object))));
         };
-        Ok((summary, dataset, group))
+        Ok(TableInBackup { backup: summary, dataset, group })
     }
 
     async fn amend_locked(
         &self,
         old: &str,
         table_id: u64,
-        (id, started): (&str, Timestamp),
+        NewBackup { id, started }: NewBackup<'_>,
         amendments: &dyn Amendments,
         lock: &Lock,
     ) -> Result<Summary> {
@@ -81,24 +90,36 @@ impl Repository {
         if let Some(done) = catalog.iter().flat_map(|entry| &entry.summary).find(|summary| summary.id == id) {
             return Ok(done.clone());
         }
-        let (old, dataset, mut group) = self.table_in(old, table_id, ADVICE).await?;
+        let TableInBackup { backup: old, dataset, mut group } = self.table_in(old, table_id, ADVICE).await?;
         group.generation = group.generation.wrapping_add(1);
         // Without a cluster, it can't store the keys of a damaged part again.
         if let Some(finding) = self.recheck(std::slice::from_ref(&group)).await?.first() {
             return Err(self.unusable(&finding.object, finding.corruption, ADVICE));
         }
-        let id = id.to_owned();
-        let datasets = vec![dataset];
+
         let sequence = self.next_sequence(&catalog, started).await?;
-        let mut summary =
-            Summary { id, sequence, started, finished: started, full: false, everything: false, datasets, ..old };
+        let mut summary = Summary {
+            id: id.to_owned(),
+            sequence,
+            started,
+            finished: started,
+            full: false,
+            everything: false,
+            datasets: vec![dataset],
+            ..old
+        };
 
         let writer = Writer::open(self, lock, &summary, &Base::default()).await?;
-        let mut waiting = Vec::from_iter(Some(0..summary.partitions));
+        // The ranges of partitions that are still to do. One whose changes need too much memory is halved.
+        let all_partitions = 0..summary.partitions;
+        let mut waiting = vec![all_partitions];
         while let Some(Range { start, end }) = waiting.pop() {
             match amendments.records(start..end).await? {
                 Some(records) => amend_group(&writer, &mut group, &summary, records).await?,
-                None => waiting.extend([start..start.midpoint(end), start.midpoint(end)..end]),
+                None => {
+                    assert!(end - start > 1, "the changes of a single partition are always returned");
+                    waiting.extend([start..start.midpoint(end), start.midpoint(end)..end]);
+                }
             }
         }
         summary.datasets[0].keys = group.segments.iter().map(Segment::records).sum();
@@ -107,43 +128,61 @@ impl Repository {
     }
 }
 
+/// Takes the changed items out of the group's layers, and stores their new values as new layers.
 async fn amend_group(writer: &Writer<'_>, group: &mut Group, summary: &Summary, records: Vec<Record>) -> Result<()> {
-    let changed: HashSet<_> = records.iter().map(|record| (record.key.clone(), record.sort_key.clone())).collect();
-    let (mut by_partition, width) = (BTreeMap::<u64, Vec<Record>>::new(), width(summary.partitions));
+    let changed: ChangedKeys = records.iter().map(|record| (record.key.clone(), record.sort_key.clone())).collect();
+    // By the first position of their partition. A partition with only deletions has an empty list.
+    let mut new_values = BTreeMap::<u64, Vec<Record>>::new();
+    let width = width(summary.partitions);
     for record in records {
-        let own = by_partition.entry(position_of(&record.key) / width * width).or_default();
-        own.extend((!record.values.is_empty()).then(|| Record { digest: record.compute_digest(group.seed), ..record }));
+        let of_partition = new_values.entry(position_of(&record.key) / width * width).or_default();
+        if !record.values.is_empty() {
+            of_partition.push(Record { digest: record.compute_digest(group.seed), ..record });
+        }
     }
+
     let repository = writer.repository;
-    let names = [summary.datasets[0].name.clone()];
-    for at in 0..group.segments.len() {
-        let mut segment = group.segments[at].clone();
+    let dataset_names = [summary.datasets[0].name.clone()];
+    for index in 0..group.segments.len() {
+        let mut segment = group.segments[index].clone();
         let positions = segment.positions(summary.partitions);
-        if by_partition.range(positions.clone()).next().is_none() {
+        if new_values.range(positions.clone()).next().is_none() {
             continue;
         }
         for layer in std::mem::take(&mut segment.layers) {
-            let index = repository.read_index(&layer.part).await?;
-            let index =
-                index.map_err(|corruption| repository.unusable(&names::index(&layer.part.name), corruption, ADVICE))?;
-            let mut live = layer.live();
-            live.retain(|row| !changed.contains(&(index.keys.keys[*row].clone(), index.keys.sort_keys[*row].clone())));
-            let bytes = live.iter().map(|row| u64::from(index.digests.bytes[*row])).sum();
-            segment.layers.extend((!live.is_empty()).then(|| Layer::new(layer.part, &live, bytes)));
+            segment.layers.extend(without_changed(repository, layer, &changed).await?);
         }
+
         // The first segment of a partition takes all its new values. A restore goes only by the partition.
-        let fresh = Vec::from_iter(by_partition.range_mut(positions).flat_map(|(_, records)| std::mem::take(records)));
+        let fresh = Vec::from_iter(new_values.range_mut(positions).flat_map(|(_, records)| std::mem::take(records)));
         let mut part = Vec::new();
-        let mut bytes = 0;
+        let mut part_bytes = 0;
         for record in fresh {
-            bytes += record.bytes() as u64;
+            part_bytes += record.bytes() as u64;
             part.push(record);
-            if repository.limits.is_full(part.len() as u64, bytes) {
-                segment = writer.store(group, segment, &names, std::mem::take(&mut part)).await?;
-                bytes = 0;
+            if repository.limits.is_full(part.len() as u64, part_bytes) {
+                segment = writer.store(group, segment, &dataset_names, std::mem::take(&mut part)).await?;
+                part_bytes = 0;
             }
         }
-        group.segments[at] = writer.store(group, segment, &names, part).await?;
+        group.segments[index] = writer.store(group, segment, &dataset_names, part).await?;
     }
+    assert!(new_values.values().all(Vec::is_empty), "the segments cover all partitions, so each new value is stored");
     Ok(())
+}
+
+/// Partition keys with their sort keys.
+type ChangedKeys = HashSet<(Bytes, Bytes)>;
+
+/// The layer in which no changed item is live. `None` if nothing is left of it.
+async fn without_changed(repository: &Repository, layer: Layer, changed: &ChangedKeys) -> Result<Option<Layer>> {
+    let index = repository.read_index(&layer.part).await?;
+    let index = index.map_err(|corruption| repository.unusable(&names::index(&layer.part.name), corruption, ADVICE))?;
+    let mut live = layer.live();
+    live.retain(|row| !changed.contains(&(index.keys.keys[*row].clone(), index.keys.sort_keys[*row].clone())));
+    if live.is_empty() {
+        return Ok(None);
+    }
+    let bytes = live.iter().map(|row| u64::from(index.digests.bytes[*row])).sum();
+    Ok(Some(Layer::new(layer.part, &live, bytes)))
 }

@@ -22,12 +22,13 @@ use crate::{
 /// The most layers in a segment, with the new one.
 const LAYERS_MAX: usize = 8;
 
+/// A record that is live in an earlier part.
 pub(super) struct KnownRecord {
     fingerprint: u64,
     partition: u32,
     /// Indexes into [`Known::parts`] and into that part.
     part: usize,
-    number: usize,
+    row: usize,
     /// An index into the group's datasets.
     pub dataset: usize,
     pub bytes: u64,
@@ -44,29 +45,34 @@ impl Known {
     /// Reads the digests of those records that belong to the named datasets.
     pub async fn read(writer: &Writer<'_>, layers: &[Layer], datasets: &[String]) -> Result<Self> {
         // Two segments that were joined can share a part.
-        let mut live = BTreeMap::new();
+        let mut live_rows = BTreeMap::new();
         for layer in layers {
-            live.entry(&layer.part.name).or_insert((&layer.part, Vec::new())).1.extend(layer.live());
+            let (_, rows) = live_rows.entry(&layer.part.name).or_insert((&layer.part, Vec::new()));
+            rows.extend(layer.live());
         }
         let mut known = Self::default();
         let mut seen = HashSet::new();
         let mut kept = Vec::new();
-        for (_, (part, numbers)) in live {
+        for (_, (part, rows)) in live_rows {
             let Some(digests) = writer.read_digests(part).await? else { continue };
-            let mut records = records_of(&digests, known.parts.len(), &numbers, datasets);
+            let mut records = records_of(&digests, known.parts.len(), &rows, datasets);
+            // A key must be live only once.
             records.retain(|record| seen.insert(record.fingerprint));
             known.parts.push(part.clone());
+            // A part of which less than half is live is stored again.
             if 2 * bytes_of(&records) >= part.bytes {
                 kept.push(records);
             }
         }
         drop_smallest(&mut kept);
+        assert!(kept.len() < LAYERS_MAX, "the segment has room for its new layer");
         for record in kept.into_iter().flatten() {
             known.unconfirmed.entry(record.partition).or_default().push(record);
         }
         Ok(known)
     }
 
+    /// What the next request for this partition names as known.
     pub fn fingerprints(&self, partition: u32) -> Vec<u64> {
         let records = self.unconfirmed.get(&partition).into_iter().flatten();
         records.take(KNOWN_MAX).map(|record| record.fingerprint).collect()
@@ -82,22 +88,30 @@ impl Known {
     /// The layers in which exactly these records are live.
     pub fn layers(&self, mut records: Vec<KnownRecord>) -> Vec<Layer> {
         records.sort_by_key(|record| record.part);
-        let layers = records.chunk_by(|a, b| a.part == b.part).map(|records| {
-            let live = Vec::from_iter(records.iter().map(|record| record.number));
+        let layers = records.chunk_by(|one, next| one.part == next.part).map(|records| {
+            let live = Vec::from_iter(records.iter().map(|record| record.row));
             Layer::new(self.parts[records[0].part].clone(), &live, bytes_of(records))
         });
         layers.collect()
     }
 }
 
-fn records_of(columns: &Digests, part: usize, numbers: &[usize], datasets: &[String]) -> Vec<KnownRecord> {
-    let indexes = Vec::from_iter(columns.names.iter().map(|name| datasets.iter().position(|own| own == name)));
-    let records = numbers.iter().filter_map(|&number| {
-        let dataset = indexes[*columns.datasets.get(number)? as usize]?;
-        let fingerprint = fingerprint(&datasets[dataset], columns.digests[number]);
-        let partition = columns.partitions[number];
-        let bytes = columns.bytes[number].into();
-        Some(KnownRecord { fingerprint, partition, part, number, dataset, bytes })
+/// These rows of a part, as far as they belong to the named datasets.
+fn records_of(columns: &Digests, part: usize, rows: &[usize], datasets: &[String]) -> Vec<KnownRecord> {
+    // For each dataset of the part: its index in the group.
+    let dataset_indexes =
+        Vec::from_iter(columns.names.iter().map(|name| datasets.iter().position(|dataset| dataset == name)));
+    let records = rows.iter().filter_map(|&row| {
+        let dataset = dataset_indexes[*columns.datasets.get(row)? as usize]?;
+        let fingerprint = fingerprint(&datasets[dataset], columns.digests[row]);
+        Some(KnownRecord {
+            fingerprint,
+            partition: columns.partitions[row],
+            part,
+            row,
+            dataset,
+            bytes: columns.bytes[row].into(),
+        })
     });
     records.collect()
 }

@@ -1,7 +1,7 @@
 //! Creates a backup.
 //!
 //! Every run scans all keys, so the backup has each write that was acknowledged before this run began. Earlier backups
-//! and interrupted runs only spare the transfer: the nodes are told which records are stored already.
+//! and interrupted runs only spare the transfer: the run tells the nodes which records are stored already.
 
 mod amend;
 mod base;
@@ -17,14 +17,14 @@ use dynamo_wire::v1::{Coverage, Dataset, DescribeDatasetsResponse};
 use jiff::Timestamp;
 use serde::Serialize;
 
-pub(crate) use self::amend::Amendments;
+pub(crate) use self::amend::{Amendments, NewBackup};
 use self::{base::Base, scan::Scanner, source::Source, writer::Writer};
 use crate::{
     Cluster, DatasetSummary, Error, Label, Phase, Repository, Selection, Summary,
     catalog::Entry,
     check_id,
     cluster::{self, ClusterIdentity},
-    dataset::enumerate,
+    dataset::list_labels,
     error::{Result, refuse},
     format::{
         Corruption,
@@ -49,7 +49,7 @@ pub struct CreateOptions {
     pub full: bool,
     /// Which nodes have to answer.
     pub coverage: Coverage,
-    /// Accepts a place that holds only backups of other clusters.
+    /// Accepts a location that holds only backups of other clusters.
     pub new_cluster: bool,
 }
 
@@ -90,9 +90,11 @@ impl Repository {
     pub async fn create(&self, cluster: &dyn Cluster, options: &CreateOptions) -> Result<Created> {
         let repository = self.with_new_counters();
         let started = Timestamp::now();
-        options.id.as_deref().map(check_id).transpose()?;
+        if let Some(id) = &options.id {
+            check_id(id)?;
+        }
         let description = cluster::describe(cluster, options.coverage).await?;
-        let summary = begin(description.clone(), options, started)?;
+        let summary = new_summary(description.clone(), options, started)?;
         repository.initialize().await?;
         let lock = Lock::write(&repository, Purpose::Create, &summary.id).await?;
         let created = Box::pin(repository.create_locked(cluster, &description, options, summary, &lock)).await;
@@ -110,7 +112,7 @@ impl Repository {
     ) -> Result<Created> {
         lock.exclude_others(&summary.id).await?;
         let catalog = self.catalog().await?;
-        self.check_place(&catalog, description, options).await?;
+        self.check_location(&catalog, description, options).await?;
         if let Some(entry) = catalog.iter().find(|entry| entry.id == summary.id) {
             return self.report_finished(entry, &summary, options).await;
         }
@@ -122,6 +124,7 @@ impl Repository {
         let source = Source::new(cluster, &summary, options.coverage);
         let groups = self.scan_groups(&base, &summary, &source, &writer).await;
         if matches!(groups, Err(Error::Cluster(_))) {
+            // The location still works, so the next run can build on all parts of this one.
             optional(writer.checkpoint()).await;
         }
         let mut manifest = Manifest { summary: summary.clone(), groups: groups? };
@@ -133,12 +136,18 @@ impl Repository {
             read_bytes: self.read_bytes.load(Relaxed),
             ..source.traffic()
         };
-        let resumed = base.is_resumed;
-        let based_on = base.backup.map(|base| base.id);
-        let changed_keys = writer.keys();
-        Ok(Created { backup, already_finished: false, resumed, based_on, changed_keys, traffic, warnings })
+        Ok(Created {
+            backup,
+            already_finished: false,
+            resumed: base.is_resumed,
+            based_on: base.backup.map(|base| base.id),
+            changed_keys: writer.keys(),
+            traffic,
+            warnings,
+        })
     }
 
+    /// A sequence number above those of all backups in the location.
     async fn next_sequence(&self, catalog: &[Entry], started: Timestamp) -> Result<u64> {
         // Backups whose manifests are missing count, too. If they come back, they must not pass for newer ones.
         let ledger = self.ledger().await?;
@@ -162,16 +171,15 @@ impl Repository {
         writer: &Writer<'_>,
     ) -> Result<Vec<Group>> {
         let meter = &Meter::start(&self.listener, Phase::Backup, groups.len() as u64 * u64::from(summary.partitions));
-        let scans = concurrently(
-            *lanes,
-            interleaved(groups).into_iter().map(|(group, old)| async move {
-                Ok((&group.name, Scanner::new(source, writer, meter, group, old).await?.run().await?))
-            }),
-        );
+        let scans = interleaved(groups).into_iter().map(|(group, old_segment)| async move {
+            let scanner = Scanner::new(source, writer, meter, group, old_segment).await?;
+            Ok((&group.name, scanner.run().await?))
+        });
         let mut scanned: BTreeMap<_, Vec<Segment>> = BTreeMap::new();
-        for (group, segments) in scans.await? {
+        for (group, segments) in concurrently(*lanes, scans).await? {
             scanned.entry(group).or_default().extend(segments);
         }
+
         let renewed = groups.iter().map(|Group { name, seed, generation, .. }| {
             let mut segments = scanned.remove(name).unwrap_or_default();
             segments.sort_by(|a, b| a.from.cmp(&b.from));
@@ -180,7 +188,8 @@ impl Repository {
         Ok(renewed.collect())
     }
 
-    async fn check_place(
+    /// Refuses a location that holds only the data of other clusters, or a backup of a newer format.
+    async fn check_location(
         &self,
         catalog: &[Entry],
         description: &DescribeDatasetsResponse,
@@ -198,13 +207,13 @@ impl Repository {
         if clusters.is_empty() && !options.new_cluster {
             clusters.extend(self.archive().newest_cluster().await?);
         }
-        let place = &self.location;
+        let location = &self.location;
         let own = ClusterIdentity::of(description);
-        let is_welcome = options.new_cluster || clusters.iter().any(|earlier| earlier.is_continued_by(description));
-        if let Some(other) = clusters.first().filter(|_| !is_welcome) {
+        let may_continue = options.new_cluster || clusters.iter().any(|earlier| earlier.is_continued_by(description));
+        if !may_continue && let Some(other) = clusters.first() {
             refuse!(
                 OtherCluster,
-                "{place} holds the data of another cluster ({other}, not {own}): nothing was written; name another \
+                "{location} holds the data of another cluster ({other}, not {own}): nothing was written; name another \
                  place, or add --new-cluster if this cluster replaces that one"
             );
         }
@@ -228,15 +237,14 @@ impl Repository {
             (None, _) => "it holds other data".to_owned(),
             (Some(backup), _) if !is_whole_enough(&backup) => "it is partial".into(),
             (Some(backup), _) => {
-                let (resumed, based_on, changed_keys, traffic, warnings) = Default::default();
                 return Ok(Created {
                     backup,
                     already_finished: true,
-                    resumed,
-                    based_on,
-                    changed_keys,
-                    traffic,
-                    warnings,
+                    resumed: false,
+                    based_on: None,
+                    changed_keys: 0,
+                    traffic: Traffic::default(),
+                    warnings: Vec::new(),
                 });
             }
         };
@@ -257,36 +265,11 @@ fn interleaved(groups: &[Group]) -> Vec<(&Group, &Segment)> {
 }
 
 /// The summary of a backup that has no keys yet.
-fn begin(description: DescribeDatasetsResponse, options: &CreateOptions, started: Timestamp) -> Result<Summary> {
+fn new_summary(description: DescribeDatasetsResponse, options: &CreateOptions, started: Timestamp) -> Result<Summary> {
     let by_time = || format!("{}-{:04x}", started.strftime("%Y%m%d-%H%M%S"), rand::random::<u16>());
     let id = options.id.clone().unwrap_or_else(by_time);
     let may_be_lost = source::check_loss(&description, options.coverage)?.is_some();
-    let labels = Vec::from_iter(description.datasets.iter().map(Label::of));
-    // A restore could not tell half of a table from a whole one.
-    let is_unfilled =
-        |dataset: &Dataset| dataset.dynamodb_table().is_some_and(|table| description.unfilled.contains(&table.name));
-    let filled = Vec::from_iter(description.datasets.iter().filter(|dataset| !is_unfilled(dataset)).map(Label::of));
-    if let Some(missing) = options.selection.missing_in(&filled) {
-        if labels.contains(&missing) {
-            refuse!(Incomplete, "the {missing} is not restored or imported yet: nothing was written; try again later");
-        }
-        if description.closed.iter().any(|dataset| Label::of(dataset) == missing) {
-            refuse!(
-                Incomplete,
-                "this region has closed the {missing}: nothing was written; see `dynamo region status`"
-            );
-        }
-        refuse!(BadOption, "the cluster has no {missing}: nothing was written; it has {}", enumerate(&labels));
-    }
-    let mut datasets = Vec::new();
-    for (dataset, label) in description.datasets.iter().zip(labels) {
-        match DatasetSummary::of(dataset) {
-            _ if !options.selection.includes(&label) || is_unfilled(dataset) => {}
-            Some(dataset) => datasets.push(dataset),
-            None => refuse!(NewerFormat, "the {label} is of a newer kind: nothing was written; upgrade this program"),
-        }
-    }
-    datasets.sort_by_cached_key(DatasetSummary::label);
+    let datasets = selected_datasets(&description, &options.selection)?;
     Ok(Summary {
         id,
         sequence: 0,
@@ -302,4 +285,40 @@ fn begin(description: DescribeDatasetsResponse, options: &CreateOptions, started
         stored_bytes: 0,
         datasets,
     })
+}
+
+/// The datasets to back up, sorted by their labels. Refuses if one that the selection names can't be backed up.
+fn selected_datasets(description: &DescribeDatasetsResponse, selection: &Selection) -> Result<Vec<DatasetSummary>> {
+    // A table that is still being filled is left out, because a restore could not tell half of it from a whole one.
+    let is_filled =
+        |dataset: &&Dataset| dataset.dynamodb_table().is_none_or(|table| !description.unfilled.contains(&table.name));
+    let filled = || description.datasets.iter().filter(is_filled);
+
+    if let Some(missing) = selection.missing_in(&Vec::from_iter(filled().map(Label::of))) {
+        let labels = Vec::from_iter(description.datasets.iter().map(Label::of));
+        if labels.contains(&missing) {
+            refuse!(Incomplete, "the {missing} is not restored or imported yet: nothing was written; try again later");
+        }
+        if description.closed.iter().any(|dataset| Label::of(dataset) == missing) {
+            refuse!(
+                Incomplete,
+                "this region has closed the {missing}: nothing was written; see `dynamo region status`"
+            );
+        }
+        refuse!(BadOption, "the cluster has no {missing}: nothing was written; it has {}", list_labels(&labels));
+    }
+
+    let mut datasets = Vec::new();
+    for dataset in filled() {
+        let label = Label::of(dataset);
+        if !selection.includes(&label) {
+            continue;
+        }
+        let Some(summary) = DatasetSummary::of(dataset) else {
+            refuse!(NewerFormat, "the {label} is of a newer kind: nothing was written; upgrade this program");
+        };
+        datasets.push(summary);
+    }
+    datasets.sort_by_cached_key(DatasetSummary::label);
+    Ok(datasets)
 }

@@ -41,9 +41,9 @@ impl Repository {
         let corruptions = [self.read_values(part).await?.err(), self.read_index(part).await?.err()];
         let mut findings = Vec::new();
         for ((object, _), corruption) in part.objects().into_iter().zip(corruptions) {
-            if let Some(flaw) = corruption {
-                self.mark(&object, flaw).await;
-                findings.push(Finding { part: part.name.clone(), object, corruption: flaw });
+            if let Some(corruption) = corruption {
+                self.mark(&object, corruption).await;
+                findings.push(Finding { part: part.name.clone(), object, corruption });
             }
         }
         meter.add(part.bytes, part.records.into(), part.bytes);
@@ -51,14 +51,15 @@ impl Repository {
     }
 }
 
-/// The parts whose turn it is, and then those whose turn comes next, until they make a seventh of all and `bytes_min`.
+/// The parts that are due in this generation, and then those that are due next, until they make a seventh of all and
+/// `bytes_min`.
 fn due(groups: &[Group], bytes_min: u64) -> Vec<&Part> {
-    // By the number of backups until the part's turn. A part's name gives it a fixed place in the cycle.
+    // By the number of backups until the part is due. A part's name gives it a fixed slot in the cycle.
     let mut queue = BTreeMap::new();
     for group in groups {
         for layer in group.layers() {
-            let place = xxh3_64(layer.part.name.as_bytes()) % CYCLE;
-            let wait = (place + CYCLE - group.generation % CYCLE) % CYCLE;
+            let slot = xxh3_64(layer.part.name.as_bytes()) % CYCLE;
+            let wait = (slot + CYCLE - group.generation % CYCLE) % CYCLE;
             queue.insert((wait, &layer.part.name), &layer.part);
         }
     }

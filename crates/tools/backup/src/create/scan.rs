@@ -18,6 +18,7 @@ use crate::{
     progress::Meter,
 };
 
+/// Scans one old segment.
 pub(super) struct Scanner<'a> {
     source: &'a Source<'a>,
     writer: &'a Writer<'a>,
@@ -25,7 +26,8 @@ pub(super) struct Scanner<'a> {
     group: &'a Group,
     members: Members,
     known: Known,
-    at: Point,
+    /// Where the next page begins, and where the old segment ends.
+    next_point: Point,
     end: Point,
     /// The old segment has grown to the size of two parts.
     needs_split: bool,
@@ -33,9 +35,11 @@ pub(super) struct Scanner<'a> {
 
 /// The pages of the segment that is being filled.
 #[derive(Default)]
-struct Filling {
+struct NewSegment {
+    /// The records that the nodes have sent.
     fresh: Vec<Record>,
     fresh_bytes: u64,
+    /// The stored records that the nodes have confirmed.
     unchanged: Vec<KnownRecord>,
     unchanged_bytes: u64,
 }
@@ -58,7 +62,7 @@ impl<'a> Scanner<'a> {
             group,
             members,
             known,
-            at: old.from.clone(),
+            next_point: old.from.clone(),
             end: old.to.clone(),
             needs_split,
         })
@@ -72,41 +76,43 @@ impl<'a> Scanner<'a> {
         let mut segments = Vec::new();
         let mut next = self.next_segment().await?;
         while let Some((segment, fresh)) = next {
-            let stored;
-            (stored, next) = try_join(writer.store(group, segment, &names, fresh), self.next_segment()).await?;
+            let (stored, following) =
+                try_join(writer.store(group, segment, &names, fresh), self.next_segment()).await?;
             segments.push(stored);
+            next = following;
         }
         Ok(segments)
     }
 
-    /// A segment with the layers that it keeps, and the records for its new layer.
+    /// A segment with the layers that it keeps, and the records for its new layer. `None` at the end of the range.
     async fn next_segment(&mut self) -> Result<Option<(Segment, Vec<Record>)>> {
-        let from = self.at.clone();
-        let mut filling = Filling::default();
-        while self.at < self.end && !self.is_full(&filling) {
-            self.read_page(&mut filling).await?;
+        let from = self.next_point.clone();
+        let mut new_segment = NewSegment::default();
+        while self.next_point < self.end && !self.is_full(&new_segment) {
+            self.read_page(&mut new_segment).await?;
         }
-        let segment = Segment { from, to: self.at.clone(), layers: self.known.layers(filling.unchanged) };
-        Ok((segment.from < segment.to).then_some((segment, filling.fresh)))
+        let segment = Segment { from, to: self.next_point.clone(), layers: self.known.layers(new_segment.unchanged) };
+        Ok((segment.from < segment.to).then_some((segment, new_segment.fresh)))
     }
 
-    fn is_full(&self, filling: &Filling) -> bool {
-        let mut records = filling.fresh.len();
-        let mut bytes = filling.fresh_bytes;
+    /// Unchanged records count only if the segment is to be split. Otherwise its borders stay where they are.
+    fn is_full(&self, new_segment: &NewSegment) -> bool {
+        let mut records = new_segment.fresh.len();
+        let mut bytes = new_segment.fresh_bytes;
         if self.needs_split {
-            records += filling.unchanged.len();
-            bytes += filling.unchanged_bytes;
+            records += new_segment.unchanged.len();
+            bytes += new_segment.unchanged_bytes;
         }
         self.writer.repository.limits.is_full(records as u64, bytes)
     }
 
-    async fn read_page(&mut self, filling: &mut Filling) -> Result<()> {
-        let position = self.at.position;
+    async fn read_page(&mut self, new_segment: &mut NewSegment) -> Result<()> {
+        let position = self.next_point.position;
         let width = width(self.source.summary.partitions);
         let partition = (position / width) as u32;
         let request = ScanRequest {
             partition,
-            after: self.at.cursor.clone().into(),
+            after: self.next_point.cursor.clone().into(),
             until: if position == self.end.position { self.end.cursor.clone().into() } else { Bytes::new() },
             seed: self.group.seed,
             known: self.known.fingerprints(partition),
@@ -118,7 +124,7 @@ impl<'a> Scanner<'a> {
         } else {
             Point { position, cursor: page.next.to_vec() }
         };
-        self.at = next.min(self.end.clone());
+        self.next_point = next.min(self.end.clone());
 
         let unchanged = self.known.confirm(partition, &page);
         let fresh = page.records.iter().map(|record| (record.dataset as usize, record.bytes() as u64));
@@ -126,11 +132,12 @@ impl<'a> Scanner<'a> {
         let unchanged_bytes = bytes_of(&unchanged);
         self.source.count(&self.members, fresh.chain(unchanged.iter().map(|record| (record.dataset, record.bytes))));
         let keys = (page.records.len() + unchanged.len()) as u64;
-        self.meter.add(u64::from(self.at.position > position), keys, fresh_bytes + unchanged_bytes);
-        filling.fresh.extend(page.records);
-        filling.fresh_bytes += fresh_bytes;
-        filling.unchanged.extend(unchanged);
-        filling.unchanged_bytes += unchanged_bytes;
+        let partitions_done = u64::from(self.next_point.position > position);
+        self.meter.add(partitions_done, keys, fresh_bytes + unchanged_bytes);
+        new_segment.fresh.extend(page.records);
+        new_segment.fresh_bytes += fresh_bytes;
+        new_segment.unchanged.extend(unchanged);
+        new_segment.unchanged_bytes += unchanged_bytes;
         Ok(())
     }
 }

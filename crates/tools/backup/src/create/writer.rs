@@ -34,6 +34,8 @@ const CHECKPOINT_PARTS: usize = 8;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
 /// So many keys are a fair sample for the size of the whole backup.
 const SAMPLE_KEYS: u64 = 1000;
+/// Only this share of the estimate counts, so that no backup is refused that would have fitted.
+const ESTIMATE_MARGIN: f64 = 0.8;
 
 pub(super) struct Writer<'a> {
     pub repository: &'a Repository,
@@ -47,6 +49,7 @@ pub(super) struct Writer<'a> {
 
 #[derive(Default)]
 struct State {
+    /// How many parts, keys and checkpoints this run has written.
     parts: u64,
     keys: u64,
     checkpoints: u64,
@@ -74,13 +77,16 @@ impl Sample {
         self.stored_bytes += part.stored_bytes();
         self.positions += segment.to.position - segment.from.position;
         // Each scanner may be almost through one more partition.
-        let done = (self.positions + self.lanes * width(partitions)) as f64 / POSITIONS as f64;
-        if self.keys < SAMPLE_KEYS { 0 } else { (0.8 * self.stored_bytes as f64 * (1.0 / done - 1.0)) as u64 }
+        let done_share = (self.positions + self.lanes * width(partitions)) as f64 / POSITIONS as f64;
+        if self.keys < SAMPLE_KEYS {
+            return 0;
+        }
+        (ESTIMATE_MARGIN * self.stored_bytes as f64 * (1.0 / done_share - 1.0)) as u64
     }
 }
 
 impl<'a> Writer<'a> {
-    /// Opens the run.
+    /// Opens the run, by writing its checkpoint 0.
     pub async fn open(repository: &'a Repository, lock: &'a Lock, summary: &Summary, base: &Base) -> Result<Self> {
         let first = Manifest { summary: summary.clone(), groups: Vec::new() };
         repository.put(&names::checkpoint(&lock.run, 0), first.encode()).await?;
@@ -115,15 +121,10 @@ impl<'a> Writer<'a> {
         let name = self.next_part();
         let datasets = datasets.to_vec();
         let hashing = Hashing { seed: group.seed, partitions: self.summary.partitions };
-        let packed = compute(move || {
-            let digests = Vec::from_iter(records.iter().map(|record| record.digest));
-            let has_values = records.iter().all(|record| !record.values.is_empty());
-            let values = Values::new(&datasets, records);
-            let index = values.index(hashing);
-            (has_values && index.digests.digests == digests).then(|| Part::pack(name, &values, &index))
-        });
+        let packed = compute(move || pack_verified(name, &datasets, records, hashing));
         let (part, [values, index]) = packed.await.ok_or_else(|| bad_response("a damaged record"))?;
         self.check_space(group, &segment, &part)?;
+
         let [(values_name, _), (index_name, _)] = part.objects();
         try_join(self.repository.put(&values_name, values), self.repository.put(&index_name, index)).await?;
         self.state.lock().keys += u64::from(part.records);
@@ -140,16 +141,17 @@ impl<'a> Writer<'a> {
         names::numbered(&self.lock.run, state.parts)
     }
 
+    /// Refuses early if a folder's disk is too small for this part, or for the estimated rest of a first backup.
     fn check_space(&self, group: &Group, segment: &Segment, part: &Part) -> Result<()> {
-        let place = &self.repository.location;
+        let location = &self.repository.location;
         let mut needed = part.stored_bytes();
         if self.is_from_scratch && group.name == BUCKETS {
             needed += self.state.lock().sample.add(segment, part, self.summary.partitions);
         }
-        if let Some(free) = place.free_bytes().filter(|free| *free < needed) {
+        if let Some(free) = location.free_bytes().filter(|free| *free < needed) {
             refuse!(
                 NoSpace,
-                "the disk of {place} has {} free, and the backup needs {} or more: it is unfinished, and earlier \
+                "the disk of {location} has {} free, and the backup needs {} or more: it is unfinished, and earlier \
                  backups are intact; make room and run it again",
                 mebibytes(free),
                 mebibytes(needed)
@@ -158,7 +160,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Returns whether a checkpoint is due.
+    /// Remembers a segment for the next checkpoint. Returns whether that is due.
     fn note_unsaved(&self, group: &Group, segment: &Segment) -> bool {
         let mut state = self.state.lock();
         let segments = vec![segment.clone()];
@@ -190,17 +192,20 @@ impl<'a> Writer<'a> {
     pub async fn commit(&self, mut manifest: Manifest) -> Result<Summary> {
         let repository = self.repository;
         let run = &self.lock.run;
+        assert!(manifest.groups.iter().all(Group::covers_all_keys), "the segments of a backup have no gap");
         manifest.summary.finished = Timestamp::now().max(manifest.summary.started);
         manifest.summary.stored_bytes = manifest.parts().into_iter().map(Part::stored_bytes).sum();
         let copy = manifest.clone();
         let encoded = compute(move || copy.encode()).await;
         repository.put(&names::commit(run), encoded.clone()).await?;
+
         let has_parts = self.check_parts(&manifest).await;
         // A lost lock explains lost parts, so its error comes first.
         if let Err(error) = self.lock.confirm().await.and(has_parts) {
             optional(repository.delete(&names::commit(run))).await;
             return Err(error);
         }
+
         repository.put(&names::manifest(&manifest.summary.id, run), encoded).await?;
         // After a long pause the commit record may have expired, or the backup may be pruned already.
         if let Err(lost @ Error::Busy(_)) = self.lock.confirm().await {
@@ -222,19 +227,19 @@ impl<'a> Writer<'a> {
     /// Writes the receipt, and closes this run and those that it has resumed. `prune` does what this leaves undone.
     async fn clean_up(&self, backup: &Summary) -> Result<()> {
         let repository = self.repository;
-        let own = &self.lock.run;
-        let receipt = names::receipt(&backup.id, own, backup.sequence);
+        let own_run = &self.lock.run;
+        let receipt = names::receipt(&backup.id, own_run, backup.sequence);
         repository.put(&receipt, Bytes::new()).await?;
         // If this run stood still, `prune` may have removed the backup already.
-        if repository.get_range(&names::manifest(&backup.id, own), 0..1).await?.is_none() {
+        if repository.get_range(&names::manifest(&backup.id, own_run), 0..1).await?.is_none() {
             repository.delete(&receipt).await?;
         }
         let mut closed = repository.runs().await?;
         closed.retain(|run| run.is_superseded_by(backup));
-        let runs = closed.iter().map(|run| run.name.clone()).filter(|run| run != own).collect();
+        let runs = closed.iter().map(|run| run.name.clone()).filter(|run| run != own_run).collect();
         repository.write_release(&Release { runs, ..Release::default() }).await?;
         let checkpoints = closed.into_iter().flat_map(|run| run.checkpoints);
-        repository.delete_all(&Vec::from_iter([names::commit(own)].into_iter().chain(checkpoints))).await
+        repository.delete_all(&Vec::from_iter([names::commit(own_run)].into_iter().chain(checkpoints))).await
     }
 
     /// The keys in the new parts.
@@ -242,6 +247,7 @@ impl<'a> Writer<'a> {
         self.state.lock().keys
     }
 
+    /// The warning about damage in earlier backups, if this run has found any.
     pub fn warning(&self) -> Option<String> {
         let state = self.state.lock();
         Some(format!(
@@ -250,4 +256,21 @@ impl<'a> Writer<'a> {
             state.problems.first()?
         ))
     }
+}
+
+/// Packs records into a part and its two objects. `None` if a record has no value, or does not match the digest that
+/// its node has computed.
+fn pack_verified(
+    name: String,
+    datasets: &[String],
+    records: Vec<Record>,
+    hashing: Hashing,
+) -> Option<(Part, [Bytes; 2])> {
+    if records.iter().any(|record| record.values.is_empty()) {
+        return None;
+    }
+    let sent_digests = Vec::from_iter(records.iter().map(|record| record.digest));
+    let values = Values::new(datasets, records);
+    let index = values.index(hashing);
+    (index.digests.digests == sent_digests).then(|| Part::pack(name, &values, &index))
 }

@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{Corruption, require};
 
-const LEVEL: i32 = 3;
+const ZSTD_LEVEL: i32 = 3;
 /// Bounds what a reader allocates. No message from a node is larger.
 const PLAIN_BYTES_MAX: u64 = 1 << 32;
 
+/// What refers to a frame knows of it.
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
 pub struct Frame {
     #[prost(uint64, tag = "1")]
@@ -43,16 +44,16 @@ impl Frame {
 }
 
 pub fn compress(plain: &[u8]) -> Vec<u8> {
-    let mut packed = zstd::bulk::compress(plain, LEVEL).expect("zstd compresses any bytes");
+    let mut packed = zstd::bulk::compress(plain, ZSTD_LEVEL).expect("zstd compresses any bytes");
     packed.shrink_to_fit();
     packed
 }
 
 pub fn decompress(packed: &[u8], plain_bytes: usize) -> Result<Vec<u8>, Corruption> {
-    zstd::bulk::decompress(packed, plain_bytes)
-        .ok()
-        .filter(|plain| plain.len() == plain_bytes)
-        .ok_or(Corruption::Malformed)
+    match zstd::bulk::decompress(packed, plain_bytes) {
+        Ok(plain) if plain.len() == plain_bytes => Ok(plain),
+        _ => Err(Corruption::Malformed),
+    }
 }
 
 /// In hex, as `sha256sum` prints it.

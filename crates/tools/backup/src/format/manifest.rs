@@ -41,6 +41,7 @@ pub struct Group {
     pub generation: u64,
 }
 
+/// The manifest's line of JSON.
 #[derive(Serialize, Deserialize)]
 pub struct Header {
     pub backup: Summary,
@@ -58,10 +59,16 @@ impl Group {
         self.segments.iter().flat_map(|segment| &segment.layers).collect()
     }
 
-    fn covers_all_keys(&self) -> bool {
-        let start = Point::at(0);
-        let end = self.segments.iter().try_fold(&start, |at, segment| (segment.from == *at).then_some(&segment.to));
-        end == Some(&Point::at(POSITIONS))
+    /// Whether the segments run from the first position to the last without a gap.
+    pub fn covers_all_keys(&self) -> bool {
+        let mut end = &Point::at(0);
+        for segment in &self.segments {
+            if segment.from != *end {
+                return false;
+            }
+            end = &segment.to;
+        }
+        *end == Point::at(POSITIONS)
     }
 }
 

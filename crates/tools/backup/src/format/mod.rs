@@ -14,7 +14,8 @@ pub const MAGIC: &str = "dynamo-backup";
 pub const VERSION: u32 = 1;
 /// The version of a manifest with sets, maps or counters.
 pub const VERSION_WITH_TYPES: u32 = 2;
-/// The version of a span in an archive with several histories, or with doubts. Only spans have it.
+/// The version of a recovery window in an archive with several histories, or with clock uncertainties. No other object
+/// has it.
 pub const VERSION_WITH_HISTORIES: u32 = 3;
 
 /// Why an object can't be used. The text follows the object's name.

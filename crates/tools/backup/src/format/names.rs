@@ -34,6 +34,7 @@ fn is_run(text: &str) -> bool {
     text.len() == 16 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
+/// The name of an object in this folder, without its ending. `None` unless it has one of these endings.
 fn stem<'a>(object: &'a str, folder: &str, endings: &[&str]) -> Option<&'a str> {
     let (stem, ending) = object.strip_prefix(folder)?.strip_prefix('/')?.rsplit_once('.')?;
     endings.contains(&ending).then_some(stem)
@@ -73,7 +74,8 @@ pub struct ReceiptName<'a> {
 
 pub fn parse_receipt(object: &str) -> Option<ReceiptName<'_>> {
     let (id, numbered) = stem(object, LEDGER, &["finished"])?.rsplit_once('.').filter(|(id, _)| is_id(id))?;
-    Some(ReceiptName { id, run: run_of(numbered)?, sequence: numbered.split_once('-')?.1.parse().ok()? })
+    let (_, sequence) = numbered.split_once('-')?;
+    Some(ReceiptName { id, run: run_of(numbered)?, sequence: sequence.parse().ok()? })
 }
 
 pub fn new_release() -> String {

@@ -34,6 +34,7 @@ pub struct Part {
     pub keys: Frame,
 }
 
+/// The content of a part's first object.
 #[derive(Message)]
 pub struct Values {
     #[prost(string, repeated, tag = "1")]
@@ -81,6 +82,7 @@ pub struct Keys {
     pub largest_value_bytes: Vec<u32>,
 }
 
+/// The content of a part's second object.
 #[derive(Default, PartialEq)]
 pub struct Index {
     pub digests: Digests,
@@ -116,6 +118,7 @@ impl Values {
         part
     }
 
+    /// Computes the index.
     pub fn index(&self, hashing: Hashing) -> Index {
         let Index { mut digests, mut keys } = Index::default();
         digests.names = self.names.clone();
@@ -158,8 +161,10 @@ impl Part {
         self.values.bytes + self.index_bytes()
     }
 
+    /// Whether the numbers are plausible. It reads no object.
     pub fn is_valid(&self) -> bool {
         let has_frames = [&self.values, &self.digests, &self.keys].into_iter().all(Frame::is_valid);
+        // A digest takes 8 bytes. So the counts can't make a reader allocate more than the frames would.
         let fits = self.bytes <= self.values.plain_bytes && u64::from(self.records) * 8 <= self.digests.plain_bytes;
         has_frames && fits && names::run_of(&self.name).is_some()
     }

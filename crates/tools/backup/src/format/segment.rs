@@ -22,7 +22,7 @@ pub fn width(partitions: u32) -> u64 {
     POSITIONS / u64::from(partitions)
 }
 
-/// A place between two records, in the order of a scan.
+/// A point between two records, in the order of a scan.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct Point {
     /// The first position of a partition.
@@ -53,7 +53,9 @@ pub struct Segment {
 impl Segment {
     /// The positions that its keys can have.
     pub fn positions(&self, partitions: u32) -> Range<u64> {
-        self.from.position..self.to.position + if self.to.cursor.is_empty() { 0 } else { width(partitions) }
+        // A segment that ends at a cursor reaches into that partition.
+        let end = if self.to.cursor.is_empty() { self.to.position } else { self.to.position + width(partitions) };
+        self.from.position..end
     }
 
     pub fn records(&self) -> u64 {
@@ -96,7 +98,9 @@ impl Layer {
             return Self::whole(part);
         }
         let mut bits = vec![0; part.records.div_ceil(8) as usize];
-        live.iter().for_each(|number| bits[number / 8] |= 1 << (number % 8));
+        for number in live {
+            bits[number / 8] |= 1 << (number % 8);
+        }
         Self { part, bitmap: compress(&bits), records: live.len() as u32, bytes }
     }
 
@@ -106,6 +110,7 @@ impl Layer {
         (0..self.part.records as usize).filter(|number| bits[number / 8] >> (number % 8) & 1 == 1).collect()
     }
 
+    /// The plain bitmap. `None` if it is damaged.
     fn bits(&self) -> Option<Vec<u8>> {
         let length = self.part.records.div_ceil(8) as usize;
         if self.bitmap.is_empty() { Some(vec![u8::MAX; length]) } else { decompress(&self.bitmap, length).ok() }

@@ -14,7 +14,7 @@ pub const BUCKETS: &str = "buckets";
 pub struct Summary {
     /// Its name.
     pub id: String,
-    /// Higher than that of each backup that was in the place at its start. It orders backups without a clock.
+    /// Higher than that of each backup that was in the location at its start. It orders backups without a clock.
     pub sequence: u64,
     /// The cluster's name.
     pub cluster: String,

@@ -15,8 +15,8 @@ use tokio::{task::JoinHandle, time::sleep};
 use self::process::Process;
 use crate::{Error, Repository, error::Result, format::names, repository::optional};
 
-const HEARTBEAT: Duration = Duration::from_secs(15);
-/// Of two backups that start together, the earlier one waits so often and so long for the other to withdraw.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
+/// Of two backups that start together, the earlier one waits up to two seconds for the other to withdraw.
 const TIE_ROUNDS: u32 = 10;
 const TIE_PAUSE: Duration = Duration::from_millis(200);
 
@@ -38,14 +38,16 @@ pub(crate) struct Holder {
 }
 
 /// A lock or heartbeat that was found in the store.
-pub(crate) struct Found {
+pub(crate) struct FoundLock {
     pub run: String,
     /// `None` if only the heartbeat is left.
     pub holder: Option<Holder>,
+    /// When the lock or its heartbeat was last written, by the store's clock.
     renewed: Timestamp,
 }
 
-impl Found {
+impl FoundLock {
+    /// Whether its holder has been silent for too long, or is known to have ended.
     pub fn is_stale(&self, now: Timestamp, expiry: Duration) -> bool {
         let process = self.holder.as_ref().and_then(|holder| holder.process.as_ref());
         age(self.renewed, now) >= expiry || process.is_some_and(Process::has_ended)
@@ -62,6 +64,13 @@ pub(crate) struct Lock {
     pub run: String,
     repository: Repository,
     heartbeat: JoinHandle<()>,
+}
+
+/// Another backup that is running.
+struct Rival {
+    holder: Holder,
+    /// Whether its lock is older than ours.
+    is_earlier: bool,
 }
 
 impl Drop for Lock {
@@ -83,9 +92,9 @@ impl Lock {
     /// Refuses if another backup is running. Breaks stale locks, and those of earlier attempts at the same backup.
     pub async fn exclude_others(&self, backup: &str) -> Result<()> {
         let mut rounds = 0;
-        while let Some((rival, is_earlier)) = self.rival(backup).await? {
+        while let Some(Rival { holder, is_earlier }) = self.rival(backup).await? {
             if is_earlier || rounds == TIE_ROUNDS {
-                return Err(self.busy(&rival));
+                return Err(self.busy(&holder));
             }
             rounds += 1;
             sleep(TIE_PAUSE).await;
@@ -93,17 +102,18 @@ impl Lock {
         Ok(())
     }
 
-    /// The earliest other backup that is running, and whether it came before this one.
-    async fn rival(&self, backup: &str) -> Result<Option<(Holder, bool)>> {
+    /// The earliest other backup that is running. It breaks the locks before it that do not count.
+    async fn rival(&self, backup: &str) -> Result<Option<Rival>> {
         let mut locks = self.repository.locks().await?;
         locks.sort_by_key(|lock| lock.renewed);
-        let own = locks.iter().position(|lock| lock.run == self.run).ok_or_else(|| self.lost())?;
-        let now = locks.remove(own).renewed;
+        let own_rank = locks.iter().position(|lock| lock.run == self.run).ok_or_else(|| self.lost())?;
+        // The time of our own lock is the store's clock, which also dates the others.
+        let now = locks.remove(own_rank).renewed;
         for (rank, lock) in locks.into_iter().enumerate() {
             let is_stale = lock.is_stale(now, self.repository.limits.lock_expiry);
             let Some(holder) = lock.holder.filter(|holder| holder.purpose == Purpose::Create) else { continue };
             if !is_stale && holder.backup != backup {
-                return Ok(Some((holder, rank < own)));
+                return Ok(Some(Rival { holder, is_earlier: rank < own_rank }));
             }
             // Backups do not harm each other, so this one can go on without the right to delete.
             optional(self.repository.remove_lock(&lock.run)).await;
@@ -113,7 +123,10 @@ impl Lock {
 
     /// Fails if another command has broken the lock.
     pub async fn confirm(&self) -> Result<()> {
-        self.repository.get(&names::lock(&self.run)).await?.map(drop).ok_or_else(|| self.lost())
+        match self.repository.get(&names::lock(&self.run)).await? {
+            Some(_) => Ok(()),
+            None => Err(self.lost()),
+        }
     }
 
     pub async fn release(self) {
@@ -122,12 +135,12 @@ impl Lock {
     }
 
     fn busy(&self, Holder { backup, process, .. }: &Holder) -> Error {
-        let place = &self.repository.location;
+        let location = &self.repository.location;
         let expiry_s = self.repository.limits.lock_expiry.as_secs();
         let process = process.as_ref().map(|Process { pid, host, .. }| format!(", process {pid} on {host}"));
         Error::Busy(format!(
-            "another backup is running into {place} ({backup}{}): nothing was written; wait until it ends. If it was \
-             killed, its lock expires within {expiry_s} seconds",
+            "another backup is running into {location} ({backup}{}): nothing was written; wait until it ends. If it \
+             was killed, its lock expires within {expiry_s} seconds",
             process.unwrap_or_default()
         ))
     }
@@ -143,9 +156,9 @@ impl Lock {
 
 async fn keep_alive(repository: Repository, run: String) {
     loop {
-        sleep(HEARTBEAT).await;
+        sleep(HEARTBEAT_INTERVAL).await;
         // After a failure the next heartbeat may still be in time.
-        let _ = repository.beat(&run).await;
+        let _ = repository.write_heartbeat(&run).await;
     }
 }
 
@@ -158,7 +171,7 @@ impl Repository {
         }
     }
 
-    async fn beat(&self, run: &str) -> Result<()> {
+    async fn write_heartbeat(&self, run: &str) -> Result<()> {
         self.put(&names::heartbeat(run), Bytes::from(format!("{}\n", Timestamp::now()))).await
     }
 
@@ -169,11 +182,11 @@ impl Repository {
     }
 
     /// Sorted by run.
-    pub(crate) async fn locks(&self) -> Result<Vec<Found>> {
+    pub(crate) async fn locks(&self) -> Result<Vec<FoundLock>> {
         let mut locks = BTreeMap::new();
         for object in self.location.list(names::LOCKS).await? {
             let Some(run) = names::run_of_lock(&object.name) else { continue };
-            let found = Found { run: run.to_owned(), holder: None, renewed: object.modified };
+            let found = FoundLock { run: run.to_owned(), holder: None, renewed: object.modified };
             let lock = locks.entry(run.to_owned()).or_insert(found);
             lock.renewed = lock.renewed.max(object.modified);
             if object.name == names::lock(run) {
@@ -188,7 +201,7 @@ impl Repository {
     pub(crate) async fn clock(&self) -> Result<Option<Timestamp>> {
         let run = names::new_run();
         let probe = names::heartbeat(&run);
-        self.beat(&run).await?;
+        self.write_heartbeat(&run).await?;
         let objects = self.location.list(names::LOCKS).await?;
         self.delete(&probe).await?;
         Ok(objects.into_iter().find(|object| object.name == probe).map(|object| object.modified))

@@ -26,18 +26,25 @@ impl Process {
 
     /// False if that can't be known from here.
     pub fn has_ended(&self) -> bool {
-        Self::current().is_some_and(|own| own.scope == self.scope && own.host == self.host)
-            && match start_of(self.pid) {
-                Ok(start) => start.as_ref() != Some(&self.start),
-                Err(error) => error.kind() == io::ErrorKind::NotFound,
-            }
+        let is_visible = Self::current().is_some_and(|own| own.scope == self.scope && own.host == self.host);
+        if !is_visible {
+            return false;
+        }
+        match start_of(self.pid) {
+            Ok(start) => start.as_ref() != Some(&self.start),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        }
     }
 }
 
 /// When a process started, or `None` for a zombie. See proc_pid_stat(5).
 fn start_of(pid: u32) -> io::Result<Option<String>> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    // The program's name is in parentheses, and may have spaces. Field 3, the state, follows it.
     let mut fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
-    let is_running = fields.next() != Some("Z");
-    Ok(fields.nth(18).filter(|_| is_running).map(str::to_owned))
+    if fields.next() == Some("Z") {
+        return Ok(None);
+    }
+    // The start is field 22.
+    Ok(fields.nth(18).map(str::to_owned))
 }

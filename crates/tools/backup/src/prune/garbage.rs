@@ -38,19 +38,23 @@ impl Repository {
         ignored: &[String],
     ) -> Result<Option<Garbage>> {
         let Some(roots) = self.roots(ignored).await? else { return Ok(None) };
-        let finished = HashSet::<&str>::from_iter(roots.iter().filter_map(|root| Some(names::parse_manifest(root)?.1)));
-        let mut used = HashSet::new();
+        let finished_runs: HashSet<&str> =
+            roots.iter().filter_map(|root| names::parse_manifest(root)).map(|(_, run)| run).collect();
+        let mut used_parts = HashSet::new();
         let mut receipts = Vec::new();
         for root in roots.iter().filter(|root| names::run_of_checkpoint(root).is_none()) {
             if let Some(receipt) = names::parse_receipt(root) {
-                receipts.extend((!finished.contains(receipt.run)).then(|| root.clone()));
+                if !finished_runs.contains(receipt.run) {
+                    receipts.push(root.clone());
+                }
             } else if names::is_release(root) {
                 let Release { runs, parts } = self.read_release(root).await?;
                 released.runs.extend(runs);
                 released.parts.extend(parts);
             } else {
+                // It is a manifest, or a commit record, which has the same content.
                 match self.read_manifest(root).await? {
-                    Ok(manifest) => used.extend(manifest.parts().into_iter().map(|part| part.name.clone())),
+                    Ok(manifest) => used_parts.extend(manifest.parts().into_iter().map(|part| part.name.clone())),
                     Err(Corruption::Missing) => return Ok(None),
                     Err(corruption) => {
                         return Err(self.unusable(root, corruption, "no part was deleted; put it back, or delete it"));
@@ -62,17 +66,24 @@ impl Repository {
         if self.roots(ignored).await?.as_ref() != Some(&roots) {
             return Ok(None);
         }
+
         // A manifest releases those parts of its own run that it does not name.
-        released.runs.extend(finished.into_iter().map(str::to_owned));
-        let is_open = |run: &str| roots.contains(&names::checkpoint(run, 0));
-        let is_unused = |part: &str| !used.contains(part) && !names::run_of(part).is_some_and(is_open);
-        let unused = inventory.objects.keys().filter(|name| names::part_of(name).is_some_and(is_unused));
-        let objects = Vec::from_iter(unused.cloned());
-        let parts =
-            objects.iter().filter(|name| name.starts_with(names::PARTS)).filter_map(|name| names::part_of(name));
-        let unexplained = parts.filter(|part| !released.covers(part)).count();
+        released.runs.extend(finished_runs.into_iter().map(str::to_owned));
         let has_commit = roots.iter().any(|root| names::run_of_commit(root).is_some());
-        Ok(Some(Garbage { objects, unexplained, receipts, has_commit }))
+        let mut garbage = Garbage { objects: Vec::new(), unexplained: 0, receipts, has_commit };
+        for object in inventory.objects.keys() {
+            let Some(part) = names::part_of(object) else { continue };
+            let is_of_open_run = names::run_of(part).is_some_and(|run| roots.contains(&names::checkpoint(run, 0)));
+            if used_parts.contains(part) || is_of_open_run {
+                continue;
+            }
+            garbage.objects.push(object.clone());
+            // A damage mark has no data, so it needs no release.
+            if object.starts_with(names::PARTS) && !released.covers(part) {
+                garbage.unexplained += 1;
+            }
+        }
+        Ok(Some(garbage))
     }
 
     /// The manifests, commit records, checkpoints and the ledger. `None` while a command may use parts that these do
@@ -86,9 +97,10 @@ impl Repository {
         objects.extend(self.manifest_objects().await?);
         objects.extend(self.ledger().await?);
         let roots =
-            BTreeSet::from_iter(objects.into_iter().map(|object| object.name).filter(|own| !ignored.contains(own)));
+            BTreeSet::from_iter(objects.into_iter().map(|object| object.name).filter(|name| !ignored.contains(name)));
+        // A restore does no harm as long as its manifest is there, because that names all its parts.
         let has_manifest =
-            |id: &str| roots.iter().filter_map(|root| names::parse_manifest(root)).any(|own| own.0 == id);
+            |backup: &str| roots.iter().filter_map(|root| names::parse_manifest(root)).any(|(id, _)| id == backup);
         let locks = locks.into_iter().filter(|lock| !ignored.contains(&names::lock(&lock.run)));
         let mut holders = locks.filter_map(|lock| lock.holder);
         let is_quiet = holders.all(|holder| holder.purpose == Purpose::Restore && has_manifest(&holder.backup));

@@ -19,7 +19,7 @@ fn writers(inventory: &Inventory) -> impl Iterator<Item = &str> {
 }
 
 impl Repository {
-    /// For a place with parts and no manifest. Fails unless all parts belong to runs that never finished.
+    /// For a location with parts and no manifest. Fails unless all parts belong to runs that never finished.
     pub(super) fn check_only_unfinished(&self, inventory: &Inventory, runs: &[Run], ledger: &[Object]) -> Result<()> {
         let has_receipt = ledger.iter().any(|object| names::parse_receipt(&object.name).is_some());
         if !has_receipt && writers(inventory).all(|writer| runs.iter().any(|run| run.name == writer)) {
@@ -50,12 +50,16 @@ impl Repository {
         ledger: &[Object],
     ) -> Result<()> {
         let no_rule_keeps = PruneOptions { keep_last: Some(0), ..PruneOptions::default() };
-        let is_last = retention::reasons(backups, &no_rule_keeps, Timestamp::now());
-        for ((entry, pair), is_last) in catalog.iter().zip(backups.windows(2)).zip(is_last.iter().skip(1)) {
-            let newer = &pair[0].0;
-            let older = &pair[1].0;
-            let has_receipt = entry.receipt().is_some_and(|receipt| ledger.iter().any(|object| object.name == receipt));
-            if newer.sequence.saturating_sub(older.sequence) > 1 && !has_receipt && is_last.is_none() {
+        // Without a rule, only the last backups of datasets have a reason to stay.
+        let reasons = retention::reasons(backups, &no_rule_keeps, Timestamp::now());
+        for index in 1..backups.len() {
+            let (newer, _) = &backups[index - 1];
+            let (older, _) = &backups[index];
+            let has_gap = newer.sequence.saturating_sub(older.sequence) > 1;
+            let receipt = catalog[index - 1].receipt();
+            let has_receipt = receipt.is_some_and(|receipt| ledger.iter().any(|object| object.name == receipt));
+            let is_last_of_a_dataset = reasons[index].is_some();
+            if has_gap && !has_receipt && !is_last_of_a_dataset {
                 return Err(Error::Damaged(format!(
                     "{} lacks a backup between {} and {}: nothing was deleted. {IF_MISSING}",
                     self.location, older.id, newer.id
@@ -66,7 +70,7 @@ impl Repository {
     }
 
     /// Why the garbage may belong to a backup that the listing lacks.
-    pub(super) fn doubt(&self, garbage: &Garbage, missing: &[String]) -> Option<String> {
+    pub(super) fn trace_of_missing_backup(&self, garbage: &Garbage, missing: &[String]) -> Option<String> {
         let trace = match (missing, garbage.unexplained) {
             ([], 0) => return None,
             ([], objects) => format!("has parts that no listed backup accounts for ({objects} objects)"),

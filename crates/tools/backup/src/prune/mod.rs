@@ -20,7 +20,7 @@ use crate::{
     format::{Corruption, names},
     ledger::Release,
     location::Object,
-    lock::{Found, Purpose, age},
+    lock::{FoundLock, Purpose, age},
     parts::Inventory,
     repository::optional,
     runs::Run,
@@ -74,6 +74,30 @@ pub struct Pruned {
     pub warnings: Vec<String>,
 }
 
+/// The objects that `prune` deletes before it looks for unused parts.
+#[derive(Default)]
+struct Removal {
+    locks: Vec<String>,
+    /// Checkpoints and commit records.
+    run_objects: Vec<String>,
+    receipts: Vec<String>,
+    manifests: Vec<String>,
+    /// The parts that are given up with them.
+    release: Release,
+}
+
+impl Removal {
+    /// In the order of their deletion. A receipt goes before its manifest, or else the backup would count as missing.
+    fn by_folder(&self) -> [(&'static str, &[String]); 4] {
+        [
+            (names::LOCKS, &self.locks),
+            (names::RUNS, &self.run_objects),
+            (names::LEDGER, &self.receipts),
+            (names::MANIFESTS, &self.manifests),
+        ]
+    }
+}
+
 impl Repository {
     /// Removes the backups that no rule keeps. The last good backup of each dataset of each cluster always stays.
     pub async fn prune(&self, options: &PruneOptions) -> Result<Pruned> {
@@ -103,55 +127,60 @@ impl Repository {
         if !options.forget_missing {
             self.check_sequence(&catalog, &backups, &ledger)?;
         }
-        let (stale, live): (Vec<_>, Vec<_>) =
+        // Decides what goes.
+        let (stale_locks, live_locks): (Vec<_>, Vec<_>) =
             self.locks().await?.into_iter().partition(|lock| lock.is_stale(now, self.limits.lock_expiry));
         let is_expired = |modified| age(modified, now) >= self.limits.run_expiry;
-
-        let locks = Vec::from_iter(stale.iter().flat_map(|lock| [names::lock(&lock.run), names::heartbeat(&lock.run)]));
-        let mut release = Release::default();
-        let mut checkpoints = Vec::new();
-        for run in runs.into_iter().filter(|run| live.iter().all(|lock| lock.run != run.name)) {
-            let name = run.name.clone();
-            let is_expired = is_expired(run.modified);
-            let objects = pruned.close_run(run, is_expired, &catalog);
-            release.runs.extend((!objects.is_empty()).then_some(name));
-            checkpoints.extend(objects);
+        let mut removal = Removal::default();
+        for lock in stale_locks {
+            removal.locks.extend([names::lock(&lock.run), names::heartbeat(&lock.run)]);
         }
-        let (kept, removed) = pruned.sort_out(&catalog, reasons(&backups, now.min(Timestamp::now())), &live);
-        for entry in &removed {
-            release.runs.insert(entry.run.clone());
-            if let Ok(manifest) = self.read_manifest(&entry.object).await? {
-                release.parts.extend(manifest.parts().into_iter().map(|part| part.name.clone()));
+        for run in runs.into_iter().filter(|run| live_locks.iter().all(|lock| lock.run != run.name)) {
+            let name = run.name.clone();
+            let has_expired = is_expired(run.modified);
+            let objects = pruned.close_run(run, has_expired, &catalog);
+            if !objects.is_empty() {
+                removal.release.runs.insert(name);
+                removal.run_objects.extend(objects);
             }
         }
-        if !options.dry_run {
-            self.update_ledger(&ledger, &kept, &release).await?;
+        let (kept, removed) =
+            pruned.split_by_reasons(&catalog, reasons(&backups, now.min(Timestamp::now())), &live_locks);
+        for entry in removed {
+            self.add_to_removal(entry, &mut removal).await?;
         }
-        let receipts = removed.iter().filter_map(|entry| entry.receipt()).collect();
-        let manifests = removed.iter().map(|entry| entry.object.clone()).collect();
+
+        // The release comes before the deletions, so that a later `prune` can finish the work.
         let mut ignored = Vec::new();
-        for (folder, objects) in [
-            (names::LOCKS, locks),
-            (names::RUNS, checkpoints),
-            (names::LEDGER, receipts),
-            (names::MANIFESTS, manifests),
-        ] {
-            if options.dry_run {
-                ignored.extend(objects);
-            } else {
-                self.delete_all(&objects).await?;
+        if options.dry_run {
+            ignored.extend(removal.by_folder().into_iter().flat_map(|(_, objects)| objects).cloned());
+        } else {
+            self.update_ledger(&ledger, &kept, &removal.release).await?;
+            for (folder, objects) in removal.by_folder() {
+                self.delete_all(objects).await?;
                 // Otherwise a power cut may bring back a manifest whose parts are gone.
                 self.location.sync(folder).await?;
             }
         }
 
-        let Some(garbage) = self.garbage(&inventory, release, &ignored).await? else {
+        let Some(garbage) = self.garbage(&inventory, removal.release, &ignored).await? else {
             let warning = "another command is running in this place, so unused parts stay until the next prune";
             return Ok(Pruned { warnings: vec![warning.to_owned()], ..pruned });
         };
         // Until it expires, a closed run may wake up and write more parts.
         let old = ledger.into_iter().filter(|object| names::is_release(&object.name) && is_expired(object.modified));
         self.sweep(garbage, old.map(|object| object.name).collect(), &inventory, options, pruned).await
+    }
+
+    /// Adds a finished backup, and gives up its parts.
+    async fn add_to_removal(&self, entry: &Entry, removal: &mut Removal) -> Result<()> {
+        removal.release.runs.insert(entry.run.clone());
+        if let Ok(manifest) = self.read_manifest(&entry.object).await? {
+            removal.release.parts.extend(manifest.parts().into_iter().map(|part| part.name.clone()));
+        }
+        removal.receipts.extend(entry.receipt());
+        removal.manifests.push(entry.object.clone());
+        Ok(())
     }
 
     /// Deletes the garbage, unless a backup is missing.
@@ -165,18 +194,25 @@ impl Repository {
     ) -> Result<Pruned> {
         let missing = garbage.receipts.iter().filter_map(|object| names::parse_receipt(object));
         pruned.missing = missing.map(|receipt| receipt.id.to_owned()).collect();
-        if let Some(problem) = self.doubt(&garbage, &pruned.missing).filter(|_| !options.forget_missing) {
+        if !options.forget_missing
+            && let Some(problem) = self.trace_of_missing_backup(&garbage, &pruned.missing)
+        {
             return Ok(Pruned { problem: Some(problem), ..pruned });
         }
         if !options.dry_run {
             self.delete_all(&garbage.objects).await?;
-            let spent = if garbage.has_commit { Vec::new() } else { old_releases };
-            self.delete_all(&[spent, garbage.receipts].concat()).await?;
+            let spent_releases = if garbage.has_commit { Vec::new() } else { old_releases };
+            self.delete_all(&[spent_releases, garbage.receipts].concat()).await?;
             self.location.remove_leftovers().await?;
         }
         let bytes = garbage.objects.iter().map(|object| inventory.objects[object]).sum();
-        let (freed_bytes, noncurrent_bytes) = if self.location.keeps_versions() { (0, bytes) } else { (bytes, 0) };
-        Ok(Pruned { objects: garbage.objects.len() as u64, freed_bytes, noncurrent_bytes, ..pruned })
+        pruned.objects = garbage.objects.len() as u64;
+        if self.location.keeps_versions() {
+            pruned.noncurrent_bytes = bytes;
+        } else {
+            pruned.freed_bytes = bytes;
+        }
+        Ok(pruned)
     }
 
     /// Writes the release, and the receipts that kept backups lack. A full store refuses that, and needs `prune` most.
@@ -190,7 +226,10 @@ impl Repository {
             }
             Ok::<(), Error>(())
         };
-        write.await.or_else(|error| if error.is_refusal() { Ok(()) } else { Err(error) })
+        match write.await {
+            Err(error) if error.is_refusal() => Ok(()),
+            result => result,
+        }
     }
 
     /// The backups that still exist, and their states. Fails if a manifest can't be read: its parts are unknown.
@@ -215,12 +254,13 @@ impl Repository {
 
 impl Pruned {
     /// Notes which backups stay. Returns these, and the others.
-    fn sort_out<'a>(
+    fn split_by_reasons<'a>(
         &mut self,
         catalog: &'a [Entry],
         reasons: Vec<Option<String>>,
-        locks: &[Found],
+        locks: &[FoundLock],
     ) -> (Vec<&'a Entry>, Vec<&'a Entry>) {
+        assert_eq!(reasons.len(), catalog.len(), "the rules have judged each backup");
         let mut kept = Vec::new();
         let mut removed = Vec::new();
         for (entry @ Entry { id, .. }, reason) in catalog.iter().zip(reasons).rev() {
@@ -248,9 +288,16 @@ impl Pruned {
         if run.is_open && !is_over && !is_superseded {
             return Vec::new();
         }
-        let id = run.summary.map(|summary| summary.id);
-        let id = id.filter(|id| catalog.iter().all(|entry| entry.id != *id) && !self.abandoned.contains(id));
-        self.abandoned.extend(id);
-        run.checkpoints.into_iter().chain((run.has_commit && is_over).then(|| names::commit(&run.name))).collect()
+        if let Some(Summary { id, .. }) = run.summary
+            && catalog.iter().all(|entry| entry.id != id)
+            && !self.abandoned.contains(&id)
+        {
+            self.abandoned.push(id);
+        }
+        let mut objects = run.checkpoints;
+        if run.has_commit && is_over {
+            objects.push(names::commit(&run.name));
+        }
+        objects
     }
 }

@@ -11,12 +11,12 @@ use crate::{PruneOptions, State, Summary, lock::age};
 pub(super) fn reasons(backups: &[(Summary, State)], options: &PruneOptions, now: Timestamp) -> Vec<Option<String>> {
     let mut reasons = Vec::new();
     let mut newer_good = 0;
-    for (newer, (summary, state)) in backups.iter().enumerate() {
+    for (index, (summary, state)) in backups.iter().enumerate() {
         // Partial and damaged backups do not push out good ones.
-        let rank = if *state == State::Good { newer_good } else { newer };
+        let rank = if *state == State::Good { newer_good } else { index };
         // A slow clock may have dated it before one that it follows.
-        let finished = backups[newer + 1..].iter().map(|(older, _)| older.finished).filter(|finished| *finished <= now);
-        let finished = finished.fold(summary.finished, Timestamp::max);
+        let older_times = backups[index + 1..].iter().map(|(older, _)| older.finished);
+        let finished = older_times.filter(|time| *time <= now).fold(summary.finished, Timestamp::max);
         newer_good += usize::from(*state == State::Good);
         reasons.push(match (options.keep_last, options.keep_within) {
             (None, None) => Some("no rule was given".to_owned()),
@@ -31,20 +31,20 @@ pub(super) fn reasons(backups: &[(Summary, State)], options: &PruneOptions, now:
 
 /// Keeps the last good backup of each dataset. Without a good one it keeps the last partial one and all damaged ones.
 fn keep_each_dataset(backups: &[(Summary, State)], reasons: &mut [Option<String>]) {
+    // For each dataset of each cluster: the backups that have it, the newest first.
     let mut holders: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (index, (summary, _)) in backups.iter().enumerate() {
-        summary
-            .labels()
-            .into_iter()
-            .for_each(|label| holders.entry((summary.identity(), label)).or_default().push(index));
+        for label in summary.labels() {
+            holders.entry((summary.identity(), label)).or_default().push(index);
+        }
     }
     for ((cluster, label), holders) in holders {
-        let with = |state| holders.iter().copied().filter(move |index| backups[*index].1 == state);
-        if let Some(good) = with(State::Good).next() {
+        let in_state = |state| holders.iter().copied().filter(move |index| backups[*index].1 == state);
+        if let Some(good) = in_state(State::Good).next() {
             reasons[good].get_or_insert_with(|| format!("the last good backup of {label} in cluster {cluster}"));
             continue;
         }
-        for index in with(State::Partial).take(1).chain(with(State::Damaged)) {
+        for index in in_state(State::Partial).take(1).chain(in_state(State::Damaged)) {
             reasons[index].get_or_insert_with(|| format!("{label} in cluster {cluster} has no good backup"));
         }
     }
@@ -60,23 +60,20 @@ mod tests {
     fn a_backup_that_a_wrong_clock_has_dated_neither_goes_early_nor_keeps_others() {
         let backup = |finished_s| {
             let finished = Timestamp::from_second(finished_s).unwrap();
-            let (id, sequence, cluster, partitions) = Default::default();
-            let (partial, full, everything, stored_bytes, datasets) = Default::default();
-            let started = finished;
             Summary {
-                id,
-                sequence,
-                cluster,
+                id: String::new(),
+                sequence: 0,
+                cluster: String::new(),
                 cluster_id: None,
-                partitions,
-                started,
+                partitions: 0,
+                started: finished,
                 finished,
-                partial,
+                partial: false,
                 partial_buckets: Vec::new(),
-                full,
-                everything,
-                stored_bytes,
-                datasets,
+                full: false,
+                everything: false,
+                stored_bytes: 0,
+                datasets: Vec::new(),
             }
         };
         let backups = [990, 1, 950, 800, 5000, 700].map(|finished_s| (backup(finished_s), State::Good));

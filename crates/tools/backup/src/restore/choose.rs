@@ -6,7 +6,7 @@
 use crate::{
     Label, Repository, RestoreOptions, Summary,
     catalog::Entry,
-    dataset::enumerate,
+    dataset::list_labels,
     error::{Result, refuse},
     format::manifest::Manifest,
 };
@@ -33,6 +33,7 @@ pub(super) async fn choose<'a>(
             candidates.push((entry, summary));
         }
     }
+    // If no backup has the selection, the newest one gives the refusal below.
     let entry = candidates.first().map_or(&entries[0], |(entry, _)| *entry);
     let manifest = repository.read_manifest(&entry.object).await?;
     let manifest = manifest.map_err(|corruption| repository.unusable(&entry.object, corruption, advice))?;
@@ -40,8 +41,13 @@ pub(super) async fn choose<'a>(
     let labels = backup.labels();
     if let Some(missing) = options.selection.missing_in(&labels) {
         let id = &backup.id;
-        refuse!(NoSuchBackup, "the backup {id} has no {missing}: nothing was restored; it has {}", enumerate(&labels));
+        refuse!(
+            NoSuchBackup,
+            "the backup {id} has no {missing}: nothing was restored; it has {}",
+            list_labels(&labels)
+        );
     }
+
     let older = Vec::from_iter(candidates.iter().skip(1).map(|(_, summary)| *summary));
     if options.backup.is_none() {
         repository.check_no_newer_is_missing(Some(backup)).await?;
@@ -83,15 +89,14 @@ fn check_has_everything(newest: &Summary, older: &[&Summary], options: &RestoreO
     }
     let labels = newest.labels();
     for other in older {
-        if let Some(lacking) =
-            other.datasets.iter().find(|dataset| dataset.keys > 0 && !labels.contains(&dataset.label()))
-        {
+        let mut filled = other.datasets.iter().filter(|dataset| dataset.keys > 0);
+        if let Some(lacking) = filled.find(|dataset| !labels.contains(&dataset.label())) {
             refuse!(
                 Incomplete,
                 "the newest backup {} has only {}, and the backup {} also has the {}: nothing was restored; choose one \
                  with --backup, or name what you need with --bucket and --table",
                 newest.id,
-                enumerate(&labels),
+                list_labels(&labels),
                 other.id,
                 lacking.label()
             );
@@ -112,6 +117,6 @@ fn partial_warning(backup: &Summary, options: &RestoreOptions) -> Option<String>
     }
     Some(format!(
         "the backup {id} is partial: a node was down, so it may lack acknowledged writes of the {}",
-        enumerate(&selected)
+        list_labels(&selected)
     ))
 }

@@ -43,7 +43,7 @@ pub struct Restore {
     manifest: Manifest,
     /// The changes since the backup, in a restore to a time.
     overlays: Option<Overlays>,
-    /// They keep `prune` from removing the backups. A read-only place has none.
+    /// They keep `prune` from removing the backups. A read-only location has none.
     locks: Vec<Lock>,
     /// Of the target cluster.
     partitions: u32,
@@ -85,21 +85,28 @@ impl Repository {
         log: Box<dyn ChangeLog>,
         options: &RestoreOptions,
     ) -> Result<Restore> {
-        let mut backups = BTreeMap::new();
+        let mut entries = Vec::new();
+        let mut manifests = BTreeMap::new();
         for id in BTreeSet::from_iter(bases.iter().map(|base| &base.backup)) {
             let tables = bases.iter().filter(|base| base.backup == *id).map(|base| base.table.clone()).collect();
             let selection = Selection { tables, buckets: Vec::new() };
             let wanted = RestoreOptions { backup: Some(id.clone()), selection, ..RestoreOptions::default() };
-            let mut entries = self.find(Some(id)).await?;
-            entries.truncate(1);
-            let manifest = choose(self, &entries, &wanted).await?.manifest;
-            backups.insert(id, (entries.remove(0), manifest));
+            let entry = self.find(Some(id)).await?.remove(0);
+            manifests.insert(id, choose(self, std::slice::from_ref(&entry), &wanted).await?.manifest);
+            entries.push(entry);
         }
-        // Each table has its own group, so the groups of several backups make one manifest.
-        let first = &backups[&bases[0].backup].1.summary;
+        let joined = self.join_manifests(bases, &manifests)?;
+        let entries = entries.iter().collect();
+        self.plan(cluster, Sources { entries, manifest: joined, log: Some(log), warnings: Vec::new() }, options).await
+    }
+
+    /// Makes one manifest of the tables in several backups, which works because each table has a group of its own.
+    /// `manifests` has those of all bases, by their IDs.
+    fn join_manifests(&self, bases: &[TableBase], manifests: &BTreeMap<&String, Manifest>) -> Result<Manifest> {
+        let first = &manifests[&bases[0].backup].summary;
         let mut joined = Manifest { summary: Summary { datasets: Vec::new(), ..first.clone() }, groups: Vec::new() };
         for base in bases {
-            let Manifest { summary, groups } = &backups[&base.backup].1;
+            let Manifest { summary, groups } = &manifests[&base.backup];
             if summary.partitions != first.partitions {
                 return Err(Error::Damaged(format!(
                     "the backups {} and {} in {} are of different clusters: nothing was restored; restore one table \
@@ -108,7 +115,8 @@ impl Repository {
                 )));
             }
             let label = Label { name: base.table.clone(), dynamodb: true };
-            let mut dataset = summary.datasets.iter().find(|own| own.label() == label).expect("it was chosen").clone();
+            let dataset = summary.datasets.iter().find(|dataset| dataset.label() == label);
+            let mut dataset = dataset.expect("the backup was chosen for this table").clone();
             if let Settings::DynamoDb { definition, .. } = &mut dataset.settings {
                 base.definition.clone_into(definition);
             }
@@ -116,10 +124,10 @@ impl Repository {
             joined.groups.push(group.expect("the manifest was checked when it was read").clone());
             joined.summary.datasets.push(dataset);
         }
-        let entries = backups.values().map(|(entry, _)| entry).collect();
-        self.plan(cluster, Sources { entries, manifest: joined, log: Some(log), warnings: Vec::new() }, options).await
+        Ok(joined)
     }
 
+    /// Locks the backups, and makes the first pass.
     async fn plan(&self, cluster: &dyn Cluster, sources: Sources<'_>, options: &RestoreOptions) -> Result<Restore> {
         let Sources { entries, manifest, log, mut warnings } = sources;
         let description = describe(cluster, Coverage::Unspecified).await?;
@@ -140,8 +148,10 @@ impl Repository {
             skip_damaged: options.skip_damaged,
             plan: Plan { backup, cluster: description.cluster.clone(), datasets: Vec::new(), bytes: 0, warnings },
         };
+
         let compared = async {
             for entry in &entries {
+                // `prune` may have listed the locks just before ours was written.
                 if self.is_removed(entry).await? {
                     let id = &entry.id;
                     let message = format!("the backup {id} was just pruned: nothing was restored; try again");
@@ -149,7 +159,8 @@ impl Repository {
                 }
             }
             let tally = Pass::run(&restore, cluster, &targets, Action::Plan).await?;
-            tally.needs.check(&description, &options.nodes).map(|()| tally)
+            tally.needs.check(&description, &options.nodes)?;
+            Ok(tally)
         };
         match compared.await {
             Ok(tally) => {
@@ -185,7 +196,7 @@ impl Restore {
                 tally.failures
             )));
         }
-        self.name_regions(cluster).await?;
+        self.declare_regions(cluster).await?;
         let warnings = Vec::from_iter(tally.damage_warning().filter(|new| !self.plan.warnings.contains(new)));
         let unchanged = tally.counts.iter().map(|counts| counts.unchanged).sum();
         let changed: u64 = tally.counts.iter().map(|counts| counts.changed).sum();
@@ -194,7 +205,7 @@ impl Restore {
     }
 
     /// Tells the cluster which tables were global. It takes all later writes for those of clients.
-    async fn name_regions(&self, cluster: &dyn Cluster) -> Result<()> {
+    async fn declare_regions(&self, cluster: &dyn Cluster) -> Result<()> {
         let targets = self.targets.lock().clone();
         for Target { source, mut dataset, .. } in targets {
             if let Some(Kind::DynamodbTable(table)) = &mut dataset.kind
@@ -229,9 +240,11 @@ impl Restore {
         let is_restored = |&Counts { changed, deleted, new, .. }: &Counts| {
             deleted == 0 && (changed == 0 || winner == Some(Winner::Cluster)) && (new == 0 || !delete_new)
         };
-        let matches = tally.unknown.is_empty() && tally.counts.iter().all(is_restored);
-        let expired = format!("TTL has expired {} of the restored items: --no-ttl would keep them", tally.expired);
-        let warnings = Vec::from_iter((tally.expired > 0).then_some(expired));
+        let matches = tally.unreadable_parts.is_empty() && tally.counts.iter().all(is_restored);
+        let mut warnings = Vec::new();
+        if tally.expired > 0 {
+            warnings.push(format!("TTL has expired {} of the restored items: --no-ttl would keep them", tally.expired));
+        }
         Ok(Checked { matches, datasets: plans(&targets, &tally), warnings })
     }
 

@@ -13,7 +13,7 @@ use dynamo_wire::v1::Record;
 use futures_util::{TryStreamExt, stream::BoxStream};
 use parking_lot::Mutex;
 
-use super::slice::{Key, Present, Slice};
+use super::slice::{ClusterRecord, Slice, TargetKey};
 use crate::{
     Phase, Repository,
     error::Result,
@@ -31,8 +31,8 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    fn key(&self) -> Key {
-        Key { target: self.target, key: self.record.key.clone(), sort_key: self.record.sort_key.clone() }
+    fn key(&self) -> TargetKey {
+        TargetKey { target: self.target, key: self.record.key.clone(), sort_key: self.record.sort_key.clone() }
     }
 }
 
@@ -77,7 +77,7 @@ pub(super) struct Overlay {
 }
 
 impl Overlay {
-    fn id(&self, key: &Key) -> [u64; 2] {
+    fn id(&self, key: &TargetKey) -> [u64; 2] {
         self.hashers.each_ref().map(|hasher| hasher.hash_one(key))
     }
 
@@ -96,12 +96,13 @@ impl Overlay {
     }
 
     /// Whether the backup's value of this key is outdated.
-    pub fn replaces(&self, key: &Key) -> bool {
+    pub fn replaces(&self, key: &TargetKey) -> bool {
         self.items.contains_key(&self.id(key))
     }
 
-    /// Compares the cluster's keys with their last changes. Removes those from `present` that the changes give a value.
-    pub fn compare(&mut self, present: &mut HashMap<Key, Present>) {
+    /// Compares the cluster's keys with their last changes. It removes from `present` each key whose last change is no
+    /// deletion, so the comparison with the backup does not see it.
+    pub fn compare(&mut self, present: &mut HashMap<TargetKey, ClusterRecord>) {
         present.retain(|key, found| {
             let id = self.id(key);
             match self.items.get_mut(&id) {
@@ -136,14 +137,14 @@ pub(super) struct Overlays {
     seeds: Vec<u64>,
     items_max: usize,
     listener: Listener,
-    known: Mutex<Known>,
+    state: Mutex<LogState>,
 }
 
-struct Known {
+struct LogState {
     /// Together they cover all keys.
     slices: Vec<Slice>,
     /// The overlay of the only slice, which spares the next pass a read of the log.
-    only: Option<Overlay>,
+    cached_overlay: Option<Overlay>,
     /// For each target: the number of its changes.
     changes: Vec<u64>,
 }
@@ -151,7 +152,8 @@ struct Known {
 impl Overlays {
     /// `seeds` are those of the targets' digests. `partitions` are those of the target cluster.
     pub fn new(repository: &Repository, log: Box<dyn ChangeLog>, seeds: Vec<u64>, partitions: u32) -> Self {
-        let known = Known { slices: Slice::divide(partitions, 1), only: None, changes: vec![0; seeds.len()] };
+        let state =
+            LogState { slices: Slice::divide(partitions, 1), cached_overlay: None, changes: vec![0; seeds.len()] };
         // The comparison needs its share of the memory beside the overlay.
         let memory_bytes = repository.limits.memory_bytes;
         let overlay_bytes = memory_bytes.saturating_sub(2 * repository.limits.compare_bytes as u64);
@@ -160,26 +162,26 @@ impl Overlays {
             seeds,
             items_max: (overlay_bytes.max(memory_bytes / 4) / ITEM_BYTES).max(1) as usize,
             listener: repository.listener.clone(),
-            known: Mutex::new(known),
+            state: Mutex::new(state),
         }
     }
 
     /// For each target: the number of its changes. They are known after the first [`Overlays::load`].
     pub fn changes(&self) -> Vec<u64> {
-        self.known.lock().changes.clone()
+        self.state.lock().changes.clone()
     }
 
     /// The overlay of the slice with this number, or `None` behind the last slice. Halves the slice until it fits.
     pub async fn load(&self, number: usize, outcome: &'static str) -> Result<Option<Overlay>> {
         loop {
-            let Some(slice) = self.known.lock().slices.get(number).cloned() else { return Ok(None) };
-            if let Some(overlay) = self.known.lock().only.take() {
+            let Some(slice) = self.state.lock().slices.get(number).cloned() else { return Ok(None) };
+            if let Some(overlay) = self.state.lock().cached_overlay.take() {
                 return Ok(Some(overlay));
             }
             if let Some(overlay) = self.read(slice.clone(), outcome).await? {
                 return Ok(Some(overlay));
             }
-            self.known.lock().slices.splice(number..=number, slice.halves());
+            self.state.lock().slices.splice(number..=number, slice.halves());
         }
     }
 
@@ -200,18 +202,18 @@ impl Overlays {
             }
             meter.add(1, batch.len() as u64, 0);
         }
-        self.known.lock().changes = counts;
+        self.state.lock().changes = counts;
         Ok(Some(overlay))
     }
 
-    /// Takes an overlay back after a pass has used it.
+    /// Takes an overlay back after a pass has used it. If it is the only one, it is reset and kept for the next pass.
     pub fn give_back(&self, mut overlay: Overlay) {
-        let mut known = self.known.lock();
-        if known.slices.len() == 1 {
+        let mut state = self.state.lock();
+        if state.slices.len() == 1 {
             for item in overlay.items.values_mut().filter(|item| item.status != Status::Deleted) {
                 item.status = Status::Missing;
             }
-            known.only = Some(overlay);
+            state.cached_overlay = Some(overlay);
         }
     }
 }

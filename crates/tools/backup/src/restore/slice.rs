@@ -29,7 +29,7 @@ use crate::{
 pub(super) const ENTRY_BYTES: usize = 224;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct Key {
+pub(super) struct TargetKey {
     /// An index into the restore's targets.
     pub target: usize,
     pub key: Bytes,
@@ -37,7 +37,7 @@ pub(super) struct Key {
 }
 
 /// What the cluster has under a key.
-pub(super) struct Present {
+pub(super) struct ClusterRecord {
     pub digest: u64,
     pub context: Bytes,
 }
@@ -54,7 +54,7 @@ impl Cursors {
         *others.end() > self.after && (self.until.is_empty() || *others.start() <= self.until)
     }
 
-    fn have(&self, key: &Key) -> bool {
+    fn contain(&self, key: &TargetKey) -> bool {
         if self.after.is_empty() && self.until.is_empty() {
             return true;
         }
@@ -73,6 +73,7 @@ pub(super) struct Slice {
     partitions: BTreeMap<u32, Cursors>,
     /// The positions in each partition.
     width: u64,
+    /// A hash divides the keys into this many shares, and the slice has one of them.
     shares: u64,
     share: u64,
 }
@@ -80,6 +81,7 @@ pub(super) struct Slice {
 impl Slice {
     /// Divides all partitions into equal slices. Both numbers are powers of two.
     pub fn divide(partitions: u32, slices: u32) -> Vec<Self> {
+        assert!(partitions.is_power_of_two() && slices.is_power_of_two(), "the slices are of equal length");
         let length = (partitions / slices).max(1);
         let slice_from = |start| Self {
             partitions: (start..start + length).map(|partition| (partition, Cursors::default())).collect(),
@@ -90,6 +92,7 @@ impl Slice {
         (0..partitions).step_by(length as usize).map(slice_from).collect()
     }
 
+    /// Divides the partitions, or the share of the keys if there is only one partition.
     pub fn halves(mut self) -> [Self; 2] {
         if let Some(&middle) = self.partitions.keys().nth(self.partitions.len().div_ceil(2)) {
             let upper = Self { partitions: self.partitions.split_off(&middle), ..self };
@@ -99,10 +102,11 @@ impl Slice {
     }
 
     /// Ends the slice where the scans have stopped, and returns the rest.
-    fn split_off(&mut self, stops: Vec<Stop>) -> Self {
+    fn split_off(&mut self, stops: Vec<ScanStop>) -> Self {
         let mut rest = Self { partitions: BTreeMap::new(), ..*self };
-        for Stop { partition, cursor } in stops {
+        for ScanStop { partition, cursor } in stops {
             let Cursors { after, until } = self.partitions.remove(&partition).expect("it was scanned");
+            // A partition whose scan has not begun goes wholly to the rest.
             if cursor != after {
                 self.partitions.insert(partition, Cursors { after, until: cursor.clone() });
             }
@@ -119,71 +123,79 @@ impl Slice {
     /// Whether it may have keys with these positions, and with these cursors if they are known.
     pub fn overlaps(&self, positions: &Range<u64>, cursors: Option<&RangeInclusive<Bytes>>) -> bool {
         let partitions = (positions.start / self.width) as u32..positions.end.div_ceil(self.width) as u32;
-        self.partitions.range(partitions).any(|(_, own)| cursors.is_none_or(|cursors| own.overlap(cursors)))
+        self.partitions.range(partitions).any(|(_, in_slice)| cursors.is_none_or(|cursors| in_slice.overlap(cursors)))
     }
 
-    pub fn contains(&self, key: &Key) -> bool {
+    pub fn contains(&self, key: &TargetKey) -> bool {
         let cursors = || self.partitions.get(&((position_of(&key.key) / self.width) as u32));
-        self.has_in_share(key) && cursors().is_some_and(|cursors| cursors.have(key))
+        self.is_in_share(key) && cursors().is_some_and(|cursors| cursors.contain(key))
     }
 
-    fn has_in_share(&self, Key { target, key, sort_key }: &Key) -> bool {
+    fn is_in_share(&self, TargetKey { target, key, sort_key }: &TargetKey) -> bool {
         self.shares == 1
             || xxh3_64_with_seed(sort_key, xxh3_64_with_seed(key, *target as u64)) % self.shares == self.share
     }
 }
 
 /// Where the scan of a partition was when the memory became full.
-struct Stop {
+struct ScanStop {
     partition: u32,
     cursor: Bytes,
 }
 
 /// Scans the targets of one group.
-pub(super) struct Reader<'a> {
+pub(super) struct SliceReader<'a> {
     pub cluster: &'a dyn Cluster,
     /// Without partition and cursor.
     pub request: ScanRequest,
     /// The target for each dataset of the request.
     pub targets: Vec<usize>,
     pub bytes_max: usize,
-    /// It hears of each page, as a sign of life.
+    /// It is told of each page, so that the command does not seem stalled.
     pub meter: &'a Meter,
 }
 
+/// The cluster's keys of a slice so far, and the memory that they take.
 #[derive(Default)]
 struct Gathered {
-    keys: HashMap<Key, Present>,
+    keys: HashMap<TargetKey, ClusterRecord>,
     bytes: usize,
 }
 
 impl Gathered {
+    /// A single key always fits, because no slice can be smaller.
     fn fits(&self, bytes_max: usize) -> bool {
         self.bytes <= bytes_max || self.keys.len() == 1
     }
 }
 
-impl Reader<'_> {
+impl SliceReader<'_> {
     pub fn is_of_table(&self) -> bool {
         self.request.datasets.iter().any(Dataset::is_table)
     }
 
     /// Takes the next slice that fits into memory from `unread`, and reads its keys.
-    pub async fn next(&self, unread: &mut Vec<Slice>) -> Result<Option<(Slice, HashMap<Key, Present>)>> {
+    pub async fn next(&self, unread: &mut Vec<Slice>) -> Result<Option<(Slice, HashMap<TargetKey, ClusterRecord>)>> {
         while let Some(mut slice) = unread.pop() {
+            // If the cluster has none of the targets yet, there is nothing to scan.
+            if self.targets.is_empty() {
+                return Ok(Some((slice, HashMap::new())));
+            }
             let gathered = Mutex::new(Gathered::default());
-            let partitions = Vec::from_iter(slice.partitions.keys().copied().filter(|_| !self.targets.is_empty()));
+            let partitions = Vec::from_iter(slice.partitions.keys().copied());
             let scans = partitions.into_iter().map(|partition| self.read_partition(partition, &slice, &gathered));
             let stops = Vec::from_iter(concurrently(LARGE, scans).await?.into_iter().flatten());
-            if !stops.is_empty() && !self.is_of_table() {
-                unread.extend(slice.halves());
-                continue;
-            }
+
+            // The memory is full.
             if !stops.is_empty() {
+                if !self.is_of_table() {
+                    unread.extend(slice.halves());
+                    continue;
+                }
                 unread.push(slice.split_off(stops));
             }
             let keys = gathered.into_inner().keys;
-            // Such a key would count as new, and might be deleted.
+            // A key outside the slice would count as new, and might be deleted.
             if slice.is_cut() && !keys.keys().all(|key| slice.contains(key)) {
                 return Err(bad_response("items in an unknown order"));
             }
@@ -192,30 +204,36 @@ impl Reader<'_> {
         Ok(None)
     }
 
-    async fn read_partition(&self, partition: u32, slice: &Slice, gathered: &Mutex<Gathered>) -> Result<Option<Stop>> {
+    /// Scans one partition of the slice. Returns where it has stopped, if the memory was full before the end.
+    async fn read_partition(
+        &self,
+        partition: u32,
+        slice: &Slice,
+        gathered: &Mutex<Gathered>,
+    ) -> Result<Option<ScanStop>> {
         let mut after = slice.partitions[&partition].after.clone();
         while gathered.lock().fits(self.bytes_max) {
             let page =
                 self.cluster.scan(ScanRequest { partition, after: after.clone(), ..self.request.clone() }).await?;
             check_page(&page, &after, self.targets.len())?;
             self.add(page.records, slice, &mut gathered.lock());
-            self.meter.note_life();
+            self.meter.report_activity();
             if page.next.is_empty() {
                 return Ok(None);
             }
             after = Bytes::copy_from_slice(&page.next);
         }
-        Ok(Some(Stop { partition, cursor: after }))
+        Ok(Some(ScanStop { partition, cursor: after }))
     }
 
     fn add(&self, records: Vec<Record>, slice: &Slice, gathered: &mut Gathered) {
         // Without a copy, each key would keep its whole page in memory.
         let copy = |bytes: Bytes| Bytes::copy_from_slice(&bytes);
         for Record { dataset, key, sort_key, digest, context, .. } in records {
-            let key = Key { target: self.targets[dataset as usize], key: copy(key), sort_key: copy(sort_key) };
-            if slice.has_in_share(&key) {
+            let key = TargetKey { target: self.targets[dataset as usize], key: copy(key), sort_key: copy(sort_key) };
+            if slice.is_in_share(&key) {
                 gathered.bytes += ENTRY_BYTES + key.key.len() + key.sort_key.len() + context.len();
-                gathered.keys.insert(key, Present { digest, context: copy(context) });
+                gathered.keys.insert(key, ClusterRecord { digest, context: copy(context) });
             }
         }
     }

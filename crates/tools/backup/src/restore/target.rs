@@ -7,12 +7,14 @@ use serde_json::Value as Json;
 
 use crate::{
     Counts, DatasetPlan, DatasetSummary, Label, RestoreOptions, Settings, Summary,
-    dataset::{enumerate, item_format},
+    dataset::{item_format, list_labels},
     error::{Result, mebibytes, refuse},
 };
 
+/// A dataset of the cluster that a restore writes to.
 #[derive(Clone)]
 pub(super) struct Target {
+    /// The dataset in the backup.
     pub source: DatasetSummary,
     /// As it is in the cluster, or as it is to be created.
     pub dataset: Dataset,
@@ -20,52 +22,61 @@ pub(super) struct Target {
 }
 
 impl Target {
+    /// The targets of the selected datasets. Refuses if one of them can't take its source.
     pub fn all(
         backup: &Summary,
         cluster: &DescribeDatasetsResponse,
         options: &RestoreOptions,
         warnings: &mut Vec<String>,
     ) -> Result<Vec<Self>> {
-        let sources = Vec::from_iter(backup.datasets.iter().filter(|own| options.selection.includes(&own.label())));
+        let sources =
+            Vec::from_iter(backup.datasets.iter().filter(|dataset| options.selection.includes(&dataset.label())));
         if options.rename.is_some() && sources.len() != 1 {
-            let has = enumerate(&backup.labels());
+            let has = list_labels(&backup.labels());
             refuse!(
                 BadOption,
                 "--as needs exactly one --bucket or --table: nothing was restored; the backup has {has}"
             );
         }
-        let mut targets = Vec::new();
-        for source in sources {
-            let wanted = wanted(source, options)?;
-            let label = wanted.label();
-            if cluster.closed.iter().any(|dataset| Label::of(dataset) == label) {
-                refuse!(
-                    Conflict,
-                    "this region has closed the {label}: nothing was restored; see `dynamo region status`, or restore \
+        sources.into_iter().map(|source| Self::of(source, cluster, options, warnings)).collect()
+    }
+
+    fn of(
+        source: &DatasetSummary,
+        cluster: &DescribeDatasetsResponse,
+        options: &RestoreOptions,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self> {
+        let wanted = wanted(source, options)?;
+        let label = wanted.label();
+        if cluster.closed.iter().any(|dataset| Label::of(dataset) == label) {
+            refuse!(
+                Conflict,
+                "this region has closed the {label}: nothing was restored; see `dynamo region status`, or restore \
                      it under another name with --as"
-                );
-            }
-            let existing = cluster.datasets.iter().find(|dataset| Label::of(dataset) == label);
-            if let Some(existing) = existing {
-                warnings.extend(check_fit(&wanted, existing)?);
-            } else if wanted.name == source.name && !source.regions().is_empty() {
-                warnings.push(format!(
-                    "the {label} was a global table in {}, and is restored without its other regions: if one of them \
-                     still has it, run `dynamo region rejoin` before clients use it",
-                    source.regions().join(", ")
-                ));
-            }
-            let dataset = existing.cloned().unwrap_or_else(|| wanted.to_dataset());
-            if options.no_ttl && Expiry::of(&dataset).is_some() {
-                refuse!(
-                    Conflict,
-                    "the {label} exists with TTL switched on, and --no-ttl applies only to new tables: nothing was \
-                     restored; switch its TTL off, or restore under another name with --as"
-                );
-            }
-            targets.push(Self { source: source.clone(), dataset, exists: existing.is_some() });
+            );
         }
-        Ok(targets)
+
+        let existing = cluster.datasets.iter().find(|dataset| Label::of(dataset) == label);
+        if let Some(existing) = existing {
+            warnings.extend(check_fit(&wanted, existing)?);
+        } else if wanted.name == source.name && !source.regions().is_empty() {
+            warnings.push(format!(
+                "the {label} was a global table in {}, and is restored without its other regions: if one of them \
+                     still has it, run `dynamo region rejoin` before clients use it",
+                source.regions().join(", ")
+            ));
+        }
+
+        let dataset = existing.cloned().unwrap_or_else(|| wanted.to_dataset());
+        if options.no_ttl && Expiry::of(&dataset).is_some() {
+            refuse!(
+                Conflict,
+                "the {label} exists with TTL switched on, and --no-ttl applies only to new tables: nothing was \
+                     restored; switch its TTL off, or restore under another name with --as"
+            );
+        }
+        Ok(Self { source: source.clone(), dataset, exists: existing.is_some() })
     }
 
     pub fn plan(&self, counts: Counts) -> DatasetPlan {
@@ -108,18 +119,24 @@ fn wanted(source: &DatasetSummary, options: &RestoreOptions) -> Result<DatasetSu
 fn check_fit(wanted: &DatasetSummary, existing: &Dataset) -> Result<Option<String>> {
     let label = wanted.label();
     let dataset = wanted.to_dataset();
-    let ours = shape(&dataset);
-    let theirs = shape(existing);
-    let formats = item_format(&dataset).zip(item_format(existing));
-    if !formats.map_or(ours == theirs, |(a, b)| a.is_compatible(&b)) {
+    let in_backup = shape(&dataset);
+    let in_cluster = shape(existing);
+    let is_compatible = match (item_format(&dataset), item_format(existing)) {
+        (Some(wanted_format), Some(existing_format)) => wanted_format.is_compatible(&existing_format),
+        _ => in_backup == in_cluster,
+    };
+    if !is_compatible {
         refuse!(
             Conflict,
-            "the {label} has {theirs} in the cluster, but {ours} in the backup: nothing was restored; restore it under \
-             another name with --as, or delete it first"
+            "the {label} has {in_cluster} in the cluster, but {in_backup} in the backup: nothing was restored; \
+             restore it under another name with --as, or delete it first"
         );
     }
-    let definitions = dataset.dynamodb_table().zip(existing.dynamodb_table());
-    let differs = definitions.map_or(dataset != *existing, |(a, b)| a.definition != b.definition);
+    // Two tables may differ in their ids, so only their definitions count.
+    let differs = match (dataset.dynamodb_table(), existing.dynamodb_table()) {
+        (Some(wanted_table), Some(existing_table)) => wanted_table.definition != existing_table.definition,
+        _ => dataset != *existing,
+    };
     Ok(differs.then(|| format!("the {label} keeps its settings, which differ from those in the backup")))
 }
 
@@ -133,7 +150,7 @@ fn shape(dataset: &Dataset) -> String {
 
 /// What the cluster has to accept.
 #[derive(Default)]
-pub(super) struct Needs {
+pub(super) struct Requirements {
     /// The size of the keys that the cluster lacks, with their values.
     pub bytes: u64,
     /// The longest key and the largest value for a bucket. DynamoDB tables have fixed limits.
@@ -141,7 +158,18 @@ pub(super) struct Needs {
     pub value_bytes: u64,
 }
 
-impl Needs {
+impl Requirements {
+    /// Notes the sizes of a record that differs in this dataset.
+    pub fn add_sizes(&mut self, dataset: &Dataset, key_bytes: u64, largest_value_bytes: u64) {
+        let Some(bucket) = dataset.bucket() else { return };
+        self.key_bytes = self.key_bytes.max(key_bytes);
+        // A merged set or map may be larger than the limit, and the nodes take it back.
+        if bucket.data_type().is_none() {
+            self.value_bytes = self.value_bytes.max(largest_value_bytes);
+        }
+    }
+
+    /// Refuses a cluster whose limits or disks are too small.
     pub fn check(&self, cluster: &DescribeDatasetsResponse, nodes: &[NodeStatus]) -> Result<()> {
         let sizes =
             [("key", self.key_bytes, cluster.key_bytes_max), ("value", self.value_bytes, cluster.value_bytes_max)];
@@ -152,8 +180,10 @@ impl Needs {
                  raise limits.{what}_bytes at all nodes"
             );
         }
+
+        // A node holds each key once at most.
         let share = (self.bytes * u64::from(cluster.replicas) / nodes.len().max(1) as u64).min(self.bytes);
-        // A node that has not told its free space yet shows 0.
+        // A node that has not reported its free space yet shows 0.
         let mut known = nodes.iter().filter(|node| node.disk_free_bytes > 0 || node.disk == "full");
         if let Some(NodeStatus { name, disk_free_bytes, .. }) = known.find(|node| node.disk_free_bytes < share) {
             refuse!(

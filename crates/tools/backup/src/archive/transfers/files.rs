@@ -18,11 +18,11 @@ use serde_json::Value;
 
 use super::{
     Job, Stop,
-    lines::{Form, Line},
+    lines::{Line, LineFormat},
 };
 use crate::{
     Error,
-    archive::{changes::Source, timestamp},
+    archive::{changes::ReplaySource, timestamp},
     location::bucket::S3Bucket,
     tasks::compute,
 };
@@ -43,53 +43,55 @@ pub(super) struct Position {
 
 #[derive(Default, Serialize, Deserialize)]
 struct Checkpoint {
-    /// It holds only for this backup and time.
+    /// The ID of the base, and the export's time. The checkpoint holds only for these.
     source: (String, u64),
     position: Position,
     files: Vec<WrittenFile>,
     bytes: u64,
 }
 
-pub(super) struct Files<'a> {
+/// The data files of one export: those that are written, and the lines for the next one.
+pub(super) struct ExportFiles<'a> {
     job: &'a Job,
     export: &'a Export,
-    source: &'a Source,
+    source: &'a ReplaySource,
     bucket: S3Bucket,
-    form: Form,
-    written: Checkpoint,
+    line_format: LineFormat,
+    checkpoint: Checkpoint,
     /// The number of files in the stored checkpoint.
-    saved: usize,
+    saved_files: usize,
     lines: Vec<Line>,
     line_bytes: usize,
 }
 
-impl<'a> Files<'a> {
-    pub async fn open(job: &'a Job, export: &'a Export, source: &'a Source) -> Result<Self, Stop> {
+impl<'a> ExportFiles<'a> {
+    /// Goes on from the export's checkpoint, if it has one that fits.
+    pub async fn open(job: &'a Job, export: &'a Export, source: &'a ReplaySource) -> Result<Self, Stop> {
         let bucket = job.open(export.kms_key.clone()).await?;
-        let stored = job.archive.inner.get(&format!("{CHECKPOINTS}/{}", job.order.id)).await?;
+        let stored = job.archive.inner.get(&checkpoint_object(job)).await?;
         let new = Checkpoint {
             source: (source.base.backup.clone(), source.time_us),
             position: Position { partitions: 0..source.window.partitions, segments: 0 },
             ..Checkpoint::default()
         };
         let stored = stored.and_then(|stored| serde_json::from_slice::<Checkpoint>(&stored).ok());
-        let written = stored.filter(|checkpoint| checkpoint.source == new.source).unwrap_or(new);
-        let form = Form::new(&source.window.definition, export.has_old_images);
+        let checkpoint = stored.filter(|checkpoint| checkpoint.source == new.source).unwrap_or(new);
+        let line_format = LineFormat::new(&source.window.definition, export.has_old_images);
         Ok(Self {
             job,
             export,
             source,
             bucket,
-            form,
-            saved: written.files.len(),
-            written,
+            line_format,
+            saved_files: checkpoint.files.len(),
+            checkpoint,
             lines: Vec::new(),
             line_bytes: 0,
         })
     }
 
     pub fn position(&self) -> Position {
-        self.written.position.clone()
+        self.checkpoint.position.clone()
     }
 
     pub async fn add(&mut self, line: Line) -> Result<(), Stop> {
@@ -98,18 +100,19 @@ impl<'a> Files<'a> {
         if self.line_bytes >= FILE_BYTES { self.write().await } else { Ok(()) }
     }
 
-    /// Stores a checkpoint if there is enough for one.
-    pub async fn reach(&mut self, position: Position) -> Result<(), Stop> {
+    /// Says that all lines before this position were added. Stores a checkpoint if there are enough new files.
+    pub async fn advance_to(&mut self, position: Position) -> Result<(), Stop> {
         if self.line_bytes >= FILE_BYTES / 2 {
             self.write().await?;
         }
         // A checkpoint names all files, so a large export stores fewer.
-        if self.written.files.len() > self.saved + self.saved / 200 {
+        if self.checkpoint.files.len() > self.saved_files + self.saved_files / 200 {
             self.write().await?;
-            self.written.position = position;
-            self.saved = self.written.files.len();
-            let json = serde_json::to_vec(&self.written).expect("a checkpoint is JSON");
-            self.job.archive.inner.put(&format!("{CHECKPOINTS}/{}", self.job.order.id), json.into()).await?;
+            assert!(self.lines.is_empty(), "all lines before a checkpoint's position are in its files");
+            self.checkpoint.position = position;
+            self.saved_files = self.checkpoint.files.len();
+            let json = serde_json::to_vec(&self.checkpoint).expect("a checkpoint is JSON");
+            self.job.archive.inner.put(&checkpoint_object(self.job), json.into()).await?;
         }
         Ok(())
     }
@@ -123,20 +126,21 @@ impl<'a> Files<'a> {
         }
     }
 
+    /// Writes the waiting lines as one data file. An export without lines gets one empty file.
     async fn write(&mut self) -> Result<(), Stop> {
-        if self.lines.is_empty() && !self.written.files.is_empty() {
+        if self.lines.is_empty() && !self.checkpoint.files.is_empty() {
             return Ok(());
         }
         let lines = mem::take(&mut self.lines);
         let items = lines.len() as u64;
-        let form = self.form.clone();
-        let packed = compute(move || pack(&form, &lines)).await;
-        let (content, md5, bytes) =
+        let line_format = self.line_format.clone();
+        let packed = compute(move || pack(&line_format, &lines)).await;
+        let DataFile { content, md5, item_bytes } =
             packed.map_err(|why| Error::Damaged(format!("an item can't be read: {}", why.message())))?;
         let key = format!("{}{:032x}.json.gz", self.data_prefix(), u128::from_be_bytes(md5));
         self.bucket.put(&key, content.into()).await?;
-        self.written.files.push(WrittenFile { key, items, md5 });
-        self.written.bytes += bytes;
+        self.checkpoint.files.push(WrittenFile { key, items, md5 });
+        self.checkpoint.bytes += item_bytes;
         self.line_bytes = 0;
         self.report();
         Ok(())
@@ -144,31 +148,32 @@ impl<'a> Files<'a> {
 
     fn report(&self) {
         let mut state = self.job.state.lock();
-        state.items = self.written.files.iter().map(|file| file.items).sum();
-        state.bytes = self.written.bytes;
+        state.items = self.checkpoint.files.iter().map(|file| file.items).sum();
+        state.bytes = self.checkpoint.bytes;
         state.time_us = Some(self.source.time_us);
     }
 
+    /// Writes the last data file, and then the manifests.
     pub async fn finish(mut self) -> Result<(), Stop> {
         self.write().await?;
         self.report();
         self.check_folder().await?;
         let window = &self.source.window;
-        let dataset = DynamoDbTable {
+        let table = DynamoDbTable {
             name: window.table.clone(),
             id: window.table_id,
             definition: window.definition.clone(),
             ..DynamoDbTable::default()
-        }
-        .into();
+        };
+        let dataset = table.into();
         let started = timestamp(self.job.order.started_ms * 1000);
         let header = header::write(&dataset, &window.cluster, started, b"");
         let written = Written {
             dataset: &dataset,
             header: &header,
             started,
-            bytes: self.written.bytes,
-            files: &self.written.files,
+            bytes: self.checkpoint.bytes,
+            files: &self.checkpoint.files,
         };
         for (name, text) in written.manifests(&self.summary(written.summary())) {
             self.bucket.put(&format!("{}{}/{name}", self.job.order.prefix, self.job.order.id), text.into()).await?;
@@ -178,7 +183,7 @@ impl<'a> Files<'a> {
 
     /// Many readers take all files of the folder, so those of an earlier attempt have to go.
     async fn check_folder(&self) -> Result<(), Stop> {
-        let mut missing = BTreeSet::from_iter(self.written.files.iter().map(|file| file.key.clone()));
+        let mut missing = BTreeSet::from_iter(self.checkpoint.files.iter().map(|file| file.key.clone()));
         let prefix = self.data_prefix();
         let mut listing = self.bucket.list(&prefix);
         while let Some(object) = listing.next().await? {
@@ -186,9 +191,13 @@ impl<'a> Files<'a> {
                 self.bucket.delete(&object.name).await?;
             }
         }
-        missing.first().map_or(Ok(()), |key| Err(Stop::Final("S3ObjectsChanged", format!("{key} was deleted"))))
+        match missing.first() {
+            Some(key) => Err(Stop::Final("S3ObjectsChanged", format!("{key} was deleted"))),
+            None => Ok(()),
+        }
     }
 
+    /// Adds to the export's summary the fields that AWS has in it.
     fn summary(&self, mut summary: Value) -> Value {
         let Transfer { id, table_arn, bucket, prefix, parameters, .. } = &self.job.order;
         let parameters: Value = parameters.parse().unwrap_or_default();
@@ -206,25 +215,35 @@ impl<'a> Files<'a> {
             summary["version"] = "2023-08-01".into();
             summary["exportType"] = "INCREMENTAL_EXPORT".into();
             summary["exportFromTime"] = time(from_us);
-            summary["exportToTime"] = summary.as_object_mut().and_then(|its| its.remove("exportTime")).into();
+            summary["exportToTime"] = summary.as_object_mut().and_then(|fields| fields.remove("exportTime")).into();
             summary["outputView"] = self.export.view().into();
         }
         summary
     }
 }
 
-/// A data file, its MD5, and the size of its items.
-fn pack(form: &Form, lines: &[Line]) -> Result<(Vec<u8>, [u8; 16], u64), ApiError> {
+fn checkpoint_object(job: &Job) -> String {
+    format!("{CHECKPOINTS}/{}", job.order.id)
+}
+
+struct DataFile {
+    content: Vec<u8>,
+    md5: [u8; 16],
+    /// The size of its items.
+    item_bytes: u64,
+}
+
+fn pack(line_format: &LineFormat, lines: &[Line]) -> Result<DataFile, ApiError> {
     let mut packer = GzEncoder::new(Vec::new(), Compression::fast());
     let mut text = Vec::new();
     let mut bytes = 0;
     for line in lines {
         text.clear();
-        bytes += form.write(line, &mut text)? as u64;
+        bytes += line_format.write(line, &mut text)? as u64;
         text.push(b'\n');
         packer.write_all(&text).expect("it writes to memory");
     }
     let content = packer.finish().expect("it writes to memory");
     let md5 = Md5::digest(&content).into();
-    Ok((content, md5, bytes))
+    Ok(DataFile { content, md5, item_bytes: bytes })
 }

@@ -38,6 +38,7 @@ const BATCH_RECORDS: usize = 2000;
 const BATCH_BYTES: usize = 2 << 20;
 const ERRORS_LISTED: usize = 5;
 
+/// Some consecutive records of an object: the good ones, and the errors for the others.
 #[derive(Default)]
 struct Batch {
     records: Vec<Record>,
@@ -48,15 +49,18 @@ struct Batch {
 pub(super) async fn run(job: Job, import: Import, table: DynamoDbTable) -> Result<(), Stop> {
     let bucket = job.open(None).await?;
     let format =
-        ItemFormat::of_definition(&table.definition).map_err(|error| Stop::Passing(error.message().to_owned()))?;
+        ItemFormat::of_definition(&table.definition).map_err(|error| Stop::Transient(error.message().to_owned()))?;
     let dataset = Dataset::from(table.clone());
-    Objects::new(&job, &bucket).check().await?;
-    let mut objects = Objects::new(&job, &bucket);
+    ObjectPass::new(&job, &bucket).check().await?;
+
+    let mut objects = ObjectPass::new(&job, &bucket);
     let done = job.state.lock().objects;
+    // An earlier attempt has imported these objects.
     for _ in 0..done {
         objects.next().await?;
     }
     while let Some(object) = objects.next().await? {
+        // Three steps run at once: the download, the decoding on a thread of its own, and the writes.
         let (chunk_sender, chunks) = mpsc::channel(1);
         let (batch_sender, batches) = mpsc::channel(1);
         let decoder = Decoder {
@@ -67,7 +71,7 @@ pub(super) async fn run(job: Job, import: Import, table: DynamoDbTable) -> Resul
             done: job.state.lock().records,
         };
         let decode = async {
-            compute(move || decoder.run(Chunks { chunks, current: Bytes::new() }, &batch_sender)).await;
+            compute(move || decoder.run(ChunkReader { chunks, current: Bytes::new() }, &batch_sender)).await;
             Ok(())
         };
         // A failed download ends all three before a batch can take it for the end of the object.
@@ -78,21 +82,21 @@ pub(super) async fn run(job: Job, import: Import, table: DynamoDbTable) -> Resul
     }
     objects.check().await?;
     // An object may have changed after its page was listed.
-    Objects::new(&job, &bucket).check().await
+    ObjectPass::new(&job, &bucket).check().await
 }
 
-fn changed() -> Stop {
+fn objects_changed() -> Stop {
     Stop::Final("S3ObjectsChanged", "the objects have changed during the import; start it again".to_owned())
 }
 
 /// One pass over the objects that are not empty. It keeps only a hash of those that it has seen.
-struct Objects<'a> {
+struct ObjectPass<'a> {
     job: &'a Job,
     listing: Listing<'a>,
     hash: u64,
 }
 
-impl<'a> Objects<'a> {
+impl<'a> ObjectPass<'a> {
     fn new(job: &'a Job, bucket: &'a S3Bucket) -> Self {
         Self { job, listing: bucket.list(&job.order.prefix), hash: 0 }
     }
@@ -102,7 +106,8 @@ impl<'a> Objects<'a> {
             if object.bytes > 0 {
                 check_key(&object.name)?;
                 // The hash is stored with the order, and has the names below the prefix's folder.
-                let name = &object.name[self.job.order.prefix.rfind('/').map_or(0, |slash| slash + 1)..];
+                let folder_length = self.job.order.prefix.rfind('/').map_or(0, |slash| slash + 1);
+                let name = &object.name[folder_length..];
                 let entry = format!("{name} {} {}", object.bytes, object.modified);
                 self.hash = xxh3_64_with_seed(entry.as_bytes(), self.hash);
                 return Ok(Some(object));
@@ -114,7 +119,8 @@ impl<'a> Objects<'a> {
     /// Ends the pass. Fails unless it has seen the objects of the import's first one.
     async fn check(mut self) -> Result<(), Stop> {
         while self.next().await?.is_some() {}
-        if *self.job.state.lock().listing.get_or_insert(self.hash) == self.hash { Ok(()) } else { Err(changed()) }
+        let first_hash = *self.job.state.lock().listing.get_or_insert(self.hash);
+        if first_hash == self.hash { Ok(()) } else { Err(objects_changed()) }
     }
 }
 
@@ -122,13 +128,16 @@ async fn download(bucket: &S3Bucket, object: &Object, to: mpsc::Sender<Bytes>) -
     for start in (0..object.bytes).step_by(READ_BYTES as usize) {
         let length = READ_BYTES.min(object.bytes - start);
         let chunk = bucket.get_range(&object.name, start..start + length).await?;
-        if to.send(chunk.filter(|chunk| chunk.len() as u64 == length).ok_or_else(changed)?).await.is_err() {
+        let chunk = chunk.filter(|chunk| chunk.len() as u64 == length).ok_or_else(objects_changed)?;
+        if to.send(chunk).await.is_err() {
+            // The decoder has stopped reading.
             break;
         }
     }
     Ok(())
 }
 
+/// Stores several batches at once, but counts them in their order. So the count says where to resume.
 async fn store_all(job: &Job, dataset: &Dataset, mut batches: mpsc::Receiver<Batch>) -> Result<(), Stop> {
     let mut stored = stream::poll_fn(move |context| batches.poll_recv(context))
         .map(|batch| store(job, dataset, batch))
@@ -147,6 +156,7 @@ async fn store_all(job: &Job, dataset: &Dataset, mut batches: mpsc::Receiver<Bat
 }
 
 async fn store(job: &Job, dataset: &Dataset, batch: Batch) -> Result<Batch, Stop> {
+    // Of several records with one key, the first one stays.
     let mut keys = BTreeSet::new();
     let mut records = batch.records.clone();
     records.retain(|record| keys.insert((record.key.clone(), record.sort_key.clone())));
@@ -157,12 +167,13 @@ async fn store(job: &Job, dataset: &Dataset, batch: Batch) -> Result<Batch, Stop
     }
 }
 
-struct Chunks {
+/// The chunks of a download as one blocking reader.
+struct ChunkReader {
     chunks: mpsc::Receiver<Bytes>,
     current: Bytes,
 }
 
-impl Read for Chunks {
+impl Read for ChunkReader {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if self.current.is_empty() {
             self.current = self.chunks.blocking_recv().unwrap_or_default();
@@ -182,7 +193,7 @@ struct Decoder {
 }
 
 impl Decoder {
-    fn run(&self, from: Chunks, to: &mpsc::Sender<Batch>) {
+    fn run(&self, from: ChunkReader, to: &mpsc::Sender<Batch>) {
         let mut batch = Batch::default();
         let mut seen = 0;
         let ended = self.read(from, |line, text| {
@@ -195,7 +206,10 @@ impl Decoder {
             }
             if to.is_closed() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
-        if let Some(why) = ended.err().filter(|_| seen >= self.done) {
+        // An earlier attempt that has counted more than can be read has reported this error already.
+        if let Err(why) = ended
+            && seen >= self.done
+        {
             batch.errors.push(format!(
                 "all of {:?} behind its first {seen} records is left out, because it can't be read in the given format \
                  and compression: {:.300}",
@@ -206,16 +220,16 @@ impl Decoder {
         let _ = to.blocking_send(batch);
     }
 
-    fn read(&self, from: Chunks, each: impl FnMut(u64, Text) -> ControlFlow<()>) -> io::Result<()> {
+    fn read(&self, from: ChunkReader, visit: impl FnMut(u64, Text) -> ControlFlow<()>) -> io::Result<()> {
         let from: Box<dyn Read> = match self.import.compression {
             None => Box::new(from),
             Some(Compression::Gzip) => Box::new(MultiGzDecoder::new(from)),
             Some(Compression::Zstd) => Box::new(zstd::Decoder::new(from)?),
         };
         match &self.import.csv {
-            None => read_json(from, each),
+            None => read_json(from, visit),
             Some(Csv { delimiter, header_list }) => {
-                read_csv(from, &self.definition, *delimiter, header_list.as_deref(), each)
+                read_csv(from, &self.definition, *delimiter, header_list.as_deref(), visit)
             }
         }
     }
@@ -224,7 +238,10 @@ impl Decoder {
         batch.bytes += text.as_ref().map_or(0, Bytes::len);
         let check = |text: Bytes| {
             let (key, item) = self.format.from_json(&text)?;
-            self.format.misfit(&item).map_or(Ok((key, item)), Err)
+            match self.format.misfit(&item) {
+                Some(error) => Err(error),
+                None => Ok((key, item)),
+            }
         };
         match text.and_then(|text| check(text).map_err(|error| error.message().to_owned())) {
             Ok((key, item)) => batch.records.push(Record {

@@ -11,8 +11,9 @@ pub(super) enum Line {
     Change { old: Option<Bytes>, new: Option<Bytes>, time_us: u64 },
 }
 
+/// How the lines of one export are written.
 #[derive(Clone)]
-pub(super) struct Form {
+pub(super) struct LineFormat {
     key_names: Vec<String>,
     has_old_images: bool,
 }
@@ -26,7 +27,7 @@ impl Line {
     }
 }
 
-impl Form {
+impl LineFormat {
     pub fn new(definition: &str, has_old_images: bool) -> Self {
         let definition: Value = definition.parse().unwrap_or_default();
         let keys = definition["KeySchema"].as_array().into_iter().flatten();
@@ -42,21 +43,21 @@ impl Form {
             Line::Item(item) => return item_to_json(item, out),
             Line::Change { old, new, time_us } => (old, new, time_us),
         };
-        let mut shown = json!({ "Metadata": { "WriteTimestampMicros": { "N": time_us.to_string() } } });
+        let mut json_line = json!({ "Metadata": { "WriteTimestampMicros": { "N": time_us.to_string() } } });
         let mut size = 0;
         for (name, image, is_shown) in [("NewImage", new, true), ("OldImage", old, self.has_old_images)] {
             let Some(image) = image else { continue };
             let mut text = Vec::new();
             size += item_to_json(image, &mut text)?;
-            let item = serde_json::from_slice::<Value>(&text)
-                .map_err(|error| ApiError::validation(error.to_string()))?["Item"]
-                .take();
-            shown["Keys"] = self.key_names.iter().map(|key| (key, item[key].clone())).collect();
+            let mut wrapped: Value =
+                serde_json::from_slice(&text).map_err(|error| ApiError::validation(error.to_string()))?;
+            let item = wrapped["Item"].take();
+            json_line["Keys"] = self.key_names.iter().map(|key| (key, item[key].clone())).collect();
             if is_shown {
-                shown[name] = item;
+                json_line[name] = item;
             }
         }
-        out.extend_from_slice(shown.to_string().as_bytes());
+        out.extend_from_slice(json_line.to_string().as_bytes());
         Ok(size)
     }
 }

@@ -24,7 +24,7 @@ use crate::{
 /// Why an attempt has ended early.
 enum Stop {
     /// A later one may succeed.
-    Passing(String),
+    Transient(String),
     /// The `FailureCode`, and the message.
     Final(&'static str, String),
 }
@@ -34,15 +34,15 @@ impl From<Error> for Stop {
     fn from(error: Error) -> Self {
         match error {
             Error::Damaged(why) | Error::Refused(_, why) => Self::Final("ArchiveUnusable", why),
-            other => Self::Passing(other.to_string()),
+            other => Self::Transient(other.to_string()),
         }
     }
 }
 
-/// A failure in the client's folder.
+/// A failure in the client's bucket.
 impl From<location::Error> for Stop {
     fn from(error: location::Error) -> Self {
-        error.for_client().map_or_else(|| Self::Passing(error.to_string()), |(code, why)| Self::Final(code, why))
+        error.for_client().map_or_else(|| Self::Transient(error.to_string()), |(code, why)| Self::Final(code, why))
     }
 }
 
@@ -69,7 +69,7 @@ impl Job {
 }
 
 /// A transfer in the orders. Dropping it cancels its attempt.
-struct Followed {
+struct TrackedTransfer {
     order: Transfer,
     state: Arc<Mutex<TransferState>>,
     attempt: JoinSet<Result<(), Stop>>,
@@ -80,63 +80,71 @@ pub(super) struct Transfers<'a> {
     archiver: &'a Archiver,
     archive: Archive,
     /// By their IDs.
-    followed: BTreeMap<String, Followed>,
+    transfers: BTreeMap<String, TrackedTransfer>,
 }
 
 impl<'a> Transfers<'a> {
     pub fn new(archiver: &'a Archiver, archive: Archive) -> Self {
-        Self { archiver, archive, followed: BTreeMap::new() }
+        Self { archiver, archive, transfers: BTreeMap::new() }
     }
 
     pub fn are_idle(&self) -> bool {
-        self.followed.values().all(|followed| followed.attempt.is_empty())
+        self.transfers.values().all(|transfer| transfer.attempt.is_empty())
     }
 
     /// The states that the cluster does not have yet.
     pub fn states(&mut self) -> Vec<(String, TransferState)> {
-        self.followed.values_mut().for_each(|followed| followed.reap(self.archiver));
-        let states = self.followed.values().map(|followed| (&followed.order, followed.state.lock().clone()));
+        for transfer in self.transfers.values_mut() {
+            transfer.reap(self.archiver);
+        }
+        let states = self.transfers.values().map(|transfer| (&transfer.order, transfer.state.lock().clone()));
         states.filter(|(order, state)| order.state != *state).map(|(order, state)| (order.id.clone(), state)).collect()
     }
 
+    /// Tracks the transfers that the orders name, drops all others, and starts the attempts that are due.
     pub fn follow(&mut self, orders: &Orders, contents: &Contents) {
         let Some(transfers) = &orders.transfers else { return };
-        self.followed.retain(|id, _| transfers.iter().any(|order| order.id == *id));
+        self.transfers.retain(|id, _| transfers.iter().any(|order| order.id == *id));
         for order in transfers {
-            let new = || Followed {
+            let new = || TrackedTransfer {
                 order: order.clone(),
                 state: Arc::new(Mutex::new(order.state.clone())),
                 attempt: JoinSet::new(),
                 not_before: Instant::now(),
             };
-            self.followed.entry(order.id.clone()).or_insert_with(new).order.state = order.state.clone();
+            self.transfers.entry(order.id.clone()).or_insert_with(new).order.state = order.state.clone();
         }
-        let running = self.followed.values().filter(|followed| !followed.attempt.is_empty());
-        let mut busy = Vec::from_iter(running.map(|followed| followed.order.is_export()));
-        for followed in self.followed.values_mut() {
-            if busy.contains(&followed.order.is_export())
-                || followed.state.lock().outcome.is_some()
-                || Instant::now() < followed.not_before
-            {
+        self.start_attempts(orders, contents);
+    }
+
+    /// One export and one import run at a time.
+    fn start_attempts(&mut self, orders: &Orders, contents: &Contents) {
+        let running = || self.transfers.values().filter(|transfer| !transfer.attempt.is_empty());
+        let mut export_runs = running().any(|transfer| transfer.order.is_export());
+        let mut import_runs = running().any(|transfer| !transfer.order.is_export());
+        for transfer in self.transfers.values_mut() {
+            let kind_runs = if transfer.order.is_export() { &mut export_runs } else { &mut import_runs };
+            let has_ended = transfer.state.lock().outcome.is_some();
+            if *kind_runs || has_ended || Instant::now() < transfer.not_before {
                 continue;
             }
             let job = Job {
-                order: followed.order.clone(),
-                state: followed.state.clone(),
+                order: transfer.order.clone(),
+                state: transfer.state.clone(),
                 archive: self.archive.clone(),
                 cluster: self.archiver.cluster.clone(),
                 s3: self.archiver.options.s3.clone(),
             };
-            match followed.order.work.clone() {
+            match transfer.order.work.clone() {
                 Work::Export(export) => {
-                    let Some(plan) = export::Plan::find(contents, orders, followed.order.table_id, export).transpose()
+                    let Some(plan) = export::Plan::find(contents, orders, transfer.order.table_id, export).transpose()
                     else {
                         continue;
                     };
-                    followed.attempt.spawn(async move { Box::pin(plan?.run(&job)).await });
+                    transfer.attempt.spawn(async move { Box::pin(plan?.run(&job)).await });
                 }
                 Work::Import(import) => {
-                    let Some(table) = orders.tables.iter().find(|table| table.id == followed.order.table_id) else {
+                    let Some(table) = orders.tables.iter().find(|table| table.id == transfer.order.table_id) else {
                         continue;
                     };
                     let table = DynamoDbTable {
@@ -145,32 +153,33 @@ impl<'a> Transfers<'a> {
                         definition: table.template.clone(),
                         ..DynamoDbTable::default()
                     };
-                    followed.attempt.spawn(import::run(job, import, table));
+                    transfer.attempt.spawn(import::run(job, import, table));
                 }
             }
-            busy.push(followed.order.is_export());
+            *kind_runs = true;
         }
     }
 }
 
-impl Followed {
+impl TrackedTransfer {
+    /// Takes the result of the attempt, if it has ended.
     fn reap(&mut self, archiver: &Archiver) {
-        let Some(ended) = self.attempt.try_join_next() else { return };
+        let Some(joined) = self.attempt.try_join_next() else { return };
         // A panic fails only this transfer. Otherwise one bad object would end the archiver after each start.
-        let (news, outcome) =
-            match ended.unwrap_or_else(|panic| Err(Stop::Final("InternalServerError", panic.to_string()))) {
-                Ok(()) => (
-                    format!("has ended, with {}", counted(self.state.lock().errors, "bad record")),
-                    Some(TransferOutcome::Finished),
-                ),
-                Err(Stop::Passing(why)) => (format!("waits, and will go on: {why}"), None),
-                Err(Stop::Final(code, why)) => {
-                    (format!("has failed: {why}"), Some(TransferOutcome::Failed(code.to_owned(), why)))
-                }
-            };
+        let result = joined.unwrap_or_else(|panic| Err(Stop::Final("InternalServerError", panic.to_string())));
+        let news = match &result {
+            Ok(()) => format!("has ended, with {}", counted(self.state.lock().errors, "bad record")),
+            Err(Stop::Transient(why)) => format!("waits, and will go on: {why}"),
+            Err(Stop::Final(_, why)) => format!("has failed: {why}"),
+        };
         let kind = if self.order.is_export() { "export" } else { "import" };
         (archiver.options.tell)(format!("the {kind} {} of the table {} {news}", self.order.id, self.order.table));
-        self.state.lock().outcome = outcome;
+
+        self.state.lock().outcome = match result {
+            Ok(()) => Some(TransferOutcome::Finished),
+            Err(Stop::Transient(_)) => None,
+            Err(Stop::Final(code, why)) => Some(TransferOutcome::Failed(code.to_owned(), why)),
+        };
         self.not_before = Instant::now() + RETRY;
     }
 }

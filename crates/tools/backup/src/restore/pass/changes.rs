@@ -24,11 +24,11 @@ const GATHERED_BYTES: usize = 32 << 20;
 
 impl Pass<'_> {
     /// Goes through the backup and the log, one overlay at a time.
-    pub(super) async fn with_changes(&self, overlays: &Overlays) -> Result<()> {
+    pub(super) async fn compare_with_changes(&self, overlays: &Overlays) -> Result<()> {
         let mut number = 0;
         while let Some(overlay) = overlays.load(number, self.action.outcome()).await? {
             let overlay = Mutex::new(overlay);
-            self.groups(Some(&overlay)).await?;
+            self.compare_groups(Some(&overlay)).await?;
             let mut overlay = overlay.into_inner();
             self.count_changed(&overlay);
             self.act_on_changed(&*overlays.log, &mut overlay).await?;
@@ -84,6 +84,7 @@ impl Pass<'_> {
             let bytes: usize = batch.iter().map(|change| change.record.bytes()).sum();
             meter.add(1, batch.len() as u64, bytes as u64);
             let Action::Write { overwrite, .. } = self.action else {
+                // A check wants only missing items, to see whether they have expired.
                 for Change { target, record } in batch {
                     if expiries[target].as_ref().is_some_and(|expiry| expiry.has_passed(&record)) {
                         self.tally.lock().excuse_expired(target, 1);
@@ -111,7 +112,8 @@ impl Pass<'_> {
         // Records of one partition share a write if they are in the same call.
         records.sort_by_cached_key(|(target, record)| (*target, Position::of(&record.key)));
         let batches = Vec::from_iter(records.chunks(BATCH_RECORDS).map(<[_]>::to_vec));
-        concurrently(LARGE, batches.into_iter().map(|batch| self.write(batch, keep_existing, meter))).await.map(drop)
+        concurrently(LARGE, batches.into_iter().map(|batch| self.write(batch, keep_existing, meter))).await?;
+        Ok(())
     }
 }
 

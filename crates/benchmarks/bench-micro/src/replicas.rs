@@ -9,9 +9,9 @@ use dynamo_maintenance::{Kept, Limits, Maintenance};
 use dynamo_merkle::Shape;
 use dynamo_peer_link::Unsent;
 use dynamo_ring::{NodeId, PartitionCount, Ring, ring_config::RingConfig};
+use dynamo_engine::MemoryEngine;
 use dynamo_store::{
     Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError,
-    engine::MemoryEngine,
     tables::{TableOp, TableRead},
 };
 use dynamo_table_replication::{

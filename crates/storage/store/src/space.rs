@@ -1,4 +1,4 @@
-//! Asks for free space on the disk, and says what it is enough for. Tests can give their own response.
+//! Asks for the free space on the disk, and names what it is enough for. Tests can pretend any amount.
 
 use std::{io, path::Path};
 
@@ -28,8 +28,5 @@ impl<F: FnMut() -> io::Result<u64> + Send + 'static> SpaceProbe for F {
 /// Asks the file system on which `path` is.
 pub fn disk_probe(path: &Path) -> impl SpaceProbe + use<> {
     let path = path.to_path_buf();
-    move || {
-        let about = rustix::fs::statvfs(&path)?;
-        Ok(about.f_bavail.saturating_mul(about.f_frsize))
-    }
+    move || dynamo_engine::free_bytes(&path)
 }

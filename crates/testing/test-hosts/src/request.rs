@@ -14,9 +14,8 @@ use dynamo_bucket_requests::{
 };
 use dynamo_peer_link::{Class, Unsent};
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
-use dynamo_store::{
-    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError, engine::MemoryEngine,
-};
+use dynamo_engine::MemoryEngine;
+use dynamo_store::{Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TimelineEvent};
 use prost::Message;

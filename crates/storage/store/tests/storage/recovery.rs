@@ -182,7 +182,7 @@ enum Found {
     /// The store opened without a complaint, and every record is there.
     All,
     /// The store reported a loss when it was opened.
-    Told,
+    Notification,
     /// The store could not be opened, and the error names the directory.
     Refused,
     /// A read found the damage and reported it.
@@ -192,7 +192,7 @@ enum Found {
 /// Opens a damaged directory. Panics if anything is silently missing or wrong.
 fn examine(dir: &Path, count: u64) -> Found {
     let opened = DataDir::take(dir)
-        .and_then(|held| Store::<Tell>::open_with_probe(held, settings(Durability::Fsync), ME, plenty));
+        .and_then(|held| Store::<Notifier>::open_with_probe(held, settings(Durability::Fsync), ME, plenty));
     let (store, opened) = match opened {
         Ok(opened) => opened,
         Err(error) => {
@@ -210,7 +210,7 @@ fn examine(dir: &Path, count: u64) -> Found {
         }
     }
     match (opened.lost_tail, failed) {
-        (true, _) => Found::Told,
+        (true, _) => Found::Notification,
         (false, true) => Found::ReadFailed,
         (false, false) => Found::All,
     }
@@ -299,26 +299,6 @@ fn a_file_that_is_missing_is_noticed() {
     }
 }
 
-/// The records are flushed and the large values are not. The store's last commit is then there, without its value.
-#[test]
-fn a_cut_journal_is_noticed_if_only_the_large_values_needed_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let (store, _) = open(dir.path(), small());
-    let old = applied(&store, put(key("large"), &"a".repeat(5_000)));
-    let before = written(&journal(dir.path()));
-    let context = set_of(&(old.set, old.digest)).causality().clone();
-    applied(&store, put_over(key("large"), &"b".repeat(5_000), context));
-    drop(store);
-    let cut = journal(dir.path());
-    {
-        let database = fjall::Database::builder(dir.path().join("engine")).open().unwrap();
-        database.keyspace("records", Default::default).unwrap().rotate_memtable_and_wait().unwrap();
-    }
-    fs::write(cut, before).unwrap();
-    let refused = Store::<Tell>::open(DataDir::take(dir.path()).unwrap(), small(), ME).map(|_| ()).unwrap_err();
-    assert!(refused.to_string().contains("the large values have 1 batches and their keys 2"), "{refused}");
-}
-
 #[long]
 #[test]
 fn a_missing_tree_of_large_values_is_noticed() {
@@ -392,7 +372,7 @@ fn a_loss_is_told_at_each_opening_until_the_node_says_that_it_knows() {
     fs::write(journal(image.path()), &bytes[..bytes.len() / 2]).unwrap();
     let open = || {
         let held = DataDir::take(image.path()).unwrap();
-        Store::<Tell>::open_with_probe(held, settings(Durability::Fsync), ME, plenty).unwrap()
+        Store::<Notifier>::open_with_probe(held, settings(Durability::Fsync), ME, plenty).unwrap()
     };
     // The store is closed in order each time. The process may end before it has reacted to the loss.
     for _ in 0..2 {

@@ -7,6 +7,7 @@ use dynamo_bucket_requests::{
     buckets::{BucketSettings, BucketTable},
     hinted_handoff,
 };
+use dynamo_engine::{Batch, Space};
 use dynamo_gossip::{
     Bucket as GossipBucket, BucketState, BucketTable as GossipBuckets, Gossip, Load, Message, NodeInfo, PeerState,
     Phase, Settings,
@@ -19,7 +20,6 @@ use dynamo_peer_link::Lost;
 use dynamo_ring::NodeId;
 use dynamo_store::{
     DiskState, Op, OpOutcome, Read,
-    engine::{Batch, Space},
 };
 
 use super::{Done, Identity, Node, store::Store};

@@ -3,9 +3,9 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dynamo_peer_link::{Class, Lost};
+use dynamo_engine::{Engine, Reading, Space};
 use dynamo_store::{
     HighWater,
-    engine::{Engine, Reading, Space},
     record::Record,
 };
 use dynamo_version::SiblingSet;

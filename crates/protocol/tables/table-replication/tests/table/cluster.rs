@@ -16,9 +16,9 @@ use dynamo_maintenance::{DriverContext, Kept, Limits, Maintenance, Trees};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::RingConfig};
+use dynamo_engine::{Engine, MemoryEngine, Scan, Space};
 use dynamo_store::{
     Core, CoreSettings, Identity, Op, OpOutcome, OpenFacts, Read, Room, StoreError,
-    engine::{Engine, MemoryEngine, Scan, Space},
     tables::{HistoryInMemory, TableOp, TableRead},
 };
 use dynamo_table_replication::{

@@ -6,7 +6,7 @@
 /// What this node thinks of a peer (§4.8.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum PeerState {
-    /// The node has not heard from it directly.
+    /// The peer has not answered this node yet.
     #[default]
     Unknown,
     /// The peer answers.
@@ -28,13 +28,13 @@ pub enum Failure {
 
 const TIMEOUTS_BEFORE_SUSPECT: u32 = 3;
 
-/// What this node remembers about one peer (§4.8.3). All times are in microseconds, by the clock that the caller passes
-/// in.
+/// What this node remembers about one peer (§4.8.3). All times are in microseconds, by the caller's clock.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Detector {
     state: PeerState,
     since_us: u64,
     heard_us: u64,
+    /// Timeouts since the last response.
     timeouts: u32,
     others_heard_us: u64,
 }
@@ -64,17 +64,18 @@ impl Detector {
     pub fn heard(&mut self, now: u64) {
         self.heard_us = now;
         self.timeouts = 0;
-        self.turn(PeerState::Up, now);
+        self.set_state(PeerState::Up, now);
     }
 
     /// The peer did not answer, as this node noticed at `now`, in microseconds.
     pub fn failed(&mut self, failure: Failure, now: u64) {
         match failure {
-            Failure::Refused => self.turn(PeerState::Down, now),
+            Failure::Refused => self.set_state(PeerState::Down, now),
             Failure::Timeout => {
                 self.timeouts = self.timeouts.saturating_add(1);
+                // Silence may be this node's own fault, so it only leads to a suspicion.
                 if self.timeouts >= TIMEOUTS_BEFORE_SUSPECT && self.state != PeerState::Down {
-                    self.turn(PeerState::Suspect, now);
+                    self.set_state(PeerState::Suspect, now);
                 }
             }
         }
@@ -88,11 +89,11 @@ impl Detector {
     /// Time has passed. A suspect that stays silent for `down_after_us` microseconds counts as down.
     pub fn tick(&mut self, now: u64, down_after_us: u64) {
         if self.state == PeerState::Suspect && now.saturating_sub(self.since_us) >= down_after_us {
-            self.turn(PeerState::Down, now);
+            self.set_state(PeerState::Down, now);
         }
     }
 
-    fn turn(&mut self, state: PeerState, now: u64) {
+    fn set_state(&mut self, state: PeerState, now: u64) {
         if self.state != state {
             self.state = state;
             self.since_us = now;

@@ -21,13 +21,13 @@ use crate::{
 /// How many nodes are asked about a suspect.
 const INDIRECT_PROBES: usize = 2;
 
-/// The longest time for which a node suspects itself, however patient the cluster is with suspects. After that a node
-/// that is alone serves what it can.
+/// The longest time for which a node suspects itself, however long `down_after_us` is. After that a node that is alone
+/// serves what it can.
 const SELF_SUSPICION_MAX_US: u64 = 5_000_000;
 
 /// How often news of stored amounts is sent in a second, over all nodes together. Under load the amounts change all the
 /// time at every node. If each change were sent at once, each node would hear of all others every second.
-const LOADS_A_SECOND: u64 = 8;
+const LOAD_UPDATES_PER_SECOND: u64 = 8;
 
 /// Settings of the gossip machine.
 #[derive(Debug, Clone, Copy)]
@@ -79,7 +79,7 @@ pub enum Founding {
     /// It does not. The cluster has made a change, or an earlier release has founded it.
     #[default]
     Over,
-    /// Too few first members were heard of to tell.
+    /// This node has news of too few first members to tell.
     Unknown,
 }
 
@@ -94,36 +94,35 @@ pub struct Gossip {
     buckets: BucketTable,
     /// Whether `buckets` comes from the ring configuration. Such a table is neither sent nor merged.
     are_buckets_agreed: bool,
-    /// The digest of the last table that a peer has named.
-    peer_buckets: Option<u64>,
-    /// Whether a peer has said since this start which buckets there are.
-    heard_of_buckets: bool,
-    /// Whether a peer has answered since this start.
-    heard_of_anybody: bool,
-    /// When this node began to look for others, in microseconds.
-    since_us: Option<u64>,
-    /// When this node last announced how much it stores, in microseconds.
-    load_said_us: Option<u64>,
+    /// The digest of the bucket table that a peer has sent last.
+    peer_buckets_digest: Option<u64>,
+    /// Whether this node has compared or merged its bucket table with a peer's since it started.
+    has_peer_buckets: bool,
+    /// Whether a peer has answered since this node started.
+    has_reached_a_peer: bool,
+    /// When this node began to contact others, in microseconds.
+    started_us: Option<u64>,
+    /// When this node last published how much it stores, in microseconds.
+    load_published_us: Option<u64>,
     settings: Settings,
     probes: Probes,
 }
 
 impl Gossip {
-    /// A node in its start number `boot`, counted from 1. `seeds` are addresses, host:port, at which nodes can be
-    /// found (§4.8.2). `known` are nodes that the configuration names. They are looked for at their configured
-    /// addresses until they announce others themselves.
+    /// `boot` counts the node's starts, from 1. `seeds` are addresses, host:port, at which nodes can be found (§4.8.2).
+    /// `known` are the nodes that the configuration names. Gossip uses their configured addresses until they publish
+    /// others.
     pub fn new(me: NodeInfo, boot: u64, seeds: Vec<String>, known: Vec<NodeInfo>, settings: Settings) -> Self {
-        let nodes = Nodes::new(me, boot, known);
         Self {
-            nodes,
+            nodes: Nodes::new(me, boot, known),
             seeds,
             buckets: BucketTable::default(),
             are_buckets_agreed: false,
-            peer_buckets: None,
-            heard_of_buckets: false,
-            heard_of_anybody: false,
-            since_us: None,
-            load_said_us: None,
+            peer_buckets_digest: None,
+            has_peer_buckets: false,
+            has_reached_a_peer: false,
+            started_us: None,
+            load_published_us: None,
             settings,
             probes: Probes::default(),
         }
@@ -133,56 +132,64 @@ impl Gossip {
     /// of, and one with an unknown seed, and asks about suspects. `now` is in microseconds since any moment, and never
     /// goes back. `random` is any number, a new one each time.
     pub fn on_tick(&mut self, now: u64, random: u64, effects: &mut Effects) {
-        self.since_us.get_or_insert(now);
+        self.started_us.get_or_insert(now);
         self.probes.on_tick();
         let down_after_us = self.settings.down_after_us;
         for id in self.nodes.others() {
             self.observe(id, effects, |detector| detector.tick(now, down_after_us));
         }
+
+        // Each choice below uses another rotation of the one random number.
         let (answering, silent): (Vec<_>, Vec<_>) =
             self.nodes.others().into_iter().partition(|id| self.state(*id) == PeerState::Up);
-        for (group, random) in [(&answering, random), (&silent, random.rotate_left(17))] {
-            if let Some(peer) = pick(group, random) {
-                self.begin_exchange(*peer, effects);
-            }
+        if let Some(peer) = pick(&answering, random) {
+            self.begin_exchange(*peer, effects);
         }
-        self.ask_a_seed(answering.is_empty(), random.rotate_left(31), effects);
-        self.ask_about_suspects(&answering, &silent, random.rotate_left(43), effects);
+        if let Some(peer) = pick(&silent, random.rotate_left(17)) {
+            self.begin_exchange(*peer, effects);
+        }
+        self.contact_seed(answering.is_empty(), random.rotate_left(31), effects);
+        self.probe_suspect(&answering, &silent, random.rotate_left(43), effects);
     }
 
     fn begin_exchange(&mut self, peer: NodeId, effects: &mut Effects) {
         if self.state(peer) == PeerState::Up {
-            self.nodes.note_asked(peer);
+            self.nodes.note_digest_sent(peer);
         }
-        if !self.nodes.can_answer(peer) {
-            self.send(peer, Message::Delta { nodes: self.nodes.my_news(), digest: None }, effects);
+        if !self.nodes.knows_my_address(peer) {
+            self.send(peer, self.introduction(), effects);
         }
         self.send(peer, Message::Digest(self.digest(&[peer])), effects);
+    }
+
+    /// This node's own news, from which a peer learns its address.
+    fn introduction(&self) -> Message {
+        Message::Delta { nodes: self.nodes.my_news(), digest: None }
     }
 
     /// Contacts a seed at whose address no known node is. Through it this node may find nodes that know nothing of the
     /// known ones (§4.8.2: seeds prevent logical partitions). If no peer answers, all seeds are worth a try, because
     /// the known addresses may be old.
-    fn ask_a_seed(&self, alone: bool, random: u64, effects: &mut Effects) {
+    fn contact_seed(&self, alone: bool, random: u64, effects: &mut Effects) {
         let is_me = |seed: &str| self.nodes.me().info.peer_addr == seed;
         let is_known = |seed: &str| self.nodes.all().any(|known| known.info.peer_addr == seed);
         let worth_a_try = |seed: &&String| if alone { !is_me(seed) } else { !is_known(seed) };
         let seeds: Vec<&String> = self.seeds.iter().filter(worth_a_try).collect();
         let Some(seed) = pick(&seeds, random) else { return };
         // The seed answers only nodes that it knows. So this node introduces itself first.
-        let told = Message::Delta { nodes: self.nodes.my_news(), digest: None };
-        for message in [told, Message::Digest(self.digest(&[]))] {
+        for message in [self.introduction(), Message::Digest(self.digest(&[]))] {
             effects.push(Effect::Send { to: Target::Address((*seed).clone()), message });
         }
     }
 
-    fn ask_about_suspects(&mut self, answering: &[NodeId], silent: &[NodeId], random: u64, effects: &mut Effects) {
+    /// Asks a few peers that answer whether they reach one suspect.
+    fn probe_suspect(&mut self, answering: &[NodeId], silent: &[NodeId], random: u64, effects: &mut Effects) {
         if answering.is_empty() {
             return;
         }
         let is_suspect = |id: &NodeId| matches!(self.state(*id), PeerState::Suspect | PeerState::Down);
         let suspects: Vec<NodeId> = silent.iter().copied().filter(is_suspect).collect();
-        let Some((target, seq)) = self.probes.ask(&suspects) else { return };
+        let Some((target, seq)) = self.probes.begin_request(&suspects) else { return };
         let first = (random % answering.len() as u64) as usize;
         for helper in answering.iter().cycle().skip(first).take(INDIRECT_PROBES.min(answering.len())) {
             self.send(*helper, Message::PingRequest { target, seq }, effects);
@@ -199,39 +206,27 @@ impl Gossip {
             Message::Digest(digest) => self.on_digest(from, &digest, effects),
             Message::Delta { nodes, digest } => self.on_delta(from, nodes, digest, now, effects),
             Message::Ping { seq } => self.send(from, Message::Ack { seq }, effects),
-            Message::Ack { seq } => {
-                self.heard_from(from, now, effects);
-                if let Some(errand) = self.probes.end_errand(seq, from) {
-                    let reply = Message::PingReply { target: from, seq: errand.asker_seq };
-                    self.send(errand.asker, reply, effects);
-                }
-            }
-            Message::PingRequest { target, seq } => self.run_errand(from, target, seq, effects),
-            Message::PingReply { target, seq } => {
-                self.heard_from(from, now, effects);
-                if self.probes.was_asked(target, seq)
-                    && let Some(known) = self.nodes.other_mut(target)
-                {
-                    known.detector.others_heard(now);
-                }
-            }
-            Message::Buckets(buckets) => self.take_buckets(from, buckets, effects),
+            Message::Ack { seq } => self.on_ack(from, seq, now, effects),
+            Message::PingRequest { target, seq } => self.on_ping_request(from, target, seq, effects),
+            Message::PingReply { target, seq } => self.on_ping_reply(from, target, seq, now, effects),
+            Message::Buckets(buckets) => self.on_buckets(from, buckets, effects),
         }
     }
 
+    /// Answers the first message of an exchange with what the peer lacks, and with this node's digest.
     fn on_digest(&mut self, from: NodeId, digest: &Digest, effects: &mut Effects) {
         self.nodes.note_digest(from, digest);
         let nodes = self.nodes.news_for(digest);
-        // If the peer's digest names all nodes, it hears of everything that is newer here. If not, it has to be told
-        // whether there is more: `others` is set, even if there are none.
-        let known = match digest.others {
-            None => self.whole_digest(),
-            Some(_) => {
-                let known = self.digest(&digest.ids());
-                Digest { others: known.others.or(Some(0)), ..known }
-            }
+        let own_digest = if digest.others.is_none() {
+            self.whole_digest()
+        } else {
+            // The peer's digest leaves nodes out, so the delta may lack news. The peer only checks for that if `others`
+            // is set, so it is set even if this digest leaves no node out.
+            let partial = self.digest(&digest.ids());
+            Digest { others: partial.others.or(Some(0)), ..partial }
         };
-        self.send(from, Message::Delta { nodes, digest: Some(known) }, effects);
+        self.send(from, Message::Delta { nodes, digest: Some(own_digest) }, effects);
+
         self.note_peer_buckets(digest.buckets);
         if !self.are_buckets_agreed && digest.buckets != self.buckets.digest() {
             self.send_buckets(from, effects);
@@ -239,13 +234,17 @@ impl Gossip {
     }
 
     fn on_delta(&mut self, from: NodeId, nodes: Vec<News>, digest: Option<Digest>, now: u64, effects: &mut Effects) {
-        if let Some((address, news)) = self.nodes.memory_of(from, &nodes) {
+        // A peer that has lost its disk publishes versions that seem old. The correction makes it take a newer one. It
+        // goes to the address in the message, because the known address may be outdated.
+        if let Some((address, news)) = self.nodes.correction_for(from, &nodes) {
             let message = Message::Delta { nodes: vec![news], digest: None };
             effects.push(Effect::Send { to: Target::Address(address), message });
         }
         if self.nodes.learn(nodes) {
             effects.push(Effect::MembersChanged);
         }
+
+        // Only a delta with a digest is a response, and expects one.
         let Some(digest) = digest else { return };
         self.heard_from(from, now, effects);
         self.note_peer_buckets(digest.buckets);
@@ -254,30 +253,74 @@ impl Gossip {
             // Something older differs, which is rare. So everything is compared.
             return self.send(from, Message::Digest(self.whole_digest()), effects);
         }
+
         let nodes = self.nodes.news_for(&digest);
-        let lacks = self.nodes.lacks(&digest);
-        if !nodes.is_empty() || !lacks.is_empty() {
-            let asks = || Digest { buckets: self.buckets.digest(), ..self.nodes.digest_naming(&lacks, |_| false) };
-            let digest = (!lacks.is_empty()).then(asks);
-            self.send(from, Message::Delta { nodes, digest }, effects);
+        let outdated = self.nodes.outdated_by(&digest);
+        if !outdated.is_empty() {
+            let request = Digest { buckets: self.buckets.digest(), ..self.nodes.digest_of(&outdated) };
+            self.send(from, Message::Delta { nodes, digest: Some(request) }, effects);
+        } else if !nodes.is_empty() {
+            self.send(from, Message::Delta { nodes, digest: None }, effects);
+        }
+    }
+
+    /// Pings `target` on behalf of a peer that does not reach it.
+    fn on_ping_request(&mut self, requester: NodeId, target: NodeId, requester_seq: u64, effects: &mut Effects) {
+        let are_known = self.nodes.get(requester).is_some() && self.nodes.get(target).is_some();
+        if !are_known || target == requester || target == self.nodes.my_id() {
+            return;
+        }
+        if let Some(seq) = self.probes.begin_relay(requester, requester_seq, target) {
+            self.send(target, Message::Ping { seq }, effects);
+        }
+    }
+
+    fn on_ack(&mut self, from: NodeId, seq: u64, now: u64, effects: &mut Effects) {
+        self.heard_from(from, now, effects);
+        if let Some(relay) = self.probes.end_relay(seq, from) {
+            self.send(relay.requester, Message::PingReply { target: from, seq: relay.requester_seq }, effects);
+        }
+    }
+
+    fn on_ping_reply(&mut self, from: NodeId, target: NodeId, seq: u64, now: u64, effects: &mut Effects) {
+        self.heard_from(from, now, effects);
+        if self.probes.was_requested(target, seq)
+            && let Some(known) = self.nodes.other_mut(target)
+        {
+            known.detector.others_heard(now);
+        }
+    }
+
+    fn on_buckets(&mut self, from: NodeId, buckets: Vec<Bucket>, effects: &mut Effects) {
+        // The peer gets the agreed buckets with the ring configuration.
+        if self.are_buckets_agreed {
+            return;
+        }
+        let mut peer_table = BucketTable::default();
+        peer_table.merge(buckets.iter().cloned());
+        self.has_peer_buckets = true;
+        self.merge_buckets(buckets, effects);
+        // If the peer lacks something, one more message gives both the same table.
+        if peer_table.digest() != self.buckets.digest() {
+            self.send_buckets(from, effects);
         }
     }
 
     fn note_peer_buckets(&mut self, digest: u64) {
-        self.peer_buckets = Some(digest);
-        self.heard_of_buckets = self.heard_of_buckets || digest == self.buckets.digest();
+        self.peer_buckets_digest = Some(digest);
+        self.has_peer_buckets = self.has_peer_buckets || digest == self.buckets.digest();
     }
 
     /// A peer answered, in whatever way. `now` is in microseconds.
     pub fn heard_from(&mut self, id: NodeId, now: u64, effects: &mut Effects) {
-        self.heard_of_anybody |= id != self.nodes.my_id();
+        self.has_reached_a_peer |= id != self.nodes.my_id();
         self.observe(id, effects, |detector| detector.heard(now));
     }
 
     /// A peer could not be reached. `now` is in microseconds (§4.8.3). While this node suspects itself, a refusal says
     /// nothing about the peer: if this node's own network is not up yet, every connection is refused.
     pub fn failed(&mut self, id: NodeId, failure: Failure, now: u64, effects: &mut Effects) {
-        self.since_us.get_or_insert(now);
+        self.started_us.get_or_insert(now);
         if failure == Failure::Refused && self.suspects_itself(now) {
             return;
         }
@@ -294,12 +337,12 @@ impl Gossip {
     /// (with up to eight nodes: each second). But it is sent at once if the node begins to hold hints, or holds none
     /// any more.
     pub fn set_load(&mut self, load: Load, now: u64) {
-        let every_us = self.nodes.all().count() as u64 * 1_000_000 / LOADS_A_SECOND;
-        let said = self.nodes.me().info.load;
-        let hints_turned = (said.hints_held == 0) != (load.hints_held == 0);
-        let due = self.load_said_us.is_none_or(|at| now.saturating_sub(at) >= every_us);
-        if load != said && (due || hints_turned) {
-            self.load_said_us = Some(now);
+        let interval_us = self.nodes.all().count() as u64 * 1_000_000 / LOAD_UPDATES_PER_SECOND;
+        let published = self.nodes.me().info.load;
+        let is_urgent = (published.hints_held == 0) != (load.hints_held == 0);
+        let is_due = self.load_published_us.is_none_or(|last_us| now.saturating_sub(last_us) >= interval_us);
+        if load != published && (is_due || is_urgent) {
+            self.load_published_us = Some(now);
             self.nodes.change_me(|info| info.load = load);
         }
     }
@@ -307,10 +350,9 @@ impl Gossip {
     /// Tells all peers that answer at once, instead of in the next rounds. This is for what must not wait, such as a
     /// new ring or a node that is about to stop.
     pub fn spread_now(&mut self, effects: &mut Effects) {
-        let news = self.nodes.my_news();
         for id in self.nodes.others() {
             if self.state(id) == PeerState::Up {
-                self.send(id, Message::Delta { nodes: news.clone(), digest: None }, effects);
+                self.send(id, self.introduction(), effects);
                 if self.are_buckets_agreed {
                     self.send(id, Message::Digest(self.digest(&[id])), effects);
                 } else {
@@ -334,8 +376,8 @@ impl Gossip {
         self.nodes.all().map(|known| (&known.info, &known.detector))
     }
 
-    /// The nodes that go by a newer version of the ring configuration than this one, and are not known to be silent.
-    /// They need not be in the ring of that version: all its members may have left.
+    /// The nodes that use a newer version of the ring configuration than `version`, and are not known to be silent.
+    /// They need not be in the ring of `version`: all its members may have left.
     pub fn ahead_of(&self, version: u64) -> impl Iterator<Item = NodeId> {
         self.members()
             .filter(move |(info, _)| info.ring_version > version && info.id != self.nodes.my_id())
@@ -343,14 +385,13 @@ impl Gossip {
             .map(|(info, _)| info.id)
     }
 
-    /// A strained node: this one, or a peer that is up. One that is down can't take that back.
+    /// A strained node: this one, or a peer that is up. A peer that is down does not count, because it can't publish
+    /// that its strain is over.
     pub fn strained(&self) -> Option<&NodeInfo> {
-        let mut strained = self.members().filter(|(info, _)| info.is_strained);
-        let up = strained.find(|(info, detector)| info.id == self.nodes.my_id() || detector.state() == PeerState::Up);
-        up.map(|(info, _)| info)
+        self.members().map(|(info, _)| info).find(|info| info.is_strained && self.state(info.id) == PeerState::Up)
     }
 
-    /// The nodes to which this one needs links while it goes by a version of the ring configuration: its members, those
+    /// The nodes to which this one needs links while it uses a version of the ring configuration: its members, those
     /// that join, and those that are ahead. A node may come twice.
     pub fn peers_for(&self, version: u64, config: &RingConfig) -> impl Iterator<Item = NodeId> {
         let joining = config.change().into_iter().flat_map(|change| &change.members);
@@ -362,34 +403,36 @@ impl Gossip {
         self.nodes.get(id).map(|known| &known.info)
     }
 
-    /// Whether a peer that answers goes by a newer ring configuration than this node.
+    /// Whether a peer that answers uses a newer ring configuration than this node.
     pub fn is_behind(&self) -> bool {
         self.ahead_of(self.nodes.me().info.ring_version).next().is_some()
     }
 
-    /// Whether the next change founds a new cluster. `ring` is the one that this node goes by.
+    /// Whether the next change founds a new cluster. `ring` is the one that this node uses.
     pub fn founding(&self, ring: &Ring) -> Founding {
         let me = &self.nodes.me().info;
         if me.ring_version > 1 || !me.has_new_disk || self.buckets.entries().next().is_some() {
             return Founding::Over;
         }
-        let known = ring.members().iter().filter_map(|member| self.info(member.id));
-        let heard = Vec::from_iter(known.filter(|info| info.incarnation != 0));
-        if heard.iter().any(|info| !info.has_new_disk) {
+
+        // A member that is known only from the configuration has no incarnation yet.
+        let members = ring.members().iter().filter_map(|member| self.info(member.id));
+        let published: Vec<&NodeInfo> = members.filter(|info| info.incarnation != 0).collect();
+        if published.iter().any(|info| !info.has_new_disk) {
             Founding::Over
-        } else if 2 * heard.len() > ring.members().len() {
+        } else if 2 * published.len() > ring.members().len() {
             Founding::Due
         } else {
             Founding::Unknown
         }
     }
 
-    /// Goes by the buckets of a ring configuration that this node has adopted, if that has them.
+    /// Takes over the buckets of a ring configuration that this node has adopted, if that has them.
     pub fn adopt_buckets(&mut self, config: &RingConfig, effects: &mut Effects) {
         self.are_buckets_agreed = config.buckets().is_some();
         if let Some(agreed) = config.buckets().filter(|agreed| **agreed != self.buckets) {
             self.buckets = agreed.clone();
-            self.heard_of_buckets |= self.peer_buckets == Some(agreed.digest());
+            self.has_peer_buckets |= self.peer_buckets_digest == Some(agreed.digest());
             effects.push(Effect::BucketsChanged);
         }
     }
@@ -419,18 +462,20 @@ impl Gossip {
     /// Whether a bucket that is not in the table does not exist. Until a peer says which buckets it has, what this
     /// node's disk had may be old, or nothing at all.
     pub fn knows_buckets(&self) -> bool {
-        let me = &self.nodes.me().info.peer_addr;
-        self.heard_of_buckets || (self.nodes.others().is_empty() && self.seeds.iter().all(|seed| seed == me))
+        let my_address = &self.nodes.me().info.peer_addr;
+        let is_only_node = || self.nodes.others().is_empty() && self.seeds.iter().all(|seed| seed == my_address);
+        self.has_peer_buckets || is_only_node()
     }
 
     /// Whether no peer has answered since this node started, and that was not long ago. Then the cause may be this
     /// node's own network, which is not up yet. This ends after some time, because the node may really be the only one
     /// left. `now` is in microseconds.
     pub fn suspects_itself(&self, now: u64) -> bool {
-        let for_us = now.saturating_sub(self.since_us.unwrap_or(now));
-        !self.heard_of_anybody && for_us < self.settings.down_after_us.min(SELF_SUSPICION_MAX_US)
+        let running_us = now.saturating_sub(self.started_us.unwrap_or(now));
+        !self.has_reached_a_peer && running_us < self.settings.down_after_us.min(SELF_SUSPICION_MAX_US)
     }
 
+    /// Applies an observation to a peer's detector, and reports a change of its state.
     fn observe(&mut self, id: NodeId, effects: &mut Effects, change: impl FnOnce(&mut Detector)) {
         let Some(known) = self.nodes.other_mut(id) else { return };
         let from = known.detector.state();
@@ -452,37 +497,12 @@ impl Gossip {
         self.send(to, Message::Buckets(self.buckets.entries().cloned().collect()), effects);
     }
 
-    fn digest(&self, asked: &[NodeId]) -> Digest {
-        Digest { buckets: self.buckets.digest(), ..self.nodes.digest(asked) }
+    fn digest(&self, required: &[NodeId]) -> Digest {
+        Digest { buckets: self.buckets.digest(), ..self.nodes.digest(required) }
     }
 
     fn whole_digest(&self) -> Digest {
         Digest { buckets: self.buckets.digest(), ..self.nodes.whole_digest() }
-    }
-
-    fn run_errand(&mut self, asker: NodeId, target: NodeId, asker_seq: u64, effects: &mut Effects) {
-        let makes_sense = self.nodes.get(asker).is_some() && self.nodes.other_mut(target).is_some();
-        if !makes_sense || asker == target {
-            return;
-        }
-        if let Some(seq) = self.probes.take_errand(asker, asker_seq, target) {
-            self.send(target, Message::Ping { seq }, effects);
-        }
-    }
-
-    fn take_buckets(&mut self, from: NodeId, buckets: Vec<Bucket>, effects: &mut Effects) {
-        // The peer gets the agreed buckets with the ring configuration.
-        if self.are_buckets_agreed {
-            return;
-        }
-        let mut theirs = BucketTable::default();
-        theirs.merge(buckets.iter().cloned());
-        self.heard_of_buckets = true;
-        self.merge_buckets(buckets, effects);
-        // The peer lacks something. After one more message both have the same table.
-        if theirs.digest() != self.buckets.digest() {
-            self.send_buckets(from, effects);
-        }
     }
 }
 

@@ -26,7 +26,7 @@ pub enum Disk {
     Failing,
 }
 
-/// A node's load, in round statistics, because every change is news for all nodes.
+/// A node's load. The figures are rounded, because every change is news for all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Load {
     /// Live keys.
@@ -66,7 +66,7 @@ pub struct NodeInfo {
     pub disk: Disk,
     /// Its load.
     pub load: Load,
-    /// The epoch of the ring that it goes by (§4.8.1).
+    /// The epoch of the ring that it uses (§4.8.1).
     pub ring_epoch: u64,
     /// Its version of the ring's register. If two nodes have different versions, one of them has news for the other.
     pub ring_version: u64,
@@ -98,7 +98,7 @@ pub struct NodeInfo {
 /// disk that grows with each start. So what a restarted node says is newer than everything it said before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Version {
-    /// The start number, counted from 1. It is higher if an earlier incarnation had to be outdone.
+    /// The node's starts, counted from 1. It is higher if peers remembered a higher one of an earlier incarnation.
     pub boot: u64,
     /// The number of the change since that start. It begins at the incarnation, not at 1. A lost disk loses its
     /// counter, and two incarnations of one node must not give the same number to two things.

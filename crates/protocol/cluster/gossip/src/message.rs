@@ -10,9 +10,9 @@ use crate::member::{NodeInfo, Version};
 pub struct Digest {
     /// Known nodes, and how new the sender's knowledge of each is.
     pub entries: Vec<(NodeId, Version)>,
-    /// Names what the sender knows of all nodes that are not in `entries`; None: it knows no others.
+    /// The fingerprint of what the sender knows of all nodes that are not in `entries`. `None` if it knows no others.
     pub others: Option<u64>,
-    /// Names the sender's bucket table: [`crate::BucketTable::digest`].
+    /// The digest of the sender's bucket table: [`crate::BucketTable::digest`].
     pub buckets: u64,
 }
 
@@ -34,24 +34,24 @@ pub enum Message {
         /// None in the last message of an exchange, and in news that was not asked for.
         digest: Option<Digest>,
     },
-    /// Are you there?
+    /// Asks for an [`Ack`](Message::Ack).
     Ping {
-        /// Tells the response from others.
+        /// Matches the response with this request.
         seq: u64,
     },
-    /// Yes.
+    /// Answers a [`Ping`](Message::Ping).
     Ack {
         /// The number of the ping.
         seq: u64,
     },
-    /// I get no response from `target`. Do you? (One bad link is not a dead node, §4.8.3.)
+    /// Asks the receiver to ping a node that does not answer the sender. One bad link is not a dead node (§4.8.3).
     PingRequest {
         /// The node to ping.
         target: NodeId,
-        /// Tells the response from others.
+        /// Matches the response with this request.
         seq: u64,
     },
-    /// `target` answers me. This is sent only if it does.
+    /// Answers a [`PingRequest`](Message::PingRequest). The sender sends it only if `target` has answered.
     PingReply {
         /// The node that answered.
         target: NodeId,

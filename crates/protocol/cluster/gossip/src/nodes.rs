@@ -13,7 +13,7 @@ use crate::{
     message::Digest,
 };
 
-/// So many digests or their responses may simply have been lost.
+/// A peer may leave this many digests in a row unanswered before this node introduces itself again. Messages get lost.
 const UNANSWERED_MAX: u8 = 3;
 
 /// How many nodes a digest names. In a cluster with no more nodes it names all.
@@ -26,21 +26,29 @@ const NODES_MAX: usize = 1 << 16;
 /// The news that is sent about a node.
 pub(crate) type News = (NodeInfo, Version);
 
+/// What this node knows about one node.
 pub(crate) struct Known {
     pub info: NodeInfo,
     pub version: Version,
     pub detector: Detector,
     /// How new the peer's knowledge of this node is, from the peer's last digest.
-    sees: Version,
+    my_version_seen: Version,
     /// The digests in a row that the peer has not answered, though it was up.
     unanswered: u8,
-    /// Greater if this was learnt later. 0 if the node is known from the configuration alone.
-    learnt: u64,
+    /// The value of [`Nodes::changes`] when `info` last changed. 0 if the node is known from the configuration alone.
+    changed_at: u64,
 }
 
 impl Known {
-    fn new(info: NodeInfo, version: Version, learnt: u64) -> Self {
-        Self { info, version, detector: Detector::default(), sees: Version::default(), unanswered: 0, learnt }
+    fn new(info: NodeInfo, version: Version, changed_at: u64) -> Self {
+        Self {
+            info,
+            version,
+            detector: Detector::default(),
+            my_version_seen: Version::default(),
+            unanswered: 0,
+            changed_at,
+        }
     }
 
     /// The fingerprint of what is known. What comes from the configuration alone does not count.
@@ -48,11 +56,11 @@ impl Known {
         if self.version == Version::default() {
             return 0;
         }
-        let mut known = Fingerprint::default();
-        known.eat(&self.info.id.0.to_be_bytes());
-        known.eat(&self.version.boot.to_be_bytes());
-        known.eat(&self.version.number.to_be_bytes());
-        known.summand()
+        let mut fingerprint = Fingerprint::default();
+        fingerprint.update(&self.info.id.0.to_be_bytes());
+        fingerprint.update(&self.version.boot.to_be_bytes());
+        fingerprint.update(&self.version.number.to_be_bytes());
+        fingerprint.finish_mixed()
     }
 
     fn news(&self) -> News {
@@ -60,26 +68,27 @@ impl Known {
     }
 }
 
+/// All nodes that this node knows, including itself.
 pub(crate) struct Nodes {
     me: NodeId,
     all: BTreeMap<NodeId, Known>,
     /// The version since which this node is at its present address. A peer that knows only an older version may look
     /// for it at a wrong one.
-    settled: Version,
+    address_version: Version,
     /// The last node in the last delta that had no room for all news.
-    last_told: NodeId,
-    /// How often something was learnt.
-    learnt: u64,
+    delta_cursor: NodeId,
+    /// A logical clock, which counts the changes of any node's information.
+    changes: u64,
 }
 
 impl Nodes {
     pub fn new(me: NodeInfo, boot: u64, known: Vec<NodeInfo>) -> Self {
         let id = me.id;
-        let unheard = known.into_iter().map(|info| (info.id, Known::new(info, Version::default(), 0)));
-        let mut all: BTreeMap<_, _> = unheard.collect();
+        let configured = known.into_iter().map(|info| (info.id, Known::new(info, Version::default(), 0)));
+        let mut all: BTreeMap<_, _> = configured.collect();
         let version = Version::first(boot, me.incarnation);
         all.insert(id, Known::new(me, version, 1));
-        Self { me: id, all, settled: version, last_told: NodeId::default(), learnt: 1 }
+        Self { me: id, all, address_version: version, delta_cursor: NodeId::default(), changes: 1 }
     }
 
     pub fn my_id(&self) -> NodeId {
@@ -119,11 +128,12 @@ impl Nodes {
         if me.info == before {
             return;
         }
-        self.learnt += 1;
+
+        self.changes += 1;
         me.version = me.version.next();
-        me.learnt = self.learnt;
+        me.changed_at = self.changes;
         if me.info.peer_addr != before.peer_addr {
-            self.settled = me.version;
+            self.address_version = me.version;
         }
     }
 
@@ -133,24 +143,29 @@ impl Nodes {
         Digest { entries, ..Digest::default() }
     }
 
-    /// What was learnt last, what is known of `asked`, and the fingerprint of all others.
-    pub fn digest(&self, asked: &[NodeId]) -> Digest {
+    /// Names the nodes with the latest news and the `required` ones, and has the fingerprint of all others.
+    pub fn digest(&self, required: &[NodeId]) -> Digest {
         if self.all.len() <= DIGEST_NODES {
             return self.whole_digest();
         }
-        let mut latest: Vec<u64> = self.all.values().map(|known| known.learnt).collect();
-        let (_, since, _) = latest.select_nth_unstable_by(DIGEST_NODES - 1, |one, other| other.cmp(one));
-        let since = (*since).max(1);
-        self.digest_naming(asked, |known| known.learnt >= since)
+        let mut change_times: Vec<u64> = self.all.values().map(|known| known.changed_at).collect();
+        let (_, cutoff, _) = change_times.select_nth_unstable_by(DIGEST_NODES - 1, |one, other| other.cmp(one));
+        // Nodes from the configuration all have the time 0, and would make the digest too long.
+        let cutoff = (*cutoff).max(1);
+        self.partial_digest(required, |known| known.changed_at >= cutoff)
     }
 
-    /// What is known of `ids` and of the nodes that `more` picks, and the fingerprint of all others.
-    pub fn digest_naming(&self, ids: &[NodeId], more: impl Fn(&Known) -> bool) -> Digest {
+    /// Names exactly these nodes, and has the fingerprint of all others.
+    pub fn digest_of(&self, ids: &[NodeId]) -> Digest {
+        self.partial_digest(ids, |_| false)
+    }
+
+    fn partial_digest(&self, ids: &[NodeId], is_recent: impl Fn(&Known) -> bool) -> Digest {
         let ids: BTreeSet<_> = ids.iter().collect();
         let mut entries = Vec::new();
         let mut others = 0_u64;
         for (id, known) in &self.all {
-            if ids.contains(id) || more(known) {
+            if ids.contains(id) || is_recent(known) {
                 entries.push((*id, known.version));
             } else {
                 others = others.wrapping_add(known.fingerprint());
@@ -162,15 +177,17 @@ impl Nodes {
     /// Whether this node and the sender of a digest know different things about the nodes that the digest does not
     /// name.
     pub fn differs_in_others(&self, digest: &Digest) -> bool {
-        digest.others.is_some() && self.digest_naming(&digest.ids(), |_| false).others != digest.others
+        digest.others.is_some() && self.digest_of(&digest.ids()).others != digest.others
     }
 
-    /// The nodes about which the sender of a digest has newer information. The sender left it out, because its peer's
-    /// digest did not name all nodes.
-    pub fn lacks(&self, digest: &Digest) -> Vec<NodeId> {
-        let known = |id| self.get(id).map_or(Version::default(), |known| known.version);
-        let newer = digest.entries.iter().filter(|(id, version)| *version > known(*id)).map(|(id, _)| *id);
-        if digest.others.is_some() { newer.collect() } else { Vec::new() }
+    /// The nodes about which the sender of a response has newer information that it has not sent.
+    pub fn outdated_by(&self, digest: &Digest) -> Vec<NodeId> {
+        // A whole digest answers a whole digest, so the sender knew what this node lacks.
+        if digest.others.is_none() {
+            return Vec::new();
+        }
+        let version_here = |id| self.get(id).map_or(Version::default(), |known| known.version);
+        digest.entries.iter().filter(|(id, version)| *version > version_here(*id)).map(|(id, _)| *id).collect()
     }
 
     /// Notes how new a peer's knowledge of this node is, which its digest shows.
@@ -179,14 +196,15 @@ impl Nodes {
         let Some(peer) = self.other_mut(from) else { return };
         peer.unanswered = 0;
         match digest.entries.iter().find(|(id, _)| *id == me) {
-            Some((_, version)) => peer.sees = *version,
-            None if digest.others.is_none() => peer.sees = Version::default(),
+            Some((_, version)) => peer.my_version_seen = *version,
+            // The digest names all nodes that the peer knows, and this node is none of them.
+            None if digest.others.is_none() => peer.my_version_seen = Version::default(),
             None => {}
         }
     }
 
     /// This node sends a digest to a peer that is up.
-    pub fn note_asked(&mut self, peer: NodeId) {
+    pub fn note_digest_sent(&mut self, peer: NodeId) {
         if let Some(peer) = self.other_mut(peer) {
             peer.unanswered = peer.unanswered.saturating_add(1);
         }
@@ -195,72 +213,77 @@ impl Nodes {
     /// Whether a peer has shown that it knows this node's address. Until then its responses may go astray, so this node
     /// has to introduce itself before it asks. A peer that is up and answers no digest may have restarted, and
     /// forgotten the address.
-    pub fn can_answer(&self, peer: NodeId) -> bool {
-        self.get(peer).is_some_and(|peer| peer.sees >= self.settled && peer.unanswered <= UNANSWERED_MAX)
+    pub fn knows_my_address(&self, peer: NodeId) -> bool {
+        self.get(peer)
+            .is_some_and(|peer| peer.my_version_seen >= self.address_version && peer.unanswered <= UNANSWERED_MAX)
     }
 
     /// The news that this node has for the sender of a digest, as far as the digest tells. What comes from the
     /// configuration alone is no news. If there is more than one delta holds, the next delta continues where this one
     /// ended. Otherwise the last nodes would never be sent while the first ones keep changing.
     pub fn news_for(&mut self, digest: &Digest) -> Vec<News> {
-        let theirs: BTreeMap<_, _> = digest.entries.iter().copied().collect();
-        let unheard = digest.others.is_none().then(Version::default);
-        let newer = |id: &NodeId, known: &Known| {
-            theirs.get(id).copied().or(unheard).is_some_and(|theirs| known.version > theirs)
+        let peer_versions: BTreeMap<_, _> = digest.entries.iter().copied().collect();
+        let is_news = |known: &&Known| match peer_versions.get(&known.info.id) {
+            Some(peer_version) => known.version > *peer_version,
+            // Only a whole digest shows that the peer does not know a node.
+            None => digest.others.is_none() && known.version > Version::default(),
         };
-        let after = self.all.range((Bound::Excluded(self.last_told), Bound::Unbounded));
-        let turned = after.chain(self.all.range(..=self.last_told));
-        let mut news: Vec<_> = turned.filter(|(id, known)| newer(id, known)).take(DELTA_NODES_MAX + 1).collect();
-        let all_told = news.len() <= DELTA_NODES_MAX;
-        news.truncate(DELTA_NODES_MAX);
-        let last = news.last().map(|(id, _)| **id).filter(|_| !all_told);
-        let news = news.into_iter().map(|(_, known)| known.news()).collect();
-        self.last_told = last.unwrap_or(self.last_told);
+
+        let after_cursor = self.all.range((Bound::Excluded(self.delta_cursor), Bound::Unbounded));
+        let up_to_cursor = self.all.range(..=self.delta_cursor);
+        let mut candidates = after_cursor.chain(up_to_cursor).map(|(_, known)| known).filter(is_news);
+        let news: Vec<News> = candidates.by_ref().take(DELTA_NODES_MAX).map(Known::news).collect();
+        if candidates.next().is_some()
+            && let Some((last, _)) = news.last()
+        {
+            self.delta_cursor = last.id;
+        }
         news
     }
 
     /// Takes in news. Returns whether any of it was new.
     pub fn learn(&mut self, nodes: Vec<News>) -> bool {
-        let before = self.learnt;
+        let changes_before = self.changes;
         for (info, version) in nodes {
             if info.id == self.me {
-                self.outdo(&info, version);
-                continue;
-            }
-            let room = self.all.len() < NODES_MAX;
-            let learnt = self.learnt + 1;
-            match self.all.get_mut(&info.id) {
-                Some(known) if known.version >= version => continue,
-                Some(known) => (known.info, known.version, known.learnt) = (info, version, learnt),
-                None if room && version > Version::default() => {
-                    self.all.insert(info.id, Known::new(info, version, learnt));
+                self.supersede(&info, version);
+            } else if let Some(known) = self.all.get_mut(&info.id) {
+                if version > known.version {
+                    self.changes += 1;
+                    known.info = info;
+                    known.version = version;
+                    known.changed_at = self.changes;
                 }
-                None => continue,
+            } else if version > Version::default() && self.all.len() < NODES_MAX {
+                self.changes += 1;
+                self.all.insert(info.id, Known::new(info, version, self.changes));
             }
-            self.learnt = learnt;
         }
-        self.learnt > before
+        self.changes > changes_before
     }
 
     /// If a node says something about itself that is older than what is remembered here, returns the newer information
-    /// and the address that the node gives. The node has to be told.
-    pub fn memory_of(&self, from: NodeId, nodes: &[News]) -> Option<(String, News)> {
-        let (said, version) = nodes.iter().find(|(info, _)| info.id == from && info.id != self.me)?;
+    /// and the address that the node gives. The caller sends it there.
+    pub fn correction_for(&self, from: NodeId, nodes: &[News]) -> Option<(String, News)> {
+        let (claimed, version) = nodes.iter().find(|(info, _)| info.id == from && info.id != self.me)?;
         let known = self.get(from)?;
-        let newer = known.version > *version || (known.version == *version && known.info != *said);
-        (newer && !said.peer_addr.is_empty()).then(|| (said.peer_addr.clone(), known.news()))
+        let is_outdated = known.version > *version || (known.version == *version && known.info != *claimed);
+        if !is_outdated || claimed.peer_addr.is_empty() {
+            return None;
+        }
+        Some((claimed.peer_addr.clone(), known.news()))
     }
 
     /// Other nodes know something newer about this node than it does, or something different with the same version.
     /// That comes from an earlier incarnation, whose counter this disk has lost. So this node takes a version that is
     /// newer still.
-    fn outdo(&mut self, info: &NodeInfo, version: Version) {
+    fn supersede(&mut self, info: &NodeInfo, version: Version) {
         let me = self.all.get_mut(&self.me).expect("a node knows itself");
         if version > me.version || (version == me.version && *info != me.info) {
-            self.learnt += 1;
+            self.changes += 1;
             me.version = me.version.beyond(version);
-            me.learnt = self.learnt;
-            self.settled = me.version;
+            me.changed_at = self.changes;
+            self.address_version = me.version;
         }
     }
 }

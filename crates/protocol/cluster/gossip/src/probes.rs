@@ -6,62 +6,68 @@ use std::collections::BTreeMap;
 use dynamo_ring::NodeId;
 
 /// The most pings under way for other nodes. Further ones are refused, and the asking node asks again.
-const ERRANDS_MAX: usize = 64;
+const RELAYS_MAX: usize = 64;
 
 /// A ping on behalf of another node.
-pub(crate) struct Errand {
-    pub asker: NodeId,
-    pub asker_seq: u64,
+pub(crate) struct Relay {
+    pub requester: NodeId,
+    pub requester_seq: u64,
     target: NodeId,
 }
 
-/// The requests that this node asked, and those that it is answering. Each is remembered until the second tick after
-/// it began. So a response has a whole round to arrive, however late in a round the request was sent.
+/// The probes that this node has requested, and those that it relays. Each is remembered until the second tick after it
+/// began. So a response has a whole round to arrive, however late in a round the request was sent.
 #[derive(Default)]
 pub(crate) struct Probes {
-    errands: BTreeMap<u64, Errand>,
+    /// By the number of this node's ping.
+    relays: BTreeMap<u64, Relay>,
+    /// By the number of the request: its target.
     requests: BTreeMap<u64, NodeId>,
+    /// The last number that was given to a ping or a request.
     seq: u64,
     /// The first number that was given since the last tick.
-    fresh: u64,
-    last_asked: NodeId,
+    first_seq_of_round: u64,
+    last_suspect: NodeId,
 }
 
 impl Probes {
+    /// Forgets the probes that began before the last tick.
     pub fn on_tick(&mut self) {
-        self.errands = self.errands.split_off(&self.fresh);
-        self.requests = self.requests.split_off(&self.fresh);
-        self.fresh = self.seq + 1;
+        self.relays = self.relays.split_off(&self.first_seq_of_round);
+        self.requests = self.requests.split_off(&self.first_seq_of_round);
+        self.first_seq_of_round = self.seq + 1;
     }
 
-    /// The next suspect in turn, and the request's number. One request a round is enough, because it only informs
-    /// people.
-    pub fn ask(&mut self, suspects: &[NodeId]) -> Option<(NodeId, u64)> {
-        let next = suspects.iter().find(|id| **id > self.last_asked).or(suspects.first());
-        self.last_asked = *next?;
+    /// Picks the next suspect round-robin, and returns it with the request's number. One request a round is enough,
+    /// because the result only informs people.
+    pub fn begin_request(&mut self, suspects: &[NodeId]) -> Option<(NodeId, u64)> {
+        let next = suspects.iter().find(|id| **id > self.last_suspect).or(suspects.first());
+        self.last_suspect = *next?;
         self.seq += 1;
-        self.requests.insert(self.seq, self.last_asked);
-        Some((self.last_asked, self.seq))
+        self.requests.insert(self.seq, self.last_suspect);
+        Some((self.last_suspect, self.seq))
     }
 
-    /// Whether this answers a request that was asked lately.
-    pub fn was_asked(&self, target: NodeId, seq: u64) -> bool {
+    /// Whether this node has lately sent this request.
+    pub fn was_requested(&self, target: NodeId, seq: u64) -> bool {
         self.requests.get(&seq) == Some(&target)
     }
 
-    /// Accepts an errand, and returns the number of its ping.
-    pub fn take_errand(&mut self, asker: NodeId, asker_seq: u64, target: NodeId) -> Option<u64> {
-        if self.errands.len() >= ERRANDS_MAX {
+    /// Begins a ping on behalf of `requester`, and returns its number. `None` if too many are under way.
+    pub fn begin_relay(&mut self, requester: NodeId, requester_seq: u64, target: NodeId) -> Option<u64> {
+        if self.relays.len() >= RELAYS_MAX {
             return None;
         }
         self.seq += 1;
-        self.errands.insert(self.seq, Errand { asker, asker_seq, target });
+        self.relays.insert(self.seq, Relay { requester, requester_seq, target });
         Some(self.seq)
     }
 
-    /// The errand that a response completes.
-    pub fn end_errand(&mut self, seq: u64, from: NodeId) -> Option<Errand> {
-        self.errands.get(&seq).filter(|errand| errand.target == from)?;
-        self.errands.remove(&seq)
+    /// Removes the relay that an ack completes.
+    pub fn end_relay(&mut self, seq: u64, from: NodeId) -> Option<Relay> {
+        if self.relays.get(&seq)?.target != from {
+            return None;
+        }
+        self.relays.remove(&seq)
     }
 }

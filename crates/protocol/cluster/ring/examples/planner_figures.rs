@@ -36,7 +36,9 @@ impl Cluster {
         let partitions = PartitionCount::try_from(count.min(8192) as u32).expect("a power of two");
         let even = chance.below(3) == 0;
         let mut cluster = Self { chance, zones, even, next: 0, members: vec![], n, partitions };
-        (0..nodes).for_each(|_| cluster.join());
+        for _ in 0..nodes {
+            cluster.join();
+        }
         cluster
     }
 
@@ -123,7 +125,9 @@ fn main() {
         for step in 0..30 {
             let before = cluster.kind();
             let changes = if cluster.chance.below(4) == 0 { 1 + cluster.chance.below(4) } else { 1 };
-            (0..changes).for_each(|_| cluster.change());
+            for _ in 0..changes {
+                cluster.change();
+            }
             let after = cluster.kind();
             let start = Instant::now();
             let plan = planner::plan(&ring, &cluster.members).expect("members that make a ring");
@@ -151,7 +155,9 @@ fn main() {
         "", "plans", "moved / least", "more skips", "off / N", "seconds"
     );
     println!("{:43}{}", "", " |     50%     95%     all".repeat(4));
-    kinds.into_iter().for_each(|(kind, figures)| figures.print(&kind));
+    for (kind, figures) in kinds {
+        figures.print(&kind);
+    }
 }
 
 /// How long the largest clusters take.

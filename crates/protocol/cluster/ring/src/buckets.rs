@@ -1,7 +1,7 @@
 //! The table of buckets, which is a part of the [ring configuration](crate::ring_config).
 //!
-//! Releases before 0.6.0 have stored a table on each node, and spread it by gossip. Such tables merge: if two have a
-//! bucket of the same name, the same one wins on every node.
+//! Releases before 0.6.0 store a table on each node, and spread it by gossip. Such tables merge: if two have a bucket
+//! of the same name, the same one wins on every node.
 //!
 //! The table also remembers deleted buckets, so that an older table can't bring them back. A bucket that is created
 //! again gets a higher generation, and its keys are stored apart from those of the earlier ones.
@@ -39,14 +39,26 @@ impl BucketMode {
 pub enum BucketState {
     /// Clients can use the bucket.
     Live,
-    /// Its keys are being deleted. It still takes its name and its place.
+    /// Its keys are being deleted. Its name is still taken, and it still counts towards [`BUCKETS_MAX`].
     Deleting,
     /// It is gone. The number is above its generation, and above the numbers of earlier deletions.
     Deleted(u64),
 }
 
-/// A bucket's rank. If two buckets have the same name, the lower rank wins.
-type Rank = (Reverse<(u64, u64, BucketState)>, (u64, NodeId), BucketMode, Option<u8>, Option<u8>, bool);
+/// Decides between two entries of the same name: the lower rank wins. Fields are compared from first to last.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    // The entry that is further in the name's history wins.
+    deletion: Reverse<u64>,
+    generation: Reverse<u64>,
+    state: Reverse<BucketState>,
+    created: (u64, NodeId),
+    // The settings only break ties, so that every node picks the same entry.
+    mode: BucketMode,
+    r: Option<u8>,
+    w: Option<u8>,
+    strict: bool,
+}
 
 /// A bucket's settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,12 +96,20 @@ impl Bucket {
 
     /// Whether it is live, and the first bucket of its name.
     pub fn is_plain(&self) -> bool {
-        (self.generation, self.state) == (0, BucketState::Live)
+        self.generation == 0 && self.state == BucketState::Live
     }
 
     fn rank(&self) -> Rank {
-        let progress = (self.deletion().unwrap_or(0), self.generation, self.state);
-        (Reverse(progress), self.created, self.mode, self.r, self.w, self.strict)
+        Rank {
+            deletion: Reverse(self.deletion().unwrap_or(0)),
+            generation: Reverse(self.generation),
+            state: Reverse(self.state),
+            created: self.created,
+            mode: self.mode,
+            r: self.r,
+            w: self.w,
+            strict: self.strict,
+        }
     }
 }
 
@@ -114,7 +134,7 @@ pub const BUCKETS_MAX: usize = 1024;
 const MERGED_MAX: usize = 2 * BUCKETS_MAX;
 /// For how many names the table remembers the last deletion. It forgets the oldest first.
 pub const DELETIONS_MAX: usize = 4 * BUCKETS_MAX;
-/// The first generation of new names rises in such steps.
+/// Once the table forgets deletions, the first generation of an unknown name is a multiple of this.
 const GENERATION_STEP: u64 = 1024;
 
 /// All buckets that a node knows.
@@ -170,18 +190,21 @@ impl BucketTable {
 
     /// Marks this generation of a bucket as being deleted, if it is live. Returns whether anything changed.
     pub fn begin_deletion(&mut self, name: &str, generation: u64) -> bool {
-        self.advance(name, (generation, BucketState::Live), BucketState::Deleting)
+        self.transition(name, generation, BucketState::Live, BucketState::Deleting)
     }
 
-    /// Frees the name and the place of this generation, if it is being deleted. Returns whether anything changed.
+    /// Marks this generation as deleted, which frees its name, if it is being deleted. Returns whether anything
+    /// changed.
     pub fn finish_deletion(&mut self, name: &str, generation: u64) -> bool {
-        let number = self.deleted.values().filter_map(Bucket::deletion).fold(generation, u64::max).saturating_add(1);
-        self.advance(name, (generation, BucketState::Deleting), BucketState::Deleted(number))
+        // The number is above the generation and above all earlier numbers. `next_generation` relies on that.
+        let highest = self.deleted.values().filter_map(Bucket::deletion).fold(generation, u64::max);
+        self.transition(name, generation, BucketState::Deleting, BucketState::Deleted(highest.saturating_add(1)))
     }
 
-    fn advance(&mut self, name: &str, from: (u64, BucketState), state: BucketState) -> bool {
-        let known = self.get(name).filter(|known| (known.generation, known.state) == from).cloned();
-        self.merge(known.map(|known| Bucket { state, ..known }))
+    fn transition(&mut self, name: &str, generation: u64, from: BucketState, to: BucketState) -> bool {
+        let bucket = self.get(name).filter(|bucket| bucket.generation == generation && bucket.state == from);
+        let changed = bucket.map(|bucket| Bucket { state: to, ..bucket.clone() });
+        self.merge(changed)
     }
 
     /// Merges another node's entries into this table. Returns whether anything changed. Commutative, associative and
@@ -194,6 +217,8 @@ impl BucketTable {
                 entries.insert(other.name.clone(), other);
             }
         }
+
+        // A deletion removes its own generation and all earlier ones.
         let deleted = &self.deleted;
         self.buckets.retain(|name, bucket| deleted.get(name).is_none_or(|last| last.generation < bucket.generation));
         keep_lowest_ranks(&mut self.buckets, MERGED_MAX);
@@ -203,33 +228,36 @@ impl BucketTable {
 
     /// The table's digest: equal tables have equal digests.
     pub fn digest(&self) -> u64 {
-        let mut table = Fingerprint::default();
-        let mut eat = |bytes: &[u8]| table.eat(bytes);
+        let encode_quorum = |quorum: Option<u8>| [u8::from(quorum.is_some()), quorum.unwrap_or(0)];
+        let mut digest = Fingerprint::default();
         for bucket in self.entries() {
-            eat(&(bucket.name.len() as u64).to_be_bytes());
-            eat(bucket.name.as_bytes());
-            let quorum = |value: Option<u8>| [u8::from(value.is_some()), value.unwrap_or(0)];
-            eat(&[bucket.mode as u8, u8::from(bucket.strict)]);
-            eat(&quorum(bucket.r));
-            eat(&quorum(bucket.w));
-            eat(&bucket.created.0.to_be_bytes());
-            eat(&bucket.created.1.0.to_be_bytes());
+            let (created_ms, creator) = bucket.created;
+            digest.update(&(bucket.name.len() as u64).to_be_bytes());
+            digest.update(bucket.name.as_bytes());
+            digest.update(&[bucket.mode as u8, u8::from(bucket.strict)]);
+            digest.update(&encode_quorum(bucket.r));
+            digest.update(&encode_quorum(bucket.w));
+            digest.update(&created_ms.to_be_bytes());
+            digest.update(&creator.0.to_be_bytes());
             if !bucket.is_plain() {
-                eat(&[1 + u8::from(bucket.state == BucketState::Deleting)]);
-                eat(&bucket.generation.to_be_bytes());
-                bucket.deletion().iter().for_each(|number| eat(&number.to_be_bytes()));
+                digest.update(&[1 + u8::from(bucket.state == BucketState::Deleting)]);
+                digest.update(&bucket.generation.to_be_bytes());
+                if let Some(number) = bucket.deletion() {
+                    digest.update(&number.to_be_bytes());
+                }
             }
         }
-        table.name()
+        digest.finish()
     }
 }
 
-/// The choice must not depend on the order in which entries came, or two tables would never be the same.
-fn keep_lowest_ranks(entries: &mut BTreeMap<String, Bucket>, most: usize) {
-    if entries.len() > most {
+/// Drops all but `limit` entries. The choice must not depend on the order in which the entries arrived, or two tables
+/// would never become equal.
+fn keep_lowest_ranks(entries: &mut BTreeMap<String, Bucket>, limit: usize) {
+    if entries.len() > limit {
         let mut ranked: Vec<Bucket> = std::mem::take(entries).into_values().collect();
         ranked.sort_by(|one, other| (one.rank(), &one.name).cmp(&(other.rank(), &other.name)));
-        ranked.truncate(most);
+        ranked.truncate(limit);
         *entries = ranked.into_iter().map(|bucket| (bucket.name.clone(), bucket)).collect();
     }
 }

@@ -1,8 +1,8 @@
 //! The encoding of a ring, for the disk, clients and peers.
 //!
-//! `format u8 | epoch u64 | Q u32 | N u8 | members u16 | (id 16, weight u32, name, zone)* | owners u16 * Q | check 8`.
-//! Numbers are big-endian, and names have a length byte. The check is the first half of the MD5 of everything before
-//! it. Decoding accepts only a ring that passes [`Ring::check`], and never panics.
+//! `format u8 | epoch u64 | Q u32 | N u8 | members u16 | (id 16, weight u32, name, zone)* | owners u16 * Q | checksum`.
+//! Numbers are big-endian, and names have a length byte. The checksum is the first 8 bytes of the MD5 of everything
+//! before it. Decoding accepts only a ring that passes [`Ring::check`], and never panics.
 
 use dynamo_byte_reader::{Reader, Unreadable};
 use md5::{Digest, Md5};
@@ -16,7 +16,7 @@ use crate::{
 
 /// The format of a ring that is written, and the newest that is read. It is the first byte.
 pub const FORMAT: u8 = 1;
-pub(crate) const CHECK: usize = 8;
+pub(crate) const CHECKSUM_BYTES: usize = 8;
 
 impl Ring {
     /// The ring as bytes, for the disk and for clients, which then find coordinators themselves (§6.4). It takes two
@@ -27,13 +27,13 @@ impl Ring {
         out.extend_from_slice(&self.partitions().get().to_be_bytes());
         out.push(self.n());
         out.extend_from_slice(&(self.members().len() as u16).to_be_bytes());
-        self.members().iter().for_each(|member| put_member(&mut out, member));
+        for member in self.members() {
+            put_member(&mut out, member);
+        }
         for owner in self.owners() {
             out.extend_from_slice(&owner.to_be_bytes());
         }
-        let check = check(&out);
-        out.extend_from_slice(&check);
-        out
+        with_checksum(out)
     }
 
     /// Reads a ring. Never panics, whatever the bytes.
@@ -58,20 +58,21 @@ impl Ring {
     pub fn decode(bytes: &[u8]) -> Result<Ring, RingError> {
         match bytes.first() {
             Some(&found) if found > FORMAT => return Err(RingError::NewerFormat { found, known: FORMAT }),
-            Some(&FORMAT) if bytes.len() > CHECK => {}
+            Some(&FORMAT) if bytes.len() > CHECKSUM_BYTES => {}
             Some(&FORMAT) | None => return Err(RingError::Malformed("too short")),
             Some(_) => return Err(RingError::Malformed("of no format")),
         }
-        let (body, sum) = bytes.split_at(bytes.len() - CHECK);
-        if check(body) != sum {
+        let (body, stored_checksum) = bytes.split_at(bytes.len() - CHECKSUM_BYTES);
+        if checksum(body) != stored_checksum {
             return Err(RingError::Malformed("its check does not fit"));
         }
+
         let mut input = Reader::<RingError>::new(&body[1..]);
         let epoch = input.u64()?;
         let partitions = PartitionCount::try_from(input.u32()?)?;
         let [n] = input.array()?;
-        let count = input.u16()?;
-        let members = (0..count).map(|_| member(&mut input)).collect::<Result<Vec<_>, _>>()?;
+        let member_count = input.u16()?;
+        let members = (0..member_count).map(|_| read_member(&mut input)).collect::<Result<Vec<_>, _>>()?;
         let owners = (0..partitions.get()).map(|_| input.u16()).collect::<Result<Vec<_>, _>>()?;
         input.end()?;
         Ring::from_parts(epoch, partitions, n, members, owners)
@@ -87,20 +88,29 @@ pub(crate) fn put_member(out: &mut Vec<u8>, Member { id, name, zone, weight }: &
     }
 }
 
-pub(crate) fn check(body: &[u8]) -> [u8; CHECK] {
+pub(crate) fn checksum(body: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let digest: [u8; 16] = Md5::digest(body).into();
-    digest[..CHECK].try_into().expect("half of it")
+    digest[..CHECKSUM_BYTES].try_into().expect("the checksum is shorter than the digest")
 }
 
-pub(crate) fn member<E: From<Unreadable>>(input: &mut Reader<'_, E>) -> Result<Member, E> {
+pub(crate) fn with_checksum(mut body: Vec<u8>) -> Vec<u8> {
+    let checksum = checksum(&body);
+    body.extend_from_slice(&checksum);
+    body
+}
+
+pub(crate) fn read_member<E: From<Unreadable>>(input: &mut Reader<'_, E>) -> Result<Member, E> {
     let id = NodeId(input.u128()?);
     let weight = input.u32()?;
-    let mut text = || {
-        let length = input.u8()?;
-        let text = String::from_utf8(input.take(length.into())?.to_vec());
-        text.map_err(|_| E::from(Unreadable::NotCanonical("a name that is no text")))
-    };
-    Ok(Member { id, weight, name: text()?, zone: text()? })
+    let name = read_name(input)?;
+    let zone = read_name(input)?;
+    Ok(Member { id, name, zone, weight })
+}
+
+fn read_name<E: From<Unreadable>>(input: &mut Reader<'_, E>) -> Result<String, E> {
+    let length = input.u8()?;
+    let bytes = input.take(length.into())?;
+    String::from_utf8(bytes.to_vec()).map_err(|_| E::from(Unreadable::NotCanonical("a name that is no text")))
 }
 
 impl From<Unreadable> for RingError {

@@ -25,8 +25,9 @@ impl NodeId {
         hash.update(cluster);
         hash.update(name);
         let bits = u128::from_be_bytes(hash.finalize().into());
-        let versioned = bits & !(0xf << 76) | 3 << 76;
-        NodeId(versioned & !(0b11 << 62) | 0b10 << 62)
+        // A UUID has its version in four bits and its variant in two.
+        let with_version = (bits & !(0xf << 76)) | (3 << 76);
+        NodeId((with_version & !(0b11 << 62)) | (0b10 << 62))
     }
 }
 
@@ -65,13 +66,11 @@ impl FromStr for NodeId {
     /// # Errors
     /// The text is not such a UUID.
     fn from_str(text: &str) -> Result<Self, NodeIdError> {
-        let hyphens = [8, 13, 18, 23];
-        let placed = text.len() == 36
-            && text
-                .bytes()
-                .enumerate()
-                .all(|(at, byte)| if hyphens.contains(&at) { byte == b'-' } else { byte.is_ascii_hexdigit() });
-        if !placed {
+        const HYPHEN_OFFSETS: [usize; 4] = [8, 13, 18, 23];
+        let is_valid = |(offset, byte): (usize, u8)| {
+            if HYPHEN_OFFSETS.contains(&offset) { byte == b'-' } else { byte.is_ascii_hexdigit() }
+        };
+        if text.len() != 36 || !text.bytes().enumerate().all(is_valid) {
             return Err(NodeIdError);
         }
         u128::from_str_radix(&text.replace('-', ""), 16).map(NodeId).map_err(|_| NodeIdError)

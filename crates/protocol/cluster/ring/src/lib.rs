@@ -3,8 +3,7 @@
 //! - [`Position`] and [`Partition`] say where a key is on the ring.
 //! - [`Ring`] holds the owners of all tokens at one epoch, with every preference list computed.
 //! - [`planner`] assigns tokens to nodes.
-//! - [`register`] is how the members agree on the ring, and [`ring_config`] is the ring configuration on which they
-//!   vote.
+//! - [`register`] is how the members agree on the ring, and [`ring_config`] is the value on which they vote.
 //! - [`buckets`] is the table of buckets in that configuration.
 //! - [`NodeId`] names nodes, and [`ClusterId`] tells clusters of one name apart.
 //!
@@ -27,11 +26,11 @@
 //! let partition = ring.partitions().partition_of(Position::of(b"cart/17"));
 //! let replicas = ring.preference_list(partition);
 //! assert_eq!(replicas.len(), 3);
-//! let mut zones: Vec<&str> = replicas.iter().map(|id| &*ring.member(*id).expect("a home is a member").zone).collect();
+//! let mut zones: Vec<&str> = replicas.iter().map(|id| &*ring.member(*id).expect("a member").zone).collect();
 //! zones.sort();
 //! assert_eq!(zones, ["a", "b", "c"]);
 //! // The fourth node stands in when a replica is down (§4.6).
-//! assert_eq!(ring.walk(partition).skip(ring.homes()).count(), 1);
+//! assert_eq!(ring.walk(partition).skip(ring.replicas()).count(), 1);
 //! # Ok::<(), dynamo_ring::RingError>(())
 //! ```
 

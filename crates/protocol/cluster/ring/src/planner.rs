@@ -22,15 +22,15 @@
 //!    One change in several thousand needs four tokens instead of two.
 //!
 //! # Limits
-//! A zone can own at most every N-th token without causing skips. These are its possible *places*. With fewer zones
-//! than N, its places are those of its nodes. The more of its places the largest zone fills, the more the goals
-//! conflict.
+//! A zone can own at most every N-th token without causing skips. That is its *capacity*. With fewer zones than N, its
+//! capacity is that of its nodes together. The fuller the largest zone is, the more the goals conflict.
+//! - All goals are met with exactly N zones, and also if the largest zone uses less than a third of its capacity. To
 //! - All goals are met with exactly N zones, and also if the largest zone fills less than a third of its places. To
 //!   move less, a change may leave a few more walks that skip (at most 4·N have been seen).
 //! - Above a third, vacant tokens may not fit the nodes that need them. Then either other tokens move too, at twice the
 //!   cost, or walks skip. The planner prefers fair shares first, then staying near the 10 %, then fewer skips. Two or
 //!   three in a hundred random changes exceed the 10 %, and they seldom move half as much again.
-//! - A zone that fills all its places is in every preference list, so each token that it gains or loses shifts all
+//! - A zone at its full capacity is in every preference list, so each token that it gains or loses shifts all
 //!   other zones. In one of 250 changes of such rings, a node was up to 4.2·N replicas off its share, until later
 //!   changes corrected it. This was not seen in a first ring with four tokens for each node.
 //! - If a change brings the number of zones to N, avoiding skips would need a whole new layout. The planner does not
@@ -42,19 +42,19 @@
 //! 2. Tokens go from nodes with too many to nodes with too few, so that the tokens of one zone stay N apart
 //!    (`transfer`, `token_moves`).
 //! 3. Walks that skip leave some nodes with more or fewer than N replicas for each token. The planner brings these
-//!    nodes within bounds one by one (`polish`).
+//!    nodes within bounds one by one (`local_search`).
 
 mod board;
 mod change;
 mod deal;
 mod fair;
-mod first;
-mod forced;
-mod least;
+mod first_ring;
+mod forced_skips;
 mod lists;
+mod local_search;
+mod minimum_moves;
 mod placement;
 mod plan;
-mod polish;
 mod report;
 mod shape;
 mod steps;
@@ -74,11 +74,11 @@ use crate::{
     walk,
 };
 use board::Board;
-use change::Change;
-use fair::Fair;
-use placement::{Measure, Placement};
+use change::MemberChange;
+use fair::FairShares;
+use placement::{Cost, Measure, Placement};
 use shape::{Shape, VACANT};
-use targets::Before;
+use targets::Holdings;
 
 /// How many replicas a plan may move when it repairs walks that skip, in tenths of the minimum.
 const BUDGET_TENTHS: usize = 11;
@@ -94,16 +94,20 @@ const BUDGET_TENTHS: usize = 11;
 /// [`Ring::bootstrap`]: crate::Ring::bootstrap
 pub fn assign(members: &[Member], partitions: PartitionCount, n: u8) -> Vec<u16> {
     let shape = Shape::new(members, partitions, n);
-    let fair = Fair::of(&shape);
-    let none = vec![0; shape.nodes()];
-    let held = vec![0; shape.nodes()];
-    let before = Before { held: &held, owned: &none, left: &none[..shape.zones.len()], vacant: shape.tokens };
-    let tokens: Vec<usize> =
-        targets::targets(&shape, &fair, &before).into_iter().map(|tokens| tokens as usize).collect();
+    let fair = FairShares::of(&shape);
+    let holdings = Holdings {
+        replicas: &vec![0; shape.nodes()],
+        tokens: &vec![0; shape.nodes()],
+        vacated: &vec![0; shape.zones.len()],
+        vacant: shape.tokens,
+    };
+    let targets = targets::targets(&shape, &fair, &holdings);
+    let token_counts: Vec<usize> = targets.into_iter().map(|tokens| tokens as usize).collect();
+
     let measure = Measure { before: &[], fair: &fair.nodes, tolerance: f64::from(n) };
-    let mut placement = Placement::new(&shape, first::first(&shape, &tokens), measure);
-    polish::balance(&mut placement);
-    polish::mend(&mut placement, usize::MAX);
+    let mut placement = Placement::new(&shape, first_ring::deal_tokens(&shape, &token_counts), measure);
+    local_search::balance(&mut placement);
+    local_search::repair_skips(&mut placement, usize::MAX);
     placement.owners().to_vec()
 }
 
@@ -122,89 +126,98 @@ pub fn plan(current: &Ring, wanted: &[Member]) -> Result<Plan, RingError> {
     check_names(&members)?;
     members.retain(|member| member.weight > 0);
     check_members(current.n(), current.partitions(), &members)?;
-    let change = Change::new(current, &members);
-    let leaving = current.members().iter().zip(&change.same).filter(|(_, same)| **same == VACANT);
-    for (gone, _) in leaving {
-        if members.iter().any(|member| member.name == gone.name) {
-            return Err(RingError::DuplicateName(gone.name.clone()));
+
+    let change = MemberChange::new(current, &members);
+    for (member, new_index) in current.members().iter().zip(&change.new_index) {
+        if *new_index == VACANT && members.iter().any(|other| other.name == member.name) {
+            return Err(RingError::DuplicateName(member.name.clone()));
         }
     }
-    let (owners, least) = moved(current, &members, &change);
-    Ok(Plan::new(current, members, owners, least))
+
+    let shape = Shape::new(&members, current.partitions(), current.n());
+    let fair = FairShares::of(&shape);
+    let minimum = minimum_moves::minimum_moves(current, &members, &change, &shape, &fair);
+    let owners = reassign(current, &members, &change, &shape, &fair, minimum);
+    Ok(Plan::new(current, members, owners, minimum))
 }
 
-/// Returns the new owner of each token, and the minimum number of replicas that have to move.
-fn moved(current: &Ring, members: &[Member], change: &Change) -> (Vec<u16>, usize) {
-    let shape = Shape::new(members, current.partitions(), current.n());
-    let fair = Fair::of(&shape);
-    let mut held = vec![0; shape.nodes()];
-    let mut kept = vec![0; shape.nodes()];
-    for ((held_before, same), stays) in change::held(current).into_iter().zip(&change.same).zip(&change.stays) {
-        for (held, to) in [(&mut held, same), (&mut kept, stays)] {
-            if *to != VACANT {
-                held[usize::from(*to)] = held_before as i64;
-            }
-        }
-    }
-    let was = Shape::new(current.members(), current.partitions(), current.n());
-    let as_before = (was.rounds, was.extra, was.zoned, was.zones.len())
-        == (shape.rounds, shape.extra, shape.zoned, shape.zones.len())
-        && change.keeps_zones(current, members);
-    let least = least::least(&shape, &fair, &held, as_before);
-    let budget = least * BUDGET_TENTHS / 10;
+/// Returns the new owner of each token. It tries up to four placements, and keeps the best. `minimum` is the number of
+/// replicas that have to move.
+fn reassign(
+    current: &Ring,
+    members: &[Member],
+    change: &MemberChange,
+    shape: &Shape,
+    fair: &FairShares,
+    minimum: usize,
+) -> Vec<u16> {
+    let budget = minimum * BUDGET_TENTHS / 10;
+    let acceptable = budget + usize::from(current.n());
+    // Lower is better: fair shares come first, then the replicas that move beyond what is acceptable, then skips.
+    let rank = |cost: Cost| (!cost.is_fair(), cost.gained.max(acceptable), cost.skips);
 
     let before = change.replicas(current);
     let measure = Measure { before: &before, fair: &fair.nodes, tolerance: f64::from(current.n()) };
-    let board = board(current, members, change, &shape, &fair, &kept);
-    let most = budget + usize::from(current.n());
-    let rank = |placement: &Placement| (!placement.cost.fair(), placement.cost.gained.max(most), placement.cost.skips);
-    let mut best = transferred(&shape, board.clone(), measure, budget);
+    let board = starting_board(current, members, change, shape, fair);
+    let mut best = place_tokens(board.clone(), measure, budget);
+
     // If that moves too much, tries again with a limit on the tokens that move only to make room for others. The limit
     // is first the spare 10 %, and then zero, which lets walks skip instead.
-    for spare in [(budget - least) / shape.replicas, 0] {
-        if best.cost.gained <= most {
+    for extra_moves_left in [(budget - minimum) / shape.replicas, 0] {
+        if best.cost.gained <= acceptable {
             break;
         }
-        let other = transferred(&shape, Board { spare, ..board.clone() }, measure, budget);
-        if rank(&other) < rank(&best) {
-            best = other;
+        let candidate = place_tokens(Board { extra_moves_left, ..board.clone() }, measure, budget);
+        if rank(candidate.cost) < rank(best.cost) {
+            best = candidate;
         }
     }
-    if best.cost.skips > 0 || !best.cost.fair() {
+
+    if best.cost.skips > 0 || !best.cost.is_fair() {
         // With few nodes, each of which holds nearly everything, a newly dealt ring may move hardly more.
-        let anew = Placement::new(&shape, assign(members, current.partitions(), current.n()), measure);
-        if anew.cost.gained <= budget.max(best.cost.gained) && rank(&anew) < rank(&best) {
-            best = anew;
+        let redealt = Placement::new(shape, assign(members, current.partitions(), current.n()), measure);
+        if redealt.cost.gained <= budget.max(best.cost.gained) && rank(redealt.cost) < rank(best.cost) {
+            best = redealt;
         }
     }
-    (best.owners().to_vec(), least)
+    best.owners().to_vec()
 }
 
-/// The ring once every node has the tokens that it is due.
-fn transferred<'a>(shape: &'a Shape, mut board: Board<'a>, measure: Measure<'a>, budget: usize) -> Placement<'a> {
+/// Gives every node the tokens that it is due, and improves the result by local search.
+fn place_tokens<'a>(mut board: Board<'a>, measure: Measure<'a>, budget: usize) -> Placement<'a> {
     transfer::transfer(&mut board);
-    let mut placement = Placement::new(shape, board.owners, measure);
-    polish::balance(&mut placement);
-    polish::mend(&mut placement, budget);
+    let mut placement = Placement::new(board.shape, board.owners, measure);
+    local_search::balance(&mut placement);
+    local_search::repair_skips(&mut placement, budget);
     placement
 }
 
-/// The starting board: nodes that stay keep their tokens, and each node has a number of tokens to gain or lose.
-fn board<'a>(
+/// Nodes that stay in their zone keep their tokens, and each node gets a number of tokens to gain or lose.
+fn starting_board<'a>(
     current: &Ring,
     members: &[Member],
-    change: &Change,
+    change: &MemberChange,
     shape: &'a Shape,
-    fair: &Fair,
-    held: &[i64],
+    fair: &FairShares,
 ) -> Board<'a> {
     let owners = change.owners(current);
-    let mut owned = vec![0; shape.nodes()];
-    owners.iter().filter(|owner| **owner != VACANT).for_each(|owner| owned[usize::from(*owner)] += 1);
-    let vacant = owners.iter().filter(|owner| **owner == VACANT).count();
-    let left = change.left(current, members, shape);
-    let need = targets::targets(shape, fair, &Before { held, owned: &owned, left: &left, vacant });
-    Board::new(shape, owners, need, usize::MAX)
+    let mut tokens = vec![0; shape.nodes()];
+    let mut vacant = 0;
+    for &owner in &owners {
+        if owner == VACANT {
+            vacant += 1;
+        } else {
+            tokens[usize::from(owner)] += 1;
+        }
+    }
+
+    let holdings = Holdings {
+        replicas: &change::replicas_by_new_index(current, &change.new_index_in_zone, shape.nodes()),
+        tokens: &tokens,
+        vacated: &change.vacated_tokens(current, members, shape),
+        vacant,
+    };
+    Board::new(shape, owners, targets::targets(shape, fair, &holdings))
 }
 
 /// By member: the fair share of a ring's replicas.
@@ -219,12 +232,12 @@ fn board<'a>(
 ///
 /// The other nodes share the remaining replicas by weight.
 pub fn fair_shares(members: &[Member], partitions: PartitionCount, n: u8) -> Vec<f64> {
-    Fair::of(&Shape::new(members, partitions, n)).nodes
+    FairShares::of(&Shape::new(members, partitions, n)).nodes
 }
 
 /// How many partitions of a ring have a walk that skips a token before it has found all replicas.
 pub fn skips(ring: &Ring) -> usize {
     let zones = walk::zones(ring.members());
-    let lists = lists::Lists::new(&zones, ring.replicas(), ring.owners().to_vec(), false);
+    let lists = lists::Lists::new(&zones, ring.replicas(), ring.owners().to_vec(), lists::Counted::Owners);
     (0..ring.owners().len()).filter(|partition| lists.skips(*partition)).count()
 }

@@ -68,6 +68,7 @@ impl Ring {
         Ring::from_parts(1, partitions, n, members, owners)
     }
 
+    /// Checks the parts, and computes all walks. `members` are sorted by id, and `owners` are indices of them.
     pub(crate) fn from_parts(
         epoch: u64,
         partitions: PartitionCount,
@@ -76,10 +77,12 @@ impl Ring {
         owners: Vec<u16>,
     ) -> Result<Ring, RingError> {
         check_members(n, partitions, &members)?;
-        if owners.len() != partitions.get() as usize || owners.iter().any(|owner| usize::from(*owner) >= members.len())
-        {
+        let are_members = owners.iter().all(|owner| usize::from(*owner) < members.len());
+        if owners.len() != partitions.get() as usize || !are_members {
             return Err(RingError::Malformed("tokens without an owner"));
         }
+
+        // A member without a token is in no walk.
         let owning: BTreeSet<u16> = owners.iter().copied().collect();
         let width = owning.len().min(usize::from(n) + walk::FALLBACKS);
         let walks = walk::walks(&owners, &members, width);
@@ -95,9 +98,11 @@ impl Ring {
     pub fn next_epoch(&self, mut members: Vec<Member>, owner: impl Fn(Partition) -> NodeId) -> Result<Ring, RingError> {
         let epoch = self.epoch.checked_add(1).ok_or(RingError::Malformed("the last epoch"))?;
         members.sort_by_key(|member| member.id);
-        let index = |partition| members.binary_search_by_key(&owner(partition), |member| member.id);
-        let owners = self.partitions.iter().map(|partition| index(partition).map(|index| index as u16));
-        let owners = owners.collect::<Result<_, _>>().map_err(|_| RingError::Malformed("tokens without an owner"))?;
+        let mut owners = Vec::with_capacity(self.owners.len());
+        for partition in self.partitions.iter() {
+            let index = members.binary_search_by_key(&owner(partition), |member| member.id);
+            owners.push(index.map_err(|_| RingError::Malformed("tokens without an owner"))? as u16);
+        }
         Ring::from_parts(epoch, self.partitions, self.n, members, owners)
     }
 
@@ -133,6 +138,7 @@ impl Ring {
 
     /// The owner of a partition's token. It is the first replica, and coordinates the partition's writes while it is up
     /// (§4.5).
+    ///
     /// # Panics
     /// As [`Ring::walk_ids`].
     pub fn owner(&self, partition: Partition) -> &Member {
@@ -150,8 +156,8 @@ impl Ring {
     /// # Panics
     /// If the ring does not have this partition, because the caller took it from another ring.
     pub fn walk_ids(&self, partition: Partition) -> &[u16] {
-        let at = usize::from(partition.0) * self.width;
-        &self.walks[at..at + self.width]
+        let start = usize::from(partition.0) * self.width;
+        &self.walks[start..start + self.width]
     }
 
     /// The walk of a partition (§4.3, 4.6): its [`replicas`](Ring::replicas) in order of preference, then the fallbacks
@@ -191,17 +197,17 @@ impl Ring {
     /// # Errors
     /// [`RingError::Spread`], with the first partition for which it does not hold.
     pub fn check(&self) -> Result<(), RingError> {
+        let zone_of = |index: &u16| self.members[usize::from(*index)].zone.as_str();
         let owning: BTreeSet<u16> = self.owners.iter().copied().collect();
-        let zones: BTreeSet<&str> =
-            owning.iter().map(|index| self.members[usize::from(*index)].zone.as_str()).collect();
+        let owning_zones: BTreeSet<&str> = owning.iter().map(zone_of).collect();
+        let nodes_expected = owning.len().min(usize::from(self.n));
+        let zones_expected = owning_zones.len().min(usize::from(self.n));
+
         for partition in self.partitions.iter() {
             let replicas = &self.walk_ids(partition)[..self.replicas()];
-            let distinct: BTreeSet<u16> = replicas.iter().copied().collect();
-            let spread: BTreeSet<&str> =
-                replicas.iter().map(|index| self.members[usize::from(*index)].zone.as_str()).collect();
-            if distinct.len() != owning.len().min(usize::from(self.n))
-                || spread.len() != zones.len().min(usize::from(self.n))
-            {
+            let nodes: BTreeSet<u16> = replicas.iter().copied().collect();
+            let zones: BTreeSet<&str> = replicas.iter().map(zone_of).collect();
+            if nodes.len() != nodes_expected || zones.len() != zones_expected {
                 return Err(RingError::Spread { partition: partition.0 });
             }
         }
@@ -225,6 +231,7 @@ impl std::fmt::Debug for Ring {
     }
 }
 
+/// Checks that these members, which are sorted by id, can form a ring.
 pub(crate) fn check_members(n: u8, partitions: PartitionCount, members: &[Member]) -> Result<(), RingError> {
     if !(1..=REPLICAS_MAX).contains(&n) {
         return Err(RingError::Replicas(n));

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ring::Member;
 
 /// How many fallbacks are kept for each partition after its N replicas (§4.6). If more nodes of one walk are down at
-/// once, the replicas that are up have to do.
+/// once, a request uses only the nodes that are up.
 pub const FALLBACKS: usize = 8;
 
 /// By member: the number of its zone. Zones are numbered in the order of their names.
@@ -28,13 +28,13 @@ pub fn zones(members: &[Member]) -> Vec<u16> {
 /// computed counter-clockwise. The order in which a walk meets the nodes is that of the next partition, with the owner
 /// of its own token moved to the front.
 pub fn walks(owners: &[u16], members: &[Member], length: usize) -> Vec<u16> {
-    let mut met = in_order_of_first_token(owners);
-    let zones = Zones::of(&met, members, length);
+    let mut clockwise = in_order_of_first_token(owners);
+    let zones = Zones::new(&clockwise, members, length);
     let mut walks = vec![0; owners.len() * length];
     for (owner, walk) in owners.iter().zip(walks.chunks_exact_mut(length)).rev() {
-        let at = met.iter().position(|node| node == owner).expect("every owner is met");
-        met[..=at].rotate_right(1);
-        zones.spread(&met, walk);
+        let index = clockwise.iter().position(|node| node == owner).expect("every owner is met");
+        clockwise[..=index].rotate_right(1);
+        zones.spread(&clockwise, walk);
     }
     walks
 }
@@ -44,31 +44,35 @@ fn in_order_of_first_token(owners: &[u16]) -> Vec<u16> {
     owners.iter().copied().filter(|owner| seen.insert(*owner)).collect()
 }
 
+/// What a walk needs to know about the zones.
 struct Zones {
     /// By index of a member: the number of its zone.
-    of: Vec<usize>,
+    zone_of: Vec<usize>,
     /// By round: how many zones have a node left for it.
     in_round: Vec<usize>,
 }
 
 impl Zones {
-    fn of(owning: &[u16], members: &[Member], rounds: usize) -> Self {
-        let of: Vec<usize> = zones(members).into_iter().map(usize::from).collect();
-        let mut nodes = vec![0; of.iter().max().map_or(0, |last| last + 1)];
-        owning.iter().for_each(|node| nodes[of[usize::from(*node)]] += 1);
-        let in_round = (0..rounds).map(|round| nodes.iter().filter(|nodes| **nodes > round).count()).collect();
-        Self { of, in_round }
+    /// Counts only the `owning` nodes, which have a token.
+    fn new(owning: &[u16], members: &[Member], rounds: usize) -> Self {
+        let zone_of: Vec<usize> = zones(members).into_iter().map(usize::from).collect();
+        let mut zone_sizes = vec![0; zone_of.iter().max().map_or(0, |last| last + 1)];
+        for node in owning {
+            zone_sizes[zone_of[usize::from(*node)]] += 1;
+        }
+        let in_round = (0..rounds).map(|round| zone_sizes.iter().filter(|size| **size > round).count()).collect();
+        Self { zone_of, in_round }
     }
 
-    /// Fills the walk with nodes, which `met` has in the order in which the walk meets them. Each round takes one node
-    /// of each zone that has any left. Only then do zones come again.
-    fn spread(&self, met: &[u16], walk: &mut [u16]) {
-        let zone = |node: u16| self.of[usize::from(node)];
+    /// Fills the walk from `clockwise`, which has the nodes in the order in which the walk meets them. Each round takes
+    /// one node of each zone that has any left. Only then do zones come again.
+    fn spread(&self, clockwise: &[u16], walk: &mut [u16]) {
+        let zone = |node: u16| self.zone_of[usize::from(node)];
         let mut filled = 0;
         for in_round in &self.in_round {
             let begin = filled;
             let end = walk.len().min(filled + in_round);
-            for node in met {
+            for node in clockwise {
                 if filled == end {
                     break;
                 }

@@ -20,8 +20,8 @@ fn alone() -> Gossip {
 
 fn news(nodes: std::ops::Range<usize>, number: u64) -> Message {
     let version = Version { boot: 1, number };
-    let said = |node| (NodeInfo { ring_epoch: number, ..info(node) }, version);
-    Message::Delta { nodes: nodes.map(said).collect(), digest: None }
+    let news_of = |node| (NodeInfo { ring_epoch: number, ..info(node) }, version);
+    Message::Delta { nodes: nodes.map(news_of).collect(), digest: None }
 }
 
 fn tell(gossip: &mut Gossip, message: Message) -> Effects {
@@ -36,19 +36,19 @@ fn exchange(asker: &mut Gossip, asked: &mut Gossip) -> Vec<usize> {
     asker.on_tick(1, 0, &mut effects);
     let asks = effects.into_iter().filter_map(message_of).find(|message| matches!(message, Message::Digest(_)));
     let mut sizes = Vec::new();
-    let mut said = vec![asks.expect("a tick asks")];
-    for turn in 0.. {
-        let (from, to) = if turn % 2 == 0 { (id(0), &mut *asked) } else { (id(1), &mut *asker) };
+    let mut in_flight = vec![asks.expect("a tick asks")];
+    for step in 0.. {
+        let (from, to) = if step % 2 == 0 { (id(0), &mut *asked) } else { (id(1), &mut *asker) };
         let mut effects = Effects::new();
-        for message in said.drain(..) {
+        for message in in_flight.drain(..) {
             sizes.extend(size(&message));
             to.on_message(from, message, 1, &mut effects);
         }
-        said.extend(effects.into_iter().filter_map(message_of));
-        if said.is_empty() {
+        in_flight.extend(effects.into_iter().filter_map(message_of));
+        if in_flight.is_empty() {
             break;
         }
-        assert!(turn < 8, "they go on for ever: {said:?}");
+        assert!(step < 8, "they go on for ever: {in_flight:?}");
     }
     sizes
 }
@@ -87,8 +87,8 @@ fn nodes_that_change_all_the_time_do_not_starve_the_others() {
         asked.on_message(id(0), news(1_000..1_900, round), 1, &mut Effects::new());
         exchange(&mut asker, &mut asked);
     }
-    let told = (1_000..1_900).filter(|node| asker.info(id(*node)).is_some()).count();
-    assert_eq!(told, 900, "four deltas hold them all, if none holds one twice");
+    let learnt = (1_000..1_900).filter(|node| asker.info(id(*node)).is_some()).count();
+    assert_eq!(learnt, 900, "four deltas hold them all, if none holds one twice");
 }
 
 proptest! {
@@ -98,15 +98,17 @@ proptest! {
     #[long]
     #[test]
     fn whatever_two_nodes_know_of_hundreds_of_others_they_soon_know_the_same(
-        told in prop::collection::vec((any::<bool>(), 1_000..2_000_usize, 1..600_usize, 1..4_u64), 1..8),
+        deltas in prop::collection::vec((any::<bool>(), 1_000..2_000_usize, 1..600_usize, 1..4_u64), 1..8),
     ) {
         let (mut asker, mut asked) = pair();
-        for (which, first, count, number) in told {
+        for (which, first, count, number) in deltas {
             let (from, to) = if which { (id(1), &mut asker) } else { (id(0), &mut asked) };
             to.on_message(from, news(first..first + count, number), 1, &mut Effects::new());
         }
         // Deltas of 256 nodes each.
-        (0..12).for_each(|_| drop(exchange(&mut asker, &mut asked)));
+        for _ in 0..12 {
+            exchange(&mut asker, &mut asked);
+        }
         let infos = |gossip: &Gossip| gossip.members().map(|(info, _)| info.clone()).collect::<Vec<_>>();
         prop_assert_eq!(infos(&asker), infos(&asked));
         prop_assert_eq!(exchange(&mut asker, &mut asked), [0], "and then there is no more to tell");
@@ -114,7 +116,7 @@ proptest! {
 }
 
 #[test]
-fn no_more_errands_are_run_at_once_than_a_few_and_they_end_unanswered() {
+fn no_more_pings_are_relayed_at_once_than_a_few_and_they_end_unanswered() {
     let mut gossip = alone();
     for round in 0..5 {
         let request = |seq| Message::PingRequest { target: id(2), seq };
@@ -184,7 +186,7 @@ fn a_message_from_itself_is_not_answered() {
 enum Input {
     Message(NodeId, Message),
     Tick(u64),
-    Heard(NodeId),
+    Answered(NodeId),
     Failed(NodeId, Failure),
     SetSelf(u64),
     Spread,
@@ -209,8 +211,8 @@ fn any_digest() -> impl Strategy<Value = Digest> {
 }
 
 fn any_message() -> impl Strategy<Value = Message> {
-    let said = (any_id(), "[a-c]?", any_version());
-    let said = said.prop_map(|(id, peer_addr, version)| (NodeInfo { id, peer_addr, ..info(0) }, version));
+    let news = (any_id(), "[a-c]?", any_version());
+    let news = news.prop_map(|(id, peer_addr, version)| (NodeInfo { id, peer_addr, ..info(0) }, version));
     let bucket =
         ("[a-c]", any_number(), any_id(), prop::option::of(any::<u8>())).prop_map(|(name, ms, node, r)| Bucket {
             name,
@@ -222,7 +224,7 @@ fn any_message() -> impl Strategy<Value = Message> {
             generation: 0,
             state: BucketState::Live,
         });
-    let nodes = prop::collection::vec(said, 0..6);
+    let nodes = prop::collection::vec(news, 0..6);
     prop_oneof![
         any_digest().prop_map(Message::Digest),
         (nodes, prop::option::of(any_digest())).prop_map(|(nodes, digest)| Message::Delta { nodes, digest }),
@@ -238,7 +240,7 @@ fn any_input() -> impl Strategy<Value = Input> {
     prop_oneof![
         12 => (any_id(), any_message()).prop_map(|(from, message)| Input::Message(from, message)),
         3 => any::<u64>().prop_map(Input::Tick),
-        1 => any_id().prop_map(Input::Heard),
+        1 => any_id().prop_map(Input::Answered),
         1 => (any_id(), prop::sample::select(vec![Failure::Refused, Failure::Timeout]))
             .prop_map(|(id, failure)| Input::Failed(id, failure)),
         1 => any_number().prop_map(Input::SetSelf),
@@ -250,7 +252,7 @@ fn step(gossip: &mut Gossip, input: Input, now: u64, effects: &mut Effects) {
     match input {
         Input::Message(from, message) => gossip.on_message(from, message, now, effects),
         Input::Tick(random) => gossip.on_tick(now, random, effects),
-        Input::Heard(id) => gossip.heard_from(id, now, effects),
+        Input::Answered(id) => gossip.heard_from(id, now, effects),
         Input::Failed(id, failure) => gossip.failed(id, failure, now, effects),
         Input::SetSelf(keys) => gossip.set_self(|info| info.load.keys = keys),
         Input::Spread => gossip.spread_now(effects),

@@ -255,12 +255,14 @@ fn a_node_knows_that_there_is_no_other_bucket_once_a_peer_has_said_so_and_alone_
         &mut effects,
     );
     assert!(!old.knows_buckets());
-    let told = effects.drain(..).filter_map(|effect| match effect {
+    let sent = effects.drain(..).filter_map(|effect| match effect {
         Effect::Send { message: message @ Message::Buckets(_), .. } => Some(message),
         _ => None,
     });
-    let told: Vec<Message> = told.collect();
-    told.into_iter().for_each(|message| emptied.on_message(id(0), message, 2, &mut effects));
+    let sent: Vec<Message> = sent.collect();
+    for message in sent {
+        emptied.on_message(id(0), message, 2, &mut effects);
+    }
     assert!(emptied.knows_buckets() && emptied.buckets().get("carts").is_some());
     let same = Digest { buckets: emptied.buckets().digest(), ..Digest::default() };
     old.on_message(id(1), Message::Digest(same), 3, &mut effects);

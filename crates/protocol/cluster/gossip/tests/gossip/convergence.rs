@@ -152,25 +152,25 @@ fn two_hundred_nodes_under_load_tell_each_other_little_and_all_of_them_hear_it()
     entries.sort_unstable();
     let median = entries[entries.len() / 2];
     assert!(median <= 100, "a digest names {median} of {nodes} nodes");
-    let told = |knows, of| world.gossip(knows).info(id(of)).expect("it is known").load.keys;
-    let oldest = (0..nodes * nodes).map(|pair| told(pair % nodes, pair / nodes)).min();
+    let keys_known = |knows, of| world.gossip(knows).info(id(of)).expect("it is known").load.keys;
+    let oldest = (0..nodes * nodes).map(|pair| keys_known(pair % nodes, pair / nodes)).min();
     assert!(oldest >= Some(10), "in 50 rounds each had something to say twice, and it is known: {oldest:?}");
 }
 
 #[test]
 fn what_a_few_nodes_store_is_news_each_second_and_that_they_hold_hints_at_once() {
     let mut alone = Gossip::new(info(0), 1, Vec::new(), (1..100).map(info).collect(), SETTINGS);
-    let mut said = |keys, hints_held, now_s: f64| {
+    let mut publish = |keys, hints_held, now_s: f64| {
         alone.set_load(Load { keys, hints_held, ..Load::default() }, (now_s * 1e6) as u64);
         let load = alone.info(id(0)).unwrap().load;
         (load.keys, load.hints_held)
     };
-    assert_eq!(said(1, 0, 1.0), (1, 0));
-    assert_eq!(said(2, 0, 13.0), (1, 0), "eight of a hundred a second");
-    assert_eq!(said(3, 0, 13.6), (3, 0));
-    assert_eq!(said(4, 5, 14.0), (4, 5));
-    assert_eq!(said(5, 6, 15.0), (4, 5));
-    assert_eq!(said(5, 0, 16.0), (5, 0));
+    assert_eq!(publish(1, 0, 1.0), (1, 0));
+    assert_eq!(publish(2, 0, 13.0), (1, 0), "eight of a hundred a second");
+    assert_eq!(publish(3, 0, 13.6), (3, 0));
+    assert_eq!(publish(4, 5, 14.0), (4, 5));
+    assert_eq!(publish(5, 6, 15.0), (4, 5));
+    assert_eq!(publish(5, 0, 16.0), (5, 0));
 }
 
 /// The seed's configuration does not name the nodes that joined later, so only they can make the first step.

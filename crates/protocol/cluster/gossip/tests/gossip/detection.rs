@@ -33,7 +33,7 @@ fn others_heard_us(world: &World, node: usize, of: usize) -> u64 {
     members.find(|(info, _)| info.id == id(of)).expect("it is known").1.others_heard_us()
 }
 
-fn turns_of(world: &World, node: usize, of: usize) -> Vec<PeerState> {
+fn state_changes(world: &World, node: usize, of: usize) -> Vec<PeerState> {
     let turns = world.turns.iter().filter(|(who, whom, _)| (*who, *whom) == (id(node), id(of)));
     turns.map(|(.., state)| *state).collect()
 }
@@ -48,7 +48,7 @@ proptest! {
         let down = |world: &World| (0..4).all(|node| world.state(node, 4) == PeerState::Down);
         world.rounds_until(DOWN_BOUND, "down for all", down);
         for node in 0..4 {
-            prop_assert_eq!(turns_of(&world, node, 4), [PeerState::Suspect, PeerState::Down]);
+            prop_assert_eq!(state_changes(&world, node, 4), [PeerState::Suspect, PeerState::Down]);
             prop_assert_eq!(others_heard_us(&world, node, 4), 0, "nobody heard it, so nobody says so");
         }
         prop_assert_eq!(world.turns.len(), 4 * 2, "nothing else turned: {:?}", &world.turns);
@@ -71,11 +71,11 @@ proptest! {
         world.rounds_until(DOWN_BOUND, "down at both ends", |world| ends(world) == [PeerState::Down; 2]);
         world.run(3);
         for (one, other) in pairs(5).filter(|pair| ![(0, 1), (1, 0)].contains(pair)) {
-            prop_assert!(turns_of(&world, one, other).is_empty(), "{one} of {other}: {:?}", &world.turns);
+            prop_assert!(state_changes(&world, one, other).is_empty(), "{one} of {other}: {:?}", &world.turns);
         }
         for _ in 0..10 {
             world.run(1);
-            prop_assert_eq!(ends(&world), [PeerState::Down; 2], "questions that come through are no answers");
+            prop_assert_eq!(ends(&world), [PeerState::Down; 2], "requests that come through are no responses");
             for (one, other) in [(0, 1), (1, 0)] {
                 let ago = world.now - others_heard_us(&world, one, other);
                 prop_assert!(ago < 2 * ROUND, "{one} was told {ago} us ago that {other} answers others");
@@ -122,7 +122,7 @@ proptest! {
             |world| pairs(5).all(|(one, other)| world.state(one, other) == PeerState::Up)
         );
         for peer in 0..4 {
-            prop_assert_eq!(turns_of(&world, 4, peer), [PeerState::Up]);
+            prop_assert_eq!(state_changes(&world, 4, peer), [PeerState::Up]);
         }
     }
 
@@ -131,7 +131,9 @@ proptest! {
         seed in any::<u64>()
     ) {
         let mut world = world_of_peers(5, seed);
-        (0..5).for_each(|node| world.stop(node, Health::Crashed));
+        for node in 0..5 {
+            world.stop(node, Health::Crashed);
+        }
         // Messages that were under way have arrived.
         world.run(1);
         let configuration = (0..4).map(configured).collect();
@@ -203,7 +205,9 @@ fn a_refused_connection_means_down_at_once_and_a_time_out_does_not_soften_it() {
     };
     assert_eq!(states_after(&mut gossip, refused), PeerState::Down);
     let timed_out = |gossip: &mut Gossip, effects: &mut Effects| {
-        (0..5).for_each(|_| gossip.failed(id(1), Failure::Timeout, 3, effects));
+        for _ in 0..5 {
+            gossip.failed(id(1), Failure::Timeout, 3, effects);
+        }
     };
     assert_eq!(states_after(&mut gossip, timed_out), PeerState::Down);
     assert_eq!(states_after(&mut gossip, |gossip, effects| gossip.heard_from(id(1), 4, effects)), PeerState::Up);
@@ -213,7 +217,7 @@ fn a_refused_connection_means_down_at_once_and_a_time_out_does_not_soften_it() {
 fn a_refusal_says_nothing_of_a_peer_until_somebody_is_heard_or_time_has_shown_that_nobody_is() {
     const START: u64 = 1_000_000_000;
     let mut effects = Effects::new();
-    for heard in [false, true] {
+    for has_answered in [false, true] {
         let mut gossip = alone(3);
         gossip.on_tick(START, 0, &mut effects);
         for ago in [1, 2, 3, 4, DOWN_AFTER - 1] {
@@ -221,14 +225,14 @@ fn a_refusal_says_nothing_of_a_peer_until_somebody_is_heard_or_time_has_shown_th
             assert_eq!(gossip.state(id(1)), PeerState::Unknown, "{ago} us after the start");
         }
         let mut now = START + DOWN_AFTER;
-        if heard {
+        if has_answered {
             // A peer is killed while the others are well. As soon as any peer answers, a refusal is the peer's own.
             now -= 1;
             gossip.heard_from(id(2), now, &mut effects);
         }
         gossip.failed(id(1), Failure::Refused, now, &mut effects);
-        assert_eq!(gossip.state(id(1)), PeerState::Down, "heard: {heard}");
-        assert_eq!(gossip.state(id(2)), if heard { PeerState::Up } else { PeerState::Unknown });
+        assert_eq!(gossip.state(id(1)), PeerState::Down, "heard: {has_answered}");
+        assert_eq!(gossip.state(id(2)), if has_answered { PeerState::Up } else { PeerState::Unknown });
     }
 }
 
@@ -255,11 +259,11 @@ fn a_node_suspects_itself_until_another_answers_it_and_for_five_seconds_at_most(
 #[test]
 fn only_an_answer_is_a_proof_of_life() {
     let mut peer = Gossip::new(info(1), 1, Vec::new(), vec![configured(0)], SETTINGS);
-    let mut said = Effects::new();
-    peer.heard_from(id(0), 1, &mut said);
-    peer.on_tick(1, 0, &mut said);
-    peer.spread_now(&mut said);
-    let mut unasked: Vec<Message> = said.into_iter().filter_map(message_of).collect();
+    let mut peer_effects = Effects::new();
+    peer.heard_from(id(0), 1, &mut peer_effects);
+    peer.on_tick(1, 0, &mut peer_effects);
+    peer.spread_now(&mut peer_effects);
+    let mut unasked: Vec<Message> = peer_effects.into_iter().filter_map(message_of).collect();
     unasked.extend([Message::Ping { seq: 1 }, Message::PingRequest { target: id(2), seq: 1 }]);
     assert!(unasked.len() >= 5);
     for message in unasked {
@@ -327,7 +331,7 @@ fn what_others_heard_counts_only_when_it_was_asked_of_late() {
     };
     reply(&mut gossip, target, seq + 1, 11);
     reply(&mut gossip, id(3), seq, 12);
-    assert_eq!(others_heard(&gossip), 0, "another question, another target");
+    assert_eq!(others_heard(&gossip), 0, "another request, another target");
     requests(&mut gossip, 2);
     reply(&mut gossip, target, seq, 13);
     assert_eq!(others_heard(&gossip), 13, "a round late is not too late");
@@ -345,7 +349,9 @@ fn an_errand_that_began_just_before_a_tick_is_still_run_after_it() {
         let sent: Vec<_> = effects.drain(..).filter_map(sent_to_node).collect();
         let [(to, Message::Ping { seq })] = sent[..] else { panic!("{sent:?}") };
         assert_eq!(to, id(2));
-        (0..ticks).for_each(|tick| gossip.on_tick(2 + tick, 0, &mut Effects::new()));
+        for tick in 0..ticks {
+            gossip.on_tick(2 + tick, 0, &mut Effects::new());
+        }
         gossip.on_message(id(3), Message::Ack { seq }, 5, &mut effects);
         assert!(effects.drain(..).filter_map(sent_to_node).next().is_none(), "that is not whom it pinged");
         gossip.on_message(id(2), Message::Ack { seq }, 6, &mut effects);

@@ -7,7 +7,7 @@ use dynamo_test_support::chance::Chance;
 use proptest::prelude::*;
 
 /// What node `node` said at some version. Everything in it follows from the version.
-fn said(node: usize, version: Version) -> (NodeInfo, Version) {
+fn news_at(node: usize, version: Version) -> (NodeInfo, Version) {
     let mut info = info(node);
     info.load.keys = version.boot;
     info.load.bytes = version.number;
@@ -36,7 +36,7 @@ proptest! {
         let mut newest = [Version::default(); 4];
         for delta in &deltas {
             for _ in 0..1 + chance.below(2) {
-                let nodes = delta.iter().map(|(node, version)| said(*node, *version)).collect();
+                let nodes = delta.iter().map(|(node, version)| news_at(*node, *version)).collect();
                 gossip.on_message(id(9), Message::Delta { nodes, digest: None }, 1, &mut Effects::new());
             }
             for (node, version) in delta {
@@ -105,10 +105,14 @@ world.delay = ROUND;
     fn a_cluster_of_which_all_but_a_seed_move_at_once_finds_itself_again(seed in any::<u64>()) {
         let mut world = World::of_members(5, seed);
         world.run(20);
-        (0..5).for_each(|node| world.stop(node, Health::Gone));
+        for node in 0..5 {
+            world.stop(node, Health::Gone);
+        }
         world.run(2);
         world.restart(0, restarted(0, &address(0), 2, 1_000));
-        (1..5).for_each(|node| world.restart(node, restarted(node, &format!("moved-{node}:7000"), 2, 1_000)));
+        for node in 1..5 {
+            world.restart(node, restarted(node, &format!("moved-{node}:7000"), 2, 1_000));
+        }
         world.rounds_until(40, "all know all", World::all_know_all);
     }
 }
@@ -121,17 +125,20 @@ fn restarted(node: usize, at: &str, boot: u64, incarnation: u64) -> Gossip {
 }
 
 #[test]
-fn two_lives_of_a_node_never_give_one_version_to_two_things() {
+fn two_incarnations_of_a_node_never_give_one_version_to_two_things() {
     let mut first = restarted(1, "first:1", 1, 1_000);
     let mut second = restarted(1, "second:1", 1, 2_000);
     for keys in 1..500 {
         first.set_self(|info| info.load.keys = keys);
     }
-    assert!(version_of(&mut first) < version_of(&mut second), "the later life is the newer without a word from others");
+    assert!(
+        version_of(&mut first) < version_of(&mut second),
+        "the later incarnation is the newer without a word from others"
+    );
     let remembered = Version { boot: 4, number: 1_700 };
-    second.on_message(id(0), told(said(1, remembered)), 1, &mut Effects::new());
+    second.on_message(id(0), delta_with(news_at(1, remembered)), 1, &mut Effects::new());
     assert!(version_of(&mut second) > remembered);
-    first.on_message(id(0), told(said(1, remembered)), 1, &mut Effects::new());
+    first.on_message(id(0), delta_with(news_at(1, remembered)), 1, &mut Effects::new());
     assert_ne!(version_of(&mut first), version_of(&mut second));
 }
 
@@ -140,10 +147,10 @@ fn a_node_of_which_others_remember_something_else_as_new_says_it_anew() {
     let mut gossip = restarted(1, "here:1", 1, 1_000);
     let version = version_of(&mut gossip);
     let echo = (gossip.info(id(1)).unwrap().clone(), version);
-    gossip.on_message(id(0), told(echo.clone()), 1, &mut Effects::new());
+    gossip.on_message(id(0), delta_with(echo.clone()), 1, &mut Effects::new());
     assert_eq!(version_of(&mut gossip), version, "its own words are no reason");
     let other = (NodeInfo { peer_addr: "there:1".into(), ..echo.0 }, version);
-    gossip.on_message(id(0), told(other), 1, &mut Effects::new());
+    gossip.on_message(id(0), delta_with(other), 1, &mut Effects::new());
     assert!(version_of(&mut gossip) > version);
     assert_eq!(gossip.info(id(1)).unwrap().peer_addr, "here:1");
 }
@@ -152,14 +159,14 @@ fn a_node_of_which_others_remember_something_else_as_new_says_it_anew() {
 fn a_node_that_says_something_older_of_itself_is_told_so_where_it_is_now() {
     let mut gossip = Gossip::new(info(0), 1, Vec::new(), Vec::new(), SETTINGS);
     let mut effects = Effects::new();
-    let newer = said(1, Version { boot: 5, number: 3 });
-    gossip.on_message(id(2), told(newer.clone()), 1, &mut effects);
+    let newer = news_at(1, Version { boot: 5, number: 3 });
+    gossip.on_message(id(2), delta_with(newer.clone()), 1, &mut effects);
     effects.clear();
-    let (mut older, version) = said(1, Version { boot: 1, number: 9 });
+    let (mut older, version) = news_at(1, Version { boot: 1, number: 9 });
     older.peer_addr = "moved:1".into();
-    gossip.on_message(id(2), told((older.clone(), version)), 1, &mut effects);
+    gossip.on_message(id(2), delta_with((older.clone(), version)), 1, &mut effects);
     assert!(effects.is_empty(), "another's old news is nobody's loss");
-    gossip.on_message(id(1), told((older, version)), 1, &mut effects);
+    gossip.on_message(id(1), delta_with((older, version)), 1, &mut effects);
     let message = Message::Delta { nodes: vec![newer], digest: None };
     assert_eq!(effects, [dynamo_gossip::Effect::Send { to: Target::Address("moved:1".into()), message }]);
 }
@@ -174,7 +181,7 @@ fn setting_what_is_so_already_is_no_news_and_the_id_stays() {
     assert_eq!(gossip.info(id(1)).unwrap().id, id(1));
 }
 
-fn told(news: (NodeInfo, Version)) -> Message {
+fn delta_with(news: (NodeInfo, Version)) -> Message {
     Message::Delta { nodes: vec![news], digest: None }
 }
 

@@ -1,12 +1,9 @@
 //! The cost of a ring while the planner works on it: how fair it is, how much moves, and which walks skip.
 
 use super::{
-    lists::{Lists, Replaced},
-    shape::{Shape, VACANT},
+    lists::{Counted, Lists, Replaced},
+    shape::{EPSILON, Shape, TokenMove, VACANT},
 };
-
-/// Tokens and their new owners.
-pub type TokenMoves = Vec<(usize, u16)>;
 
 /// The cost that the planner keeps as low as it can.
 #[derive(Clone, Copy, PartialEq)]
@@ -21,8 +18,8 @@ pub struct Cost {
 
 impl Cost {
     /// Whether every node is within the tolerance, apart from rounding in the sums.
-    pub fn fair(&self) -> bool {
-        self.excess < 1e-6
+    pub fn is_fair(&self) -> bool {
+        self.excess < EPSILON
     }
 }
 
@@ -52,7 +49,7 @@ pub struct Placement<'a> {
 impl<'a> Placement<'a> {
     /// The ring with these owners.
     pub fn new(shape: &'a Shape, owners: Vec<u16>, measure: Measure<'a>) -> Self {
-        let lists = Lists::new(&shape.zone, shape.replicas, owners, true);
+        let lists = Lists::new(&shape.node_zone, shape.replicas, owners, Counted::AllNodes);
         let mut placement = Self {
             shape,
             lists,
@@ -64,7 +61,9 @@ impl<'a> Placement<'a> {
             let list = placement.lists.of(partition).to_vec();
             placement.cost.gained += placement.gained(partition, &list);
             placement.cost.skips += usize::from(placement.lists.skips(partition));
-            list.into_iter().filter(|node| *node != VACANT).for_each(|node| placement.held[usize::from(node)] += 1);
+            for node in list.into_iter().filter(|node| *node != VACANT) {
+                placement.held[usize::from(node)] += 1;
+            }
         }
         placement.cost.excess = (0..shape.nodes()).map(|node| placement.excess(node)).sum();
         placement
@@ -80,14 +79,14 @@ impl<'a> Placement<'a> {
         self.lists.owned[usize::from(node)]
     }
 
-    /// By how many replicas a node is above its fair share.
-    pub fn off(&self, node: usize) -> f64 {
+    /// By how many replicas a node is above its fair share. It is negative below.
+    pub fn deviation(&self, node: usize) -> f64 {
         self.held[node] as f64 - self.measure.fair[node]
     }
 
     /// By how many replicas a node is outside of its bounds.
     pub fn excess(&self, node: usize) -> f64 {
-        (self.off(node).abs() - self.measure.tolerance).max(0.0)
+        (self.deviation(node).abs() - self.measure.tolerance).max(0.0)
     }
 
     /// Whether the walk of a partition skips a token.
@@ -95,56 +94,60 @@ impl<'a> Placement<'a> {
         self.lists.skips(partition)
     }
 
+    /// How many of these nodes were no replicas of the partition before the change.
     fn gained(&self, partition: usize, replicas: &[u16]) -> usize {
         // A first ring has nothing before it, so nothing moves.
-        let each = self.measure.before.len() / self.shape.tokens;
-        if each == 0 {
+        let list_length = self.measure.before.len() / self.shape.tokens;
+        if list_length == 0 {
             return 0;
         }
-        let before = &self.measure.before[partition * each..][..each];
+        let before = &self.measure.before[partition * list_length..][..list_length];
         replicas.iter().filter(|node| **node != VACANT && !before.contains(node)).count()
     }
 
-    /// Gives a token away.
-    pub fn give(&mut self, token: usize, to: u16) -> Replaced {
-        let replaced = self.lists.give(token, to);
-        for (partition, replicas, skipped) in replaced.walks(self.shape.replicas) {
-            self.hold(replicas, -1);
-            self.cost.gained -= self.gained(partition, replicas);
-            self.cost.skips -= usize::from(skipped);
-            let replicas = self.lists.of(partition).to_vec();
-            self.hold(&replicas, 1);
-            self.cost.gained += self.gained(partition, &replicas);
-            self.cost.skips += usize::from(self.lists.skips(partition));
+    /// Assigns a token to a node, and updates the cost.
+    pub fn move_token(&mut self, token: usize, to: u16) -> Replaced {
+        let replaced = self.lists.move_token(token, to);
+        for old in replaced.lists(self.shape.replicas) {
+            self.adjust_held(old.replicas, -1);
+            self.cost.gained -= self.gained(old.partition, old.replicas);
+            self.cost.skips -= usize::from(old.skipped);
+
+            let new_replicas = self.lists.of(old.partition).to_vec();
+            self.adjust_held(&new_replicas, 1);
+            self.cost.gained += self.gained(old.partition, &new_replicas);
+            self.cost.skips += usize::from(self.lists.skips(old.partition));
         }
         replaced
     }
 
-    fn hold(&mut self, replicas: &[u16], by: i64) {
+    fn adjust_held(&mut self, replicas: &[u16], change: i64) {
         for node in replicas.iter().filter(|node| **node != VACANT).map(|node| usize::from(*node)) {
             self.cost.excess -= self.excess(node);
-            self.held[node] += by;
+            self.held[node] += change;
             self.cost.excess += self.excess(node);
         }
     }
 
-    /// Gives tokens away.
-    pub fn give_all(&mut self, token_moves: &[(usize, u16)]) {
-        for (token, to) in token_moves {
-            self.give(*token, *to);
+    /// Makes these token moves.
+    pub fn apply(&mut self, token_moves: &[TokenMove]) {
+        for &TokenMove { token, to } in token_moves {
+            self.move_token(token, to);
         }
     }
 
-    /// The cost if these tokens were given away.
-    pub fn cost_of(&mut self, token_moves: &[(usize, u16)]) -> Cost {
+    /// The cost after these token moves. It makes them and undoes them.
+    pub fn cost_of(&mut self, token_moves: &[TokenMove]) -> Cost {
         let before = self.cost;
-        let replaced: Vec<Replaced> = token_moves.iter().map(|(token, to)| self.give(*token, *to)).collect();
+        let undo_log: Vec<Replaced> =
+            token_moves.iter().map(|&TokenMove { token, to }| self.move_token(token, to)).collect();
         let cost = self.cost;
-        for replaced in replaced.iter().rev() {
-            for (partition, replicas, _) in replaced.walks(self.shape.replicas) {
-                let now = self.lists.of(partition).to_vec();
-                self.hold(&now, -1);
-                self.hold(replicas, 1);
+
+        for replaced in undo_log.iter().rev() {
+            for old in replaced.lists(self.shape.replicas) {
+                let new_replicas = self.lists.of(old.partition).to_vec();
+                self.adjust_held(&new_replicas, -1);
+                self.adjust_held(old.replicas, 1);
             }
             self.lists.undo(replaced);
         }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    change::{Change, held},
-    fair::Fair,
+    change::{MemberChange, replicas_held},
+    fair::FairShares,
     shape::Shape,
     skips,
 };
@@ -88,25 +88,27 @@ pub struct Plan {
 impl Plan {
     /// The plan by which `members`, sorted by id, own the tokens of `current` as `owners` says.
     pub(super) fn new(current: &Ring, members: Vec<Member>, owners: Vec<u16>, replicas_least: usize) -> Plan {
-        let change = Change::new(current, &members);
+        let change = MemberChange::new(current, &members);
         let after = Ring::from_parts(current.epoch() + 1, current.partitions(), current.n(), members, owners)
             .expect("a walk has all the nodes and zones there are");
-        let same = change.replicas(current);
-        let before =
-            |partition: Partition| &same[usize::from(partition.0) * current.replicas()..][..current.replicas()];
-        let gained = |partition| {
-            let replicas = after.walk_ids(partition)[..after.replicas()].iter();
-            replicas.filter(|node| !before(partition).contains(node)).count()
-        };
-        let moved = current.partitions().iter().map(|partition| {
+
+        let old_lists = change.replicas(current);
+        let mut moved = Vec::new();
+        let mut replicas_moved = 0;
+        for (partition, old_list) in current.partitions().iter().zip(old_lists.chunks_exact(current.replicas())) {
             let from = current.owner(partition).id;
             let to = after.owner(partition).id;
-            Moved { partition, from, to }
-        });
-        let (nodes, zones) = changes(current, &after);
+            if from != to {
+                moved.push(Moved { partition, from, to });
+            }
+            let new_list = &after.walk_ids(partition)[..after.replicas()];
+            replicas_moved += new_list.iter().filter(|node| !old_list.contains(node)).count();
+        }
+
+        let (nodes, zones) = load_changes(current, &after);
         Plan {
-            moved: moved.filter(|moved| moved.from != moved.to).collect(),
-            replicas_moved: current.partitions().iter().map(gained).sum(),
+            moved,
+            replicas_moved,
             replicas_least,
             nodes,
             zones,
@@ -128,27 +130,33 @@ impl Plan {
         let epoch = self.current.epoch() + 1;
         let partitions = self.current.partitions();
         let n = self.current.n();
-        Ring::from_parts(epoch, partitions, n, self.members.clone(), self.owners.clone()).expect("it was one before")
+        Ring::from_parts(epoch, partitions, n, self.members.clone(), self.owners.clone())
+            .expect("the plan was made from this ring")
     }
 }
 
-fn changes(current: &Ring, after: &Ring) -> (Vec<NodeChange>, Vec<ZoneChange>) {
+/// The load of each node and each zone in the two rings.
+fn load_changes(current: &Ring, after: &Ring) -> (Vec<NodeChange>, Vec<ZoneChange>) {
     let mut nodes: BTreeMap<NodeId, NodeChange> = BTreeMap::new();
     let mut zones: BTreeMap<String, ZoneChange> = BTreeMap::new();
     for (ring, is_after) in [(current, false), (after, true)] {
         for (member, load) in ring.members().iter().zip(loads(ring)) {
-            let none = Load::default();
-            let node = NodeChange { member: member.clone(), before: none, after: none };
-            let node = nodes.entry(member.id).or_insert(node);
-            node.member = member.clone();
-            let zone = ZoneChange { zone: member.zone.clone(), before: none, after: none };
-            let zone = zones.entry(member.zone.clone()).or_insert(zone);
-            let (own, all) =
-                if is_after { (&mut node.after, &mut zone.after) } else { (&mut node.before, &mut zone.before) };
-            *own = load;
-            all.tokens += load.tokens;
-            all.replicas += load.replicas;
-            all.fair += load.fair;
+            let empty = Load::default();
+            let new_node = || NodeChange { member: member.clone(), before: empty, after: empty };
+            let new_zone = || ZoneChange { zone: member.zone.clone(), before: empty, after: empty };
+            let node = nodes.entry(member.id).or_insert_with(new_node);
+            let zone = zones.entry(member.zone.clone()).or_insert_with(new_zone);
+            let zone_load = if is_after {
+                node.member = member.clone();
+                node.after = load;
+                &mut zone.after
+            } else {
+                node.before = load;
+                &mut zone.before
+            };
+            zone_load.tokens += load.tokens;
+            zone_load.replicas += load.replicas;
+            zone_load.fair += load.fair;
         }
     }
     (nodes.into_values().collect(), zones.into_values().collect())
@@ -156,9 +164,14 @@ fn changes(current: &Ring, after: &Ring) -> (Vec<NodeChange>, Vec<ZoneChange>) {
 
 /// By member: its load.
 pub fn loads(ring: &Ring) -> Vec<Load> {
-    let fair = Fair::of(&Shape::new(ring.members(), ring.partitions(), ring.n()));
-    let mut loads: Vec<Load> =
-        held(ring).into_iter().zip(fair.nodes).map(|(replicas, fair)| Load { tokens: 0, replicas, fair }).collect();
-    ring.owners().iter().for_each(|owner| loads[usize::from(*owner)].tokens += 1);
+    let fair = FairShares::of(&Shape::new(ring.members(), ring.partitions(), ring.n()));
+    let mut loads: Vec<Load> = replicas_held(ring)
+        .into_iter()
+        .zip(fair.nodes)
+        .map(|(replicas, fair)| Load { tokens: 0, replicas, fair })
+        .collect();
+    for owner in ring.owners() {
+        loads[usize::from(*owner)].tokens += 1;
+    }
     loads
 }

@@ -1,15 +1,11 @@
 //! A summary of a plan, for users to review before they carry it out. This module returns data and prints nothing.
 
 use super::{
-    forced,
+    forced_skips,
     plan::{Moved, NodeChange, Plan, ZoneChange},
     steps::steps,
 };
-use crate::{
-    id::NodeId,
-    position::Partition,
-    ring::{Member, Ring},
-};
+use crate::{id::NodeId, position::Partition, ring::Ring};
 
 /// A replica that moves: one node leaves a partition's preference list and another takes its place.
 ///
@@ -50,35 +46,35 @@ pub struct Report {
 }
 
 impl Plan {
-    /// The plan in statistics, if it is carried out in [`steps`] of at most `tokens_max` tokens.
+    /// Summarises the plan, for [`steps`] of at most `tokens_max` tokens.
     pub fn report(&self, tokens_max: usize) -> Report {
         Report {
             nodes: self.nodes.clone(),
             zones: self.zones.clone(),
             tokens: self.moved.clone(),
-            replicas: replicas(&self.current, &self.ring()),
+            replicas: moved_replicas(&self.current, &self.ring()),
             replicas_least: self.replicas_least,
             steps: steps(self, tokens_max).len(),
             skips_before: self.skips_before,
             skips_after: self.skips_after,
-            skips_forced: forced::skips_forced(&self.members, self.current.partitions(), self.current.n()),
+            skips_forced: forced_skips::skips_forced(&self.members, self.current.partitions(), self.current.n()),
         }
     }
 }
 
-fn replicas(before: &Ring, after: &Ring) -> Vec<ReplicaMoved> {
-    let ids = |ring: &Ring, other: &Ring, partition: Partition| {
-        let gone = ring.walk(partition).take(ring.replicas()).map(|member: &Member| member.id);
-        gone.filter(|id| !other.is_replica(partition, *id)).collect::<Vec<_>>()
-    };
-    let moved = |partition: Partition| {
-        let from = ids(before, after, partition);
-        let to = ids(after, before, partition);
-        (0..from.len().max(to.len())).map(move |at| ReplicaMoved {
-            partition,
-            from: from.get(at).copied(),
-            to: to.get(at).copied(),
-        })
-    };
-    before.partitions().iter().flat_map(moved).collect()
+fn moved_replicas(before: &Ring, after: &Ring) -> Vec<ReplicaMoved> {
+    let mut moved = Vec::new();
+    for partition in before.partitions().iter() {
+        let leaving = replicas_only_in(before, after, partition);
+        let arriving = replicas_only_in(after, before, partition);
+        for index in 0..leaving.len().max(arriving.len()) {
+            moved.push(ReplicaMoved { partition, from: leaving.get(index).copied(), to: arriving.get(index).copied() });
+        }
+    }
+    moved
+}
+
+/// The nodes that are replicas of a partition in `ring`, and not in `other`.
+fn replicas_only_in(ring: &Ring, other: &Ring, partition: Partition) -> Vec<NodeId> {
+    ring.preference_list(partition).into_iter().filter(|id| !other.is_replica(partition, *id)).collect()
 }

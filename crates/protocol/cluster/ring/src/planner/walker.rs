@@ -21,57 +21,63 @@ pub struct Walker<'a> {
     in_rounds: usize,
     /// By zone: nodes taken on the present walk. All 0 between walks.
     taken: Vec<usize>,
-    /// The present walk: round and node.
-    met: Vec<(usize, u16)>,
+    /// The nodes of the present walk, each after the round that takes it.
+    found: Vec<(usize, u16)>,
 }
 
 impl<'a> Walker<'a> {
     /// Walks to `length` nodes, or to all if there are fewer. `zones` is the zone of each node, and `owns` says whether
     /// a node has a token.
     pub fn new(zones: &'a [u16], owns: impl Fn(usize) -> bool, length: usize) -> Self {
-        let mut nodes = vec![0; zones.iter().max().map_or(0, |last| usize::from(*last) + 1)];
-        let owning = zones.iter().enumerate().filter(|(node, _)| owns(*node));
-        owning.for_each(|(_, zone)| nodes[usize::from(*zone)] += 1);
-        let length = length.min(nodes.iter().sum());
-        let in_rounds = |rounds: usize| nodes.iter().map(|all: &usize| (*all).min(rounds)).sum::<usize>();
-        let most = nodes.iter().copied().max().unwrap_or(0);
-        let rounds = (0..=most).rev().find(|rounds| in_rounds(*rounds) <= length).unwrap_or(0);
-        let in_rounds = in_rounds(rounds);
-        let taken = vec![0; nodes.len()];
-        Self { zones, length, rounds, in_rounds, taken, met: Vec::with_capacity(length) }
+        let mut zone_sizes = vec![0; zones.iter().max().map_or(0, |last| usize::from(*last) + 1)];
+        for (node, zone) in zones.iter().enumerate() {
+            if owns(node) {
+                zone_sizes[usize::from(*zone)] += 1;
+            }
+        }
+
+        let length = length.min(zone_sizes.iter().sum());
+        let nodes_taken_in = |rounds: usize| zone_sizes.iter().map(|size: &usize| (*size).min(rounds)).sum::<usize>();
+        let largest_zone = zone_sizes.iter().copied().max().unwrap_or(0);
+        let rounds = (0..=largest_zone).rev().find(|rounds| nodes_taken_in(*rounds) <= length).unwrap_or(0);
+        let in_rounds = nodes_taken_in(rounds);
+        let taken = vec![0; zone_sizes.len()];
+        Self { zones, length, rounds, in_rounds, taken, found: Vec::with_capacity(length) }
     }
 
     /// Appends the walk from `start` to `out`, as indices of nodes in order of preference. Returns how many tokens it
-    /// looked at.
+    /// visited.
     pub fn walk(&mut self, owners: &[u16], start: Partition, out: &mut Vec<u16>) -> usize {
-        self.met.clear();
-        let mut due = self.in_rounds;
-        let mut extra = self.length - self.in_rounds;
+        self.found.clear();
+        let mut left_in_rounds = self.in_rounds;
+        let mut left_in_last_round = self.length - self.in_rounds;
         let (behind, ahead) = owners.split_at(usize::from(start.0));
         let mut tokens = ahead.iter().chain(behind);
-        let mut looked = 0;
-        while due + extra > 0 {
+        let mut visited = 0;
+        while left_in_rounds + left_in_last_round > 0 {
             let Some(&owner) = tokens.next() else { break };
-            looked += 1;
+            visited += 1;
             let taken = &mut self.taken[usize::from(self.zones[usize::from(owner)])];
+            // The nodes already taken from this zone say in which round the walk would take this one.
             let left = if *taken < self.rounds {
-                &mut due
+                &mut left_in_rounds
             } else if *taken == self.rounds {
-                &mut extra
+                &mut left_in_last_round
             } else {
                 continue;
             };
-            if *left > 0 && !self.met.iter().any(|(_, node)| *node == owner) {
+            if *left > 0 && !self.found.iter().any(|(_, node)| *node == owner) {
                 *left -= 1;
-                self.met.push((*taken, owner));
+                self.found.push((*taken, owner));
                 *taken += 1;
             }
         }
-        for (_, node) in &self.met {
+
+        for (_, node) in &self.found {
             self.taken[usize::from(self.zones[usize::from(*node)])] = 0;
         }
-        self.met.sort_by_key(|(round, _)| *round);
-        out.extend(self.met.iter().map(|(_, node)| *node));
-        looked
+        self.found.sort_by_key(|(round, _)| *round);
+        out.extend(self.found.iter().map(|(_, node)| *node));
+        visited
     }
 }

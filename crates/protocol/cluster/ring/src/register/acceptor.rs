@@ -14,8 +14,8 @@ use super::{
 };
 
 /// By how much a message may raise the counter of ballots. An attempt raises it by one. Without this limit one damaged
-/// message could use up all ballots, and no attempt could ever follow. A proposer that hears of a later ballot goes at
-/// most half as far. So voters that are somewhat behind still accept what it makes of a damaged answer.
+/// message could use up all ballots, and no attempt could ever follow. A proposer that learns of a later ballot goes at
+/// most half as far. So voters that are somewhat behind still accept its next ballot after a damaged response.
 const RAISE_MAX: u64 = 1 << 40;
 
 /// What the driver has to do for a voter.
@@ -48,13 +48,13 @@ pub struct Acceptor {
     io_id: u64,
     /// The newest write that is done.
     persisted: u64,
-    /// Answers that may be sent once a write is done, oldest first.
+    /// Effects that wait for a write, each after the number of that write, oldest first.
     waiting: VecDeque<(u64, AcceptorEffect)>,
 }
 
 impl Acceptor {
-    /// The most answers that wait for the disk. Requests beyond that are dropped unread, like lost messages, and their
-    /// proposers ask again.
+    /// The most responses that wait for the disk. Requests beyond that are dropped unread, like lost messages, and
+    /// their proposers ask again.
     pub const WAITING_MAX: usize = 1024;
 
     /// A voter with the state that its disk holds. After a crash pass what was read back. Without a state, or with the
@@ -77,15 +77,18 @@ impl Acceptor {
             let reply = RegisterResponse { from: to, ballot, body: PaxosResponse::Elsewhere { me: self.state.me } };
             return effects.push(AcceptorEffect::Reply { call, reply });
         }
-        let furthest = self.state.promised.counter.saturating_add(RAISE_MAX);
-        let quorum_reads = matches!(body, PaxosRequest::QuorumRead { .. });
-        let credible = quorum_reads || (1..=furthest).contains(&ballot.counter);
-        if !credible || self.waiting.len() >= Self::WAITING_MAX {
+
+        // The ballot of a quorum read only names the request, so it may have any counter.
+        let counter_max = self.state.promised.counter.saturating_add(RAISE_MAX);
+        let is_quorum_read = matches!(body, PaxosRequest::QuorumRead { .. });
+        let is_plausible = is_quorum_read || (1..=counter_max).contains(&ballot.counter);
+        if !is_plausible || self.waiting.len() >= Self::WAITING_MAX {
             return;
         }
+
         let response = match body {
             // A read writes nothing. But what it reports may count as accepted, so that has to be on disk, like any
-            // answer.
+            // response.
             PaxosRequest::QuorumRead { newer_than } => {
                 let newer = |accepted: &Accepted| accepted.value.version() > newer_than;
                 PaxosResponse::Seen { accepted: self.state.accepted.clone().filter(newer) }
@@ -94,7 +97,10 @@ impl Acceptor {
             PaxosRequest::Prepare => self.promise(ballot, effects),
             PaxosRequest::Accept(value) => self.accept(ballot, value, effects),
         };
-        self.say(AcceptorEffect::Reply { call, reply: RegisterResponse { from: to, ballot, body: response } }, effects);
+        self.emit_when_durable(
+            AcceptorEffect::Reply { call, reply: RegisterResponse { from: to, ballot, body: response } },
+            effects,
+        );
     }
 
     fn promise(&mut self, ballot: Ballot, effects: &mut Vec<AcceptorEffect>) -> PaxosResponse {
@@ -106,6 +112,7 @@ impl Acceptor {
     }
 
     fn accept(&mut self, ballot: Ballot, value: Value, effects: &mut Vec<AcceptorEffect>) -> PaxosResponse {
+        assert!(ballot >= self.state.promised, "a voter accepts nothing below its promise");
         let accepted = Accepted { ballot, value };
         match &self.state.accepted {
             Some(before) if *before == accepted => {}
@@ -129,11 +136,11 @@ impl Acceptor {
     /// No ballots are left.
     pub fn mint(&mut self, beyond: Option<Ballot>, effects: &mut Vec<AcceptorEffect>) -> Result<(), RegisterError> {
         let seen = self.state.minted.max(self.state.promised.counter);
-        let told = beyond.map_or(0, |ballot| ballot.counter.min(seen.saturating_add(RAISE_MAX / 2)));
-        let counter = seen.max(told).checked_add(1).ok_or(RegisterError::NumbersUsedUp)?;
+        let preempting = beyond.map_or(0, |ballot| ballot.counter.min(seen.saturating_add(RAISE_MAX / 2)));
+        let counter = seen.max(preempting).checked_add(1).ok_or(RegisterError::NumbersUsedUp)?;
         self.state.minted = counter;
         self.persist(effects);
-        self.say(AcceptorEffect::Minted(Ballot { counter, proposer: self.state.me }), effects);
+        self.emit_when_durable(AcceptorEffect::Minted(Ballot { counter, proposer: self.state.me }), effects);
         Ok(())
     }
 
@@ -150,9 +157,9 @@ impl Acceptor {
         effects.push(AcceptorEffect::Persist { io_id: self.io_id, state: self.state.clone() });
     }
 
-    /// Sends an effect when everything that it depends on is on disk. Refusals wait as well, because they name a
+    /// Emits an effect when everything that it depends on is on disk. Refusals wait as well, because they name a
     /// promise.
-    fn say(&mut self, effect: AcceptorEffect, effects: &mut Vec<AcceptorEffect>) {
+    fn emit_when_durable(&mut self, effect: AcceptorEffect, effects: &mut Vec<AcceptorEffect>) {
         if self.persisted == self.io_id {
             effects.push(effect);
         } else {

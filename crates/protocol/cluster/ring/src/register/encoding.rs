@@ -1,15 +1,14 @@
 //! The encoding of a value and of a voter's state. Both are stored on disk, and values are also sent between nodes.
 //!
-//! - Value: `'V' | format u8 | version u64 | previous voters | voters | payload length u32 | payload | check 8`.
-//! - State: `'S' | format u8 | me | minted u64 | promised | 0 or (1 | ballot | value length u32 | value) | check 8`.
+//! - Value: `'V' | format u8 | version u64 | previous voters | voters | payload length u32 | payload | checksum`.
+//! - State: `'S' | format u8 | me | minted u64 | promised | 0 or (1 | ballot | value length u32 | value) | checksum`.
 //! - Voter: `id 16 | incarnation u64`. A list of voters has its count as u16 before it.
 //! - Ballot: `counter u64 | voter`.
 //!
-//! Numbers are big-endian. The check is the first half of the MD5 of everything before it. Each thing has one encoding:
-//! what decodes encodes to the same bytes. Decoding never panics.
+//! Numbers are big-endian. The checksum is the first 8 bytes of the MD5 of everything before it. The encoding is
+//! canonical: what decodes encodes to the same bytes. Decoding never panics.
 
 use dynamo_byte_reader::{Reader, Unreadable};
-use md5::{Digest, Md5};
 
 use super::{
     ballot::{Ballot, Voter},
@@ -18,11 +17,13 @@ use super::{
     state::State,
     value::Value,
 };
-use crate::id::NodeId;
+use crate::{
+    encode::{CHECKSUM_BYTES, checksum, with_checksum},
+    id::NodeId,
+};
 
 /// The newest format that is written and read.
 pub const REGISTER_FORMAT: u8 = 1;
-const CHECK: usize = 8;
 const VALUE: u8 = b'V';
 const STATE: u8 = b'S';
 
@@ -33,16 +34,18 @@ impl Value {
         out.extend_from_slice(&self.version().to_be_bytes());
         for voters in self.groups() {
             out.extend_from_slice(&(voters.len() as u16).to_be_bytes());
-            voters.iter().for_each(|voter| put_voter(&mut out, *voter));
+            for voter in voters {
+                put_voter(&mut out, *voter);
+            }
         }
         put_bytes(&mut out, self.payload());
-        sealed(out)
+        with_checksum(out)
     }
 
     /// Reads a value.
     ///
     /// # Errors
-    /// Damaged bytes, a newer format, or a value that can't be.
+    /// The bytes are damaged, have a newer format, or hold an invalid value.
     pub fn decode(bytes: &[u8]) -> Result<Value, RegisterError> {
         let mut input = open(bytes, VALUE)?;
         let version = input.u64()?;
@@ -64,28 +67,20 @@ impl State {
         put_voter(&mut out, self.me);
         out.extend_from_slice(&self.minted.to_be_bytes());
         put_ballot(&mut out, self.promised);
-        out.push(self.accepted.is_some().into());
-        if let Some(Accepted { ballot, value }) = &self.accepted {
-            put_ballot(&mut out, *ballot);
-            put_bytes(&mut out, &value.encode());
-        }
-        sealed(out)
+        put_accepted(&mut out, self.accepted.as_ref());
+        with_checksum(out)
     }
 
     /// Reads a state.
     ///
     /// # Errors
-    /// Damaged bytes, a newer format, or a state that can't be.
+    /// The bytes are damaged, have a newer format, or hold an invalid state.
     pub fn decode(bytes: &[u8]) -> Result<State, RegisterError> {
         let mut input = open(bytes, STATE)?;
         let me = read_voter(&mut input)?;
         let minted = input.u64()?;
         let promised = read_ballot(&mut input)?;
-        let accepted = match input.array()? {
-            [0] => None,
-            [1] => Some(Accepted { ballot: read_ballot(&mut input)?, value: Value::decode(read_bytes(&mut input)?)? }),
-            _ => return Err(RegisterError::Malformed("neither accepted nor not")),
-        };
+        let accepted = read_accepted(&mut input)?;
         input.end()?;
         if accepted.as_ref().is_some_and(|accepted| accepted.ballot > promised) {
             return Err(RegisterError::Malformed("accepted above its promise"));
@@ -111,15 +106,12 @@ pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-pub(super) fn sealed(mut body: Vec<u8>) -> Vec<u8> {
-    let check = check(&body);
-    body.extend_from_slice(&check);
-    body
-}
-
-fn check(body: &[u8]) -> [u8; CHECK] {
-    let digest: [u8; 16] = Md5::digest(body).into();
-    digest[..CHECK].try_into().expect("half of it")
+pub(super) fn put_accepted(out: &mut Vec<u8>, accepted: Option<&Accepted>) {
+    out.push(accepted.is_some().into());
+    if let Some(Accepted { ballot, value }) = accepted {
+        put_ballot(out, *ballot);
+        put_bytes(out, &value.encode());
+    }
 }
 
 pub(super) type Input<'a> = Reader<'a, RegisterError>;
@@ -130,7 +122,7 @@ impl From<Unreadable> for RegisterError {
     }
 }
 
-/// Checks the head and the check sum, and returns what is between them.
+/// Checks kind, format and checksum, and returns the bytes between them.
 pub(super) fn open(bytes: &[u8], kind: u8) -> Result<Input<'_>, RegisterError> {
     match bytes {
         [first, found, ..] if *first == kind && *found > REGISTER_FORMAT => {
@@ -139,8 +131,8 @@ pub(super) fn open(bytes: &[u8], kind: u8) -> Result<Input<'_>, RegisterError> {
         [first, REGISTER_FORMAT, ..] if *first == kind => {}
         _ => return Err(RegisterError::Malformed("it begins otherwise")),
     }
-    let (body, sum) = bytes.split_last_chunk::<CHECK>().ok_or(Unreadable::Truncated)?;
-    if check(body) != *sum {
+    let (body, stored_checksum) = bytes.split_last_chunk::<CHECKSUM_BYTES>().ok_or(Unreadable::Truncated)?;
+    if checksum(body) != *stored_checksum {
         return Err(RegisterError::Malformed("its check does not fit"));
     }
     Ok(Input::new(body.get(2..).ok_or(Unreadable::Truncated)?))
@@ -156,6 +148,14 @@ fn read_voters(input: &mut Input<'_>) -> Result<Vec<Voter>, RegisterError> {
 
 pub(super) fn read_ballot(input: &mut Input<'_>) -> Result<Ballot, RegisterError> {
     Ok(Ballot { counter: input.u64()?, proposer: read_voter(input)? })
+}
+
+pub(super) fn read_accepted(input: &mut Input<'_>) -> Result<Option<Accepted>, RegisterError> {
+    match input.u8()? {
+        0 => Ok(None),
+        1 => Ok(Some(Accepted { ballot: read_ballot(input)?, value: Value::decode(read_bytes(input)?)? })),
+        _ => Err(RegisterError::Malformed("neither accepted nor not")),
+    }
 }
 
 pub(super) fn read_bytes<'a>(input: &mut Input<'a>) -> Result<&'a [u8], RegisterError> {

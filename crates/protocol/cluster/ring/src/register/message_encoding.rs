@@ -1,20 +1,25 @@
 //! The encoding of the messages between proposers and voters. It has the same form as in `encoding.rs`: kind, format,
-//! fields, check.
+//! fields, checksum.
 //!
-//! - Request: `'Q' | format | to | ballot | body`. An ask is `0`, `1 | value` or `2 | version u64`.
-//! - Reply: `'A' | format | from | ballot | body`. A response is `0 | accepted`, `1`, `2 | ballot`, `3 | voter` or `4
-//!   | accepted`, and accepted is `0 or (1 | ballot | value)`.
+//! - Request: `'Q' | format | to | ballot | body`. The body is `0` (prepare), `1 | value` (accept) or `2 | version u64`
+//!   (quorum read).
+//! - Response: `'A' | format | from | ballot | body`. The body is `0 | accepted` (promised), `1` (accepted),
+//!   `2 | ballot` (refused), `3 | voter` (elsewhere) or `4 | accepted` (seen).
+//! - Accepted: `0`, or `1 | ballot | value`.
 
 use super::{
-    encoding::REGISTER_FORMAT,
-    encoding::{Input, open, put_ballot, put_bytes, put_voter, read_ballot, read_bytes, read_voter, sealed},
+    encoding::{
+        REGISTER_FORMAT, open, put_accepted, put_ballot, put_bytes, put_voter, read_accepted, read_ballot, read_bytes,
+        read_voter,
+    },
     error::RegisterError,
-    message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse},
+    message::{PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse},
     value::Value,
 };
+use crate::encode::with_checksum;
 
 const REQUEST: u8 = b'Q';
-const REPLY: u8 = b'A';
+const RESPONSE: u8 = b'A';
 
 impl RegisterRequest {
     /// The request as bytes.
@@ -33,13 +38,13 @@ impl RegisterRequest {
                 out.extend_from_slice(&newer_than.to_be_bytes());
             }
         }
-        sealed(out)
+        with_checksum(out)
     }
 
     /// Reads a request.
     ///
     /// # Errors
-    /// Damaged bytes, a newer format, or a value that can't be.
+    /// The bytes are damaged, have a newer format, or hold an invalid value.
     pub fn decode(bytes: &[u8]) -> Result<RegisterRequest, RegisterError> {
         let mut input = open(bytes, REQUEST)?;
         let to = read_voter(&mut input)?;
@@ -56,9 +61,9 @@ impl RegisterRequest {
 }
 
 impl RegisterResponse {
-    /// The reply as bytes.
+    /// The response as bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = vec![REPLY, REGISTER_FORMAT];
+        let mut out = vec![RESPONSE, REGISTER_FORMAT];
         put_voter(&mut out, self.from);
         put_ballot(&mut out, self.ballot);
         match &self.body {
@@ -80,42 +85,26 @@ impl RegisterResponse {
                 put_accepted(&mut out, accepted.as_ref());
             }
         }
-        sealed(out)
+        with_checksum(out)
     }
 
-    /// Reads a reply.
+    /// Reads a response.
     ///
     /// # Errors
-    /// Damaged bytes, a newer format, or a value that can't be.
+    /// The bytes are damaged, have a newer format, or hold an invalid value.
     pub fn decode(bytes: &[u8]) -> Result<RegisterResponse, RegisterError> {
-        let mut input = open(bytes, REPLY)?;
+        let mut input = open(bytes, RESPONSE)?;
         let from = read_voter(&mut input)?;
         let ballot = read_ballot(&mut input)?;
-        let response = match input.array()? {
-            [0] => PaxosResponse::Promised { accepted: accepted(&mut input)? },
+        let body = match input.array()? {
+            [0] => PaxosResponse::Promised { accepted: read_accepted(&mut input)? },
             [1] => PaxosResponse::Accepted,
             [2] => PaxosResponse::Refused { promised: read_ballot(&mut input)? },
             [3] => PaxosResponse::Elsewhere { me: read_voter(&mut input)? },
-            [4] => PaxosResponse::Seen { accepted: accepted(&mut input)? },
+            [4] => PaxosResponse::Seen { accepted: read_accepted(&mut input)? },
             _ => return Err(RegisterError::Malformed("an unknown answer")),
         };
         input.end()?;
-        Ok(RegisterResponse { from, ballot, body: response })
-    }
-}
-
-fn put_accepted(out: &mut Vec<u8>, accepted: Option<&Accepted>) {
-    out.push(accepted.is_some().into());
-    if let Some(Accepted { ballot, value }) = accepted {
-        put_ballot(out, *ballot);
-        put_bytes(out, &value.encode());
-    }
-}
-
-fn accepted(input: &mut Input<'_>) -> Result<Option<Accepted>, RegisterError> {
-    match input.array()? {
-        [0] => Ok(None),
-        [1] => Ok(Some(Accepted { ballot: read_ballot(input)?, value: Value::decode(read_bytes(input)?)? })),
-        _ => Err(RegisterError::Malformed("neither accepted nor not")),
+        Ok(RegisterResponse { from, ballot, body })
     }
 }

@@ -11,7 +11,7 @@ use super::{
     message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse},
     outcome::AttemptOutcome,
     value::Value,
-    votes::{Count, Vote, Votes},
+    votes::{Count, Vote, Votes, majority},
 };
 
 /// What the driver has to do for an attempt.
@@ -55,7 +55,7 @@ pub struct Proposer {
     phase: Phase,
     votes: Votes,
     /// The highest ballot at which something was reported as accepted.
-    top: Option<Ballot>,
+    highest_reported: Option<Ballot>,
     /// The value accepted at the highest ballot. Values that are older than the known one are left out.
     newest: Option<Accepted>,
     /// The ballot of the value that each promising voter has accepted.
@@ -75,9 +75,10 @@ impl Proposer {
         }
         let mut proposer = Proposer::read(ballot, known);
         let known = &proposer.known;
-        // The change may already be made, by an attempt whose end the caller did not hear.
+        // The change may already be made, by an attempt whose end the caller did not see.
         let maybe_made = expected_version.checked_add(1) == Some(known.version());
-        proposer.own = Some(if maybe_made { known.instead(voters, payload) } else { known.next(voters, payload) }?);
+        let own = if maybe_made { known.alternative(voters, payload)? } else { known.next(voters, payload)? };
+        proposer.own = Some(own);
         if expected_version < known.version() {
             // Whatever the voters say, the register no longer has the version that the change expects.
             proposer.phase = Phase::Finished;
@@ -111,7 +112,7 @@ impl Proposer {
             recovers: false,
             phase: Phase::Prepare,
             votes: Votes::default(),
-            top: None,
+            highest_reported: None,
             newest: None,
             reported: BTreeMap::new(),
         }
@@ -120,20 +121,19 @@ impl Proposer {
     /// Begins the attempt. Call it once.
     pub fn start(&mut self, effects: &mut Vec<ProposerEffect>) {
         if self.is_finished() {
-            return self.settle(self.known.clone(), effects);
+            return self.finish_with(self.known.clone(), effects);
         }
         self.advance(effects);
     }
 
-    /// A voter's response. Answers to other attempts, duplicates, and answers of voters that were not asked are
-    /// ignored.
+    /// Takes a voter's response. It ignores duplicates, responses to other attempts, and voters that were not asked.
     pub fn on_reply(&mut self, reply: RegisterResponse, effects: &mut Vec<ProposerEffect>) {
         let RegisterResponse { from, ballot, body: response } = reply;
         if ballot != self.ballot || self.is_finished() {
             return;
         }
-        let heard = match (response, &self.phase) {
-            (PaxosResponse::Promised { accepted }, Phase::Prepare) => self.promised(from, accepted),
+        let is_news = match (response, &self.phase) {
+            (PaxosResponse::Promised { accepted }, Phase::Prepare) => self.on_promise(from, accepted),
             (PaxosResponse::Accepted, Phase::Accept(_)) => self.votes.set(from, Vote::Yes),
             (PaxosResponse::Refused { promised }, _) if promised > ballot => {
                 self.votes.set(from, Vote::Refused(promised))
@@ -141,31 +141,39 @@ impl Proposer {
             (PaxosResponse::Elsewhere { me }, _) if me != from => self.votes.set(from, Vote::Gone),
             _ => false,
         };
-        if heard {
+        if is_news {
             self.advance(effects);
         }
     }
 
-    fn promised(&mut self, from: Voter, accepted: Option<Accepted>) -> bool {
+    /// Counts a promise, and notes the value that the voter has accepted. Returns whether the promise counts.
+    fn on_promise(&mut self, from: Voter, accepted: Option<Accepted>) -> bool {
         // Nothing was proposed under this ballot yet, and the voter would have refused if it had accepted above it.
-        if accepted.as_ref().is_some_and(|accepted| accepted.ballot >= self.ballot) || !self.votes.set(from, Vote::Yes)
-        {
+        let is_impossible = accepted.as_ref().is_some_and(|accepted| accepted.ballot >= self.ballot);
+        if is_impossible || !self.votes.set(from, Vote::Yes) {
             return false;
         }
-        // A recovery drops what the old chain has left half done, because its voters can't finish it any more.
-        let oldest = self.own.as_ref().filter(|_| self.recovers).map_or(0, Value::version);
-        if let Some(accepted) = accepted.filter(|accepted| accepted.value.version() >= oldest) {
-            self.reported.insert(from, accepted.ballot);
-            self.top = self.top.max(Some(accepted.ballot));
-            // A different value that is no newer than the known one may be old, or half accepted and lost. The
-            // majorities that it once needed do not matter. By the time the majorities have answered, some voter has
-            // reported a newer value.
-            let alive = accepted.value.is_newer(&self.known) || accepted.value == self.known;
-            if alive && self.newest.as_ref().is_none_or(|newest| newest.ballot < accepted.ballot) {
-                self.newest = Some(accepted);
-            }
+        if let Some(accepted) = accepted {
+            self.note_accepted(from, accepted);
         }
         true
+    }
+
+    fn note_accepted(&mut self, from: Voter, accepted: Accepted) {
+        // A recovery drops what the old chain has left half done, because its voters can't finish it any more.
+        if self.recovers && self.own.as_ref().is_some_and(|own| own.is_newer(&accepted.value)) {
+            return;
+        }
+        self.reported.insert(from, accepted.ballot);
+        self.highest_reported = self.highest_reported.max(Some(accepted.ballot));
+
+        // A different value that is no newer than the known one may be old, or half accepted and lost. The majorities
+        // that it once needed do not matter. By the time the majorities have answered, some voter has reported a newer
+        // value.
+        let is_relevant = accepted.value.is_newer(&self.known) || accepted.value == self.known;
+        if is_relevant && self.newest.as_ref().is_none_or(|newest| newest.ballot < accepted.ballot) {
+            self.newest = Some(accepted);
+        }
     }
 
     /// Repeats the requests that have no response yet, because messages get lost.
@@ -214,39 +222,44 @@ impl Proposer {
         self.groups().map(|group| self.votes.count(group))
     }
 
+    /// Asks the voters that the attempt needs by now, and goes on if their responses decide the phase.
     fn advance(&mut self, effects: &mut Vec<ProposerEffect>) {
-        let groups = self.groups().map(<[Voter]>::to_vec);
-        for voter in self.votes.ask(&[&groups[0], &groups[1]]) {
+        for voter in self.votes.ask(self.groups().concat()) {
             self.send(voter, effects);
         }
+
         let counts = self.counts();
+        let [_, new_voters] = counts;
         // A recovery needs all promises, so that no voter keeps a value of the old chain under a higher ballot.
-        if self.recovers && self.phase == Phase::Prepare && counts[1].yes < counts[1].of {
-            if let Some(by) = self.votes.outbid_by() {
+        if self.recovers && self.phase == Phase::Prepare && new_voters.yes < new_voters.voters {
+            if let Some(by) = self.votes.preempted_by() {
                 self.finish(AttemptOutcome::Preempted { by }, effects);
             }
             return;
         }
-        let newest = self.newest.as_ref().map(|newest| newest.ballot);
-        if counts.iter().all(|count| count.filled()) && newest == self.top {
-            self.agreed(effects);
-        } else if counts.iter().any(|count| count.hopeless()) {
+
+        // The proof needs the value with the highest ballot. If `note_accepted` left that out, more promises must come.
+        let has_highest_value = self.newest.as_ref().map(|newest| newest.ballot) == self.highest_reported;
+        if counts.iter().all(|count| count.has_majority()) && has_highest_value {
+            self.on_majorities(effects);
+        } else if counts.iter().any(|count| count.too_many_refused()) {
             self.fail(effects);
-        } else if counts.iter().any(|count| count.vacant()) && self.votes.silent().is_empty() {
-            // While some voter may still answer, it may know newer voters.
+        } else if counts.iter().any(|count| count.too_many_gone()) && self.votes.silent().is_empty() {
+            // The attempt has waited for the last voter, because any voter may know newer voters.
             self.fail(effects);
         }
     }
 
     /// All majorities of this phase have answered.
-    fn agreed(&mut self, effects: &mut Vec<ProposerEffect>) {
+    fn on_majorities(&mut self, effects: &mut Vec<ProposerEffect>) {
         let proposal = match (&self.phase, self.found(), &self.own) {
-            (Phase::Accept(value), ..) => return self.settle(value.clone(), effects),
-            (_, Some(found), _) if self.is_chosen_already() => return self.settle(found.clone(), effects),
+            (Phase::Accept(value), ..) => return self.finish_with(value.clone(), effects),
+            (_, Some(found), _) if self.is_chosen_already() => return self.finish_with(found.clone(), effects),
             (_, Some(found), _) => found.clone(),
             (_, None, Some(own)) => own.clone(),
-            (_, None, None) => return self.settle(self.known.clone(), effects),
+            (_, None, None) => return self.finish_with(self.known.clone(), effects),
         };
+        assert_eq!(self.phase, Phase::Prepare, "an attempt proposes at most one value under its ballot");
         self.phase = Phase::Accept(proposal);
         self.votes.next_phase();
         self.advance(effects);
@@ -258,13 +271,12 @@ impl Proposer {
         let Some(newest) = &self.newest else { return false };
         newest.value.groups().iter().all(|group| {
             let accepted = group.iter().filter(|voter| self.reported.get(voter) == Some(&newest.ballot)).count();
-            let of = group.len();
-            Count { of, yes: accepted, refused: 0, gone: 0 }.filled()
+            group.is_empty() || accepted >= majority(group.len())
         })
     }
 
     /// Ends the attempt: this value is the register's.
-    fn settle(&mut self, value: Value, effects: &mut Vec<ProposerEffect>) {
+    fn finish_with(&mut self, value: Value, effects: &mut Vec<ProposerEffect>) {
         let outcome = match &self.own {
             Some(own) if *own != value => AttemptOutcome::Outdated { current: value },
             _ => AttemptOutcome::Chosen(value),
@@ -273,22 +285,25 @@ impl Proposer {
     }
 
     fn fail(&mut self, effects: &mut Vec<ProposerEffect>) {
-        let by = self.votes.outbid_by();
+        let by = self.votes.preempted_by();
         let outcome = match (&self.phase, by) {
             (Phase::Accept(value), _) if Some(value) == self.own.as_ref() => {
                 AttemptOutcome::Unknown { value: value.clone(), by }
             }
-            (_, Some(by)) if self.counts().iter().any(|count| count.outbid()) => AttemptOutcome::Preempted { by },
+            (_, Some(by)) if self.counts().iter().any(|count| count.is_preempted()) => AttemptOutcome::Preempted { by },
             _ => self.no_majority(),
         };
         self.finish(outcome, effects);
     }
 
+    /// Reports the group that lacks the most responses.
     fn no_majority(&self) -> AttemptOutcome {
-        let lacks = |count: &Count| count.needed().saturating_sub(count.answered());
-        let [first, second] = self.counts();
-        let worst = if !first.filled() && (second.filled() || lacks(&first) > lacks(&second)) { first } else { second };
-        AttemptOutcome::NoMajority { answered: worst.answered(), needed: worst.needed(), of: worst.of }
+        let shortfall = |count: Count| count.needed().saturating_sub(count.answered());
+        let [previous, next] = self.counts();
+        let previous_is_worse =
+            !previous.has_majority() && (next.has_majority() || shortfall(previous) > shortfall(next));
+        let worst = if previous_is_worse { previous } else { next };
+        AttemptOutcome::NoMajority { answered: worst.answered(), needed: worst.needed(), of: worst.voters }
     }
 
     fn finish(&mut self, outcome: AttemptOutcome, effects: &mut Vec<ProposerEffect>) {

@@ -43,39 +43,41 @@ pub enum ReadOutcome {
 /// One read. It has no clock, and keeps its responses until it is told to forget them.
 #[derive(Debug, Clone)]
 pub struct Reading {
-    /// Tells answers to this read from those to other requests. It is not used as a ballot, because no voter promises
+    /// Tells responses to this read from those to other requests. It is not used as a ballot, because no voter promises
     /// anything.
     name: Ballot,
-    asked: BTreeSet<Voter>,
+    requested: BTreeSet<Voter>,
     /// What voters accepted last, if that is newer than what was known when they were asked.
-    said: BTreeMap<Voter, Option<Accepted>>,
+    responses: BTreeMap<Voter, Option<Accepted>>,
 }
 
 impl Reading {
-    /// A read whose answers carry this name.
+    /// A read whose responses carry this name.
     pub fn new(name: Ballot) -> Reading {
-        Reading { name, asked: BTreeSet::new(), said: BTreeMap::new() }
+        Reading { name, requested: BTreeSet::new(), responses: BTreeMap::new() }
     }
 
     /// Requests to the voters that were not asked yet.
     pub fn ask(&mut self, known: &Value) -> Vec<RegisterRequest> {
+        // A newer value is chosen by its own two groups of voters, so the read asks those too.
         let found = self.found(known).map(|found| found.value.clone());
         let groups = found.iter().flat_map(Value::groups).chain([known.voters()]);
-        let voters: BTreeSet<Voter> = groups.flatten().copied().filter(|voter| !self.asked.contains(voter)).collect();
-        self.asked.extend(&voters);
+        let voters: BTreeSet<Voter> =
+            groups.flatten().copied().filter(|voter| !self.requested.contains(voter)).collect();
+        self.requested.extend(&voters);
         voters.into_iter().map(|to| self.request(to, known)).collect()
     }
 
     /// The same requests to the voters that have not answered.
     pub fn ask_again(&self, known: &Value) -> Vec<RegisterRequest> {
-        let silent = self.asked.iter().filter(|voter| !self.said.contains_key(voter));
+        let silent = self.requested.iter().filter(|voter| !self.responses.contains_key(voter));
         silent.map(|to| self.request(*to, known)).collect()
     }
 
     /// Forgets the responses, so that all voters are asked again.
     pub fn begin_again(&mut self) {
-        self.asked.clear();
-        self.said.clear();
+        self.requested.clear();
+        self.responses.clear();
     }
 
     fn request(&self, to: Voter, known: &Value) -> RegisterRequest {
@@ -85,48 +87,52 @@ impl Reading {
     /// A voter's response. Returns false if it belongs to another request or does not count.
     pub fn on_reply(&mut self, reply: RegisterResponse) -> bool {
         let RegisterResponse { from, ballot, body: PaxosResponse::Seen { accepted } } = reply else { return false };
-        let counts = ballot == self.name && self.asked.contains(&from);
-        if counts {
-            // Two responses may come in any order. The one that was accepted later counts.
-            let said = self.said.entry(from).or_insert(None);
-            let ballot = |accepted: &Option<Accepted>| accepted.as_ref().map(|accepted| accepted.ballot);
-            *said = if ballot(said) < ballot(&accepted) { accepted } else { said.take() };
+        if ballot != self.name || !self.requested.contains(&from) {
+            return false;
         }
-        counts
+
+        // Two responses may come in any order. The one that was accepted later counts.
+        let latest = self.responses.entry(from).or_insert(None);
+        if ballot_of(latest) < ballot_of(&accepted) {
+            *latest = accepted;
+        }
+        true
     }
 
     /// What the responses say about the value that is known now. It may have become newer since the voters were asked.
     /// A voter that had nothing newer than an older value has nothing newer than this one.
     pub fn outcome(&self, known: &Value) -> ReadOutcome {
-        let lacks = |voter: &&Voter| self.said.get(voter).is_some_and(|said| !is_newer(said.as_ref(), known));
-        let lacking = known.voters().iter().filter(lacks).count();
+        let has_nothing_newer = |voter: &&Voter| match self.responses.get(voter) {
+            Some(Some(accepted)) => !accepted.value.is_newer(known),
+            Some(None) => true,
+            None => false,
+        };
+        let confirmations = known.voters().iter().filter(has_nothing_newer).count();
         let needed = majority(known.voters().len());
-        if lacking >= needed {
+        if confirmations >= needed {
             return ReadOutcome::Newest;
         }
         match self.found(known) {
             Some(found) if self.is_chosen(found) => ReadOutcome::Chosen(found.value.clone()),
             Some(_) => ReadOutcome::HalfDone,
-            None => ReadOutcome::Waiting { answered: lacking, needed, of: known.voters().len() },
+            None => ReadOutcome::Waiting { answered: confirmations, needed, of: known.voters().len() },
         }
     }
 
     /// The newest value that some voter accepted, if it is newer than the known one.
     fn found(&self, known: &Value) -> Option<&Accepted> {
-        self.said.values().flatten().filter(|said| is_newer(Some(said), known)).max_by_key(|said| said.ballot)
+        let accepted_values = self.responses.values().flatten();
+        accepted_values.filter(|accepted| accepted.value.is_newer(known)).max_by_key(|accepted| accepted.ballot)
     }
 
     /// Whether majorities of both groups have accepted it in one attempt.
     fn is_chosen(&self, found: &Accepted) -> bool {
-        let did = |voter: &&Voter| self.said.get(voter).is_some_and(|said| said.as_ref() == Some(found));
-        let groups = found.value.groups();
-        groups
-            .iter()
-            .filter(|group| !group.is_empty())
-            .all(|group| group.iter().filter(did).count() >= majority(group.len()))
+        let has_accepted = |voter: &&Voter| self.responses.get(voter).and_then(Option::as_ref) == Some(found);
+        let has_majority = |group: &[Voter]| group.iter().filter(has_accepted).count() >= majority(group.len());
+        found.value.groups().into_iter().all(|group| group.is_empty() || has_majority(group))
     }
 }
 
-fn is_newer(said: Option<&Accepted>, known: &Value) -> bool {
-    said.is_some_and(|said| said.value.is_newer(known))
+fn ballot_of(accepted: &Option<Accepted>) -> Option<Ballot> {
+    accepted.as_ref().map(|accepted| accepted.ballot)
 }

@@ -54,7 +54,7 @@ impl Value {
     }
 
     /// What another change of the value before this one would have made.
-    pub(super) fn instead(&self, voters: Vec<Voter>, payload: Vec<u8>) -> Result<Value, RegisterError> {
+    pub(super) fn alternative(&self, voters: Vec<Voter>, payload: Vec<u8>) -> Result<Value, RegisterError> {
         Value::from_parts(self.version(), self.previous_voters().to_vec(), voters, payload)
     }
 
@@ -69,6 +69,7 @@ impl Value {
             if voters.len() > usize::from(u16::MAX) {
                 return Err(RegisterError::TooManyVoters(voters.len()));
             }
+            // This also refuses a list that is not sorted.
             if let Some(pair) = voters.windows(2).find(|pair| pair[0].id >= pair[1].id) {
                 return Err(RegisterError::VoterTwice(pair[0].id));
             }

@@ -1,10 +1,10 @@
 //! Which voters an attempt asked, what they answered, and whether that makes majorities.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use super::ballot::{Ballot, Voter};
 
-/// What a voter has said so far.
+/// A voter's response so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Vote {
     Silent,
@@ -16,14 +16,14 @@ pub(super) enum Vote {
 }
 
 /// More than half.
-pub(super) fn majority(of: usize) -> usize {
-    of / 2 + 1
+pub(super) fn majority(voters: usize) -> usize {
+    voters / 2 + 1
 }
 
 /// The count of one group of voters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Count {
-    pub of: usize,
+    pub voters: usize,
     pub yes: usize,
     pub refused: usize,
     pub gone: usize,
@@ -31,27 +31,30 @@ pub(super) struct Count {
 
 impl Count {
     pub fn needed(self) -> usize {
-        majority(self.of)
+        majority(self.voters)
     }
 
     /// Whether the group has its majority. A group without voters need not be asked.
-    pub fn filled(self) -> bool {
-        self.of == 0 || self.yes >= self.needed()
+    pub fn has_majority(self) -> bool {
+        self.voters == 0 || self.yes >= self.needed()
     }
 
     /// Whether too many voters are gone for a majority.
-    pub fn vacant(self) -> bool {
-        !self.filled() && self.of - self.gone < self.needed()
+    pub fn too_many_gone(self) -> bool {
+        !self.has_majority() && self.voters - self.gone < self.needed()
     }
 
     /// Whether refusals make its majority impossible.
-    pub fn hopeless(self) -> bool {
-        self.refused > 0 && !self.filled() && !self.vacant() && self.of - self.gone - self.refused < self.needed()
+    pub fn too_many_refused(self) -> bool {
+        self.refused > 0
+            && !self.has_majority()
+            && !self.too_many_gone()
+            && self.voters - self.gone - self.refused < self.needed()
     }
 
     /// Whether refusals, and not silence, keep this group from its majority.
-    pub fn outbid(self) -> bool {
-        self.hopeless() || (self.refused > 0 && !self.filled() && self.answered() >= self.needed())
+    pub fn is_preempted(self) -> bool {
+        self.too_many_refused() || (self.refused > 0 && !self.has_majority() && self.answered() >= self.needed())
     }
 
     pub fn answered(self) -> usize {
@@ -64,16 +67,16 @@ impl Count {
 pub(super) struct Votes(BTreeMap<Voter, Vote>);
 
 impl Votes {
-    /// Marks the voters of the groups that were not asked yet as asked, and returns them.
-    pub fn ask(&mut self, groups: &[&[Voter]]) -> Vec<Voter> {
-        let mut asked = Vec::new();
-        for voter in groups.iter().copied().flatten() {
-            self.0.entry(*voter).or_insert_with(|| {
-                asked.push(*voter);
-                Vote::Silent
-            });
+    /// Marks those of the voters that were not asked yet as asked, and returns them.
+    pub fn ask(&mut self, voters: Vec<Voter>) -> Vec<Voter> {
+        let mut newly_asked = Vec::new();
+        for voter in voters {
+            if let Entry::Vacant(entry) = self.0.entry(voter) {
+                entry.insert(Vote::Silent);
+                newly_asked.push(voter);
+            }
         }
-        asked
+        newly_asked
     }
 
     /// Prepares the next phase. All voters are asked again, except those that refused or are gone.
@@ -84,20 +87,21 @@ impl Votes {
     /// Records what a voter said. Returns false if the voter was not asked, or has already answered.
     pub fn set(&mut self, voter: Voter, vote: Vote) -> bool {
         match self.0.get_mut(&voter) {
-            Some(now) if *now == Vote::Silent => {
-                *now = vote;
+            Some(recorded) if *recorded == Vote::Silent => {
+                *recorded = vote;
                 true
             }
             _ => false,
         }
     }
 
+    /// The voters that were asked and have not answered.
     pub fn silent(&self) -> Vec<Voter> {
         self.0.iter().filter(|(_, vote)| **vote == Vote::Silent).map(|(voter, _)| *voter).collect()
     }
 
     pub fn count(&self, group: &[Voter]) -> Count {
-        let mut count = Count { of: group.len(), yes: 0, refused: 0, gone: 0 };
+        let mut count = Count { voters: group.len(), yes: 0, refused: 0, gone: 0 };
         for voter in group {
             match self.0.get(voter) {
                 Some(Vote::Yes) => count.yes += 1,
@@ -110,7 +114,7 @@ impl Votes {
     }
 
     /// The latest attempt that a voter preferred to this one.
-    pub fn outbid_by(&self) -> Option<Ballot> {
+    pub fn preempted_by(&self) -> Option<Ballot> {
         let ballots = self.0.values().filter_map(|vote| match vote {
             Vote::Refused(ballot) => Some(*ballot),
             _ => None,

@@ -23,7 +23,7 @@ const MODES: [BucketMode; 6] = [
     BucketMode::Counter,
 ];
 
-pub(super) fn put(out: &mut Vec<u8>, table: &BucketTable) {
+pub(super) fn put_table(out: &mut Vec<u8>, table: &BucketTable) {
     out.extend_from_slice(&(table.entries().count() as u32).to_be_bytes());
     for bucket in table.entries() {
         let mode = MODES.iter().position(|mode| *mode == bucket.mode).expect("all modes are listed");
@@ -44,17 +44,17 @@ pub(super) fn put(out: &mut Vec<u8>, table: &BucketTable) {
     }
 }
 
-pub(super) fn table(input: &mut Input<'_>) -> Result<BucketTable, RingConfigError> {
+pub(super) fn read_table(input: &mut Input<'_>) -> Result<BucketTable, RingConfigError> {
     let mut entries = Vec::new();
     for _ in 0..input.u32()? {
-        entries.push(bucket(input)?);
+        entries.push(read_bucket(input)?);
     }
     let mut table = BucketTable::default();
     table.merge(entries);
     Ok(table)
 }
 
-fn bucket(input: &mut Input<'_>) -> Result<Bucket, RingConfigError> {
+fn read_bucket(input: &mut Input<'_>) -> Result<Bucket, RingConfigError> {
     let name = str::from_utf8(input.bytes()?).map_err(|_| RingConfigError::Malformed("a name that is no text"))?;
     let [mode, r, w, strict] = input.array()?;
     Ok(Bucket {

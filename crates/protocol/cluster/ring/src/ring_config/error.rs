@@ -4,14 +4,14 @@ use std::fmt;
 
 use crate::{error::RingError, id::NodeId};
 
-/// Why a change does not fit the ring configuration, or why bytes are none. Nothing was changed.
+/// Why a change does not fit the ring configuration, or why bytes can't be decoded. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RingConfigError {
     /// Another change is under way.
     UnderWay {
-        /// Its name.
+        /// The id of that change.
         id: u64,
-        /// In words.
+        /// Its description.
         what: String,
     },
     /// No change is under way.

@@ -63,7 +63,7 @@ pub struct Barrier {
 /// What a change is to achieve.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
-    /// In words, for people: "node-6 joins".
+    /// A description for people: "node-6 joins".
     pub what: String,
     /// The members after the change.
     pub members: Vec<Member>,
@@ -80,9 +80,9 @@ pub struct Proposed {
 /// A change under way.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RingChange {
-    /// Its name: the register's version at which the change began.
+    /// The register's version at which the change began.
     pub id: u64,
-    /// In words.
+    /// A description for people: "node-6 joins".
     pub what: String,
     /// The members after the change.
     pub members: Vec<Member>,
@@ -102,6 +102,16 @@ pub struct RingChange {
     pub cancelled: bool,
 }
 
+/// What the cluster has begun to use. Each feature needs a newer format, and stays on for ever.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct Features {
+    tables: bool,
+    logs: bool,
+    deletes_buckets: bool,
+    types: bool,
+    regions: bool,
+}
+
 /// The ring configuration: the register's payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RingConfig {
@@ -113,11 +123,7 @@ pub struct RingConfig {
     change: Option<RingChange>,
     barrier: Barrier,
     leavers: BTreeSet<NodeId>,
-    tables: bool,
-    logs: bool,
-    deletes_buckets: bool,
-    types: bool,
-    regions: bool,
+    features: Features,
     /// Only a configuration with buckets has one.
     id: Option<ClusterId>,
     buckets: Option<Arc<BucketTable>>,
@@ -126,19 +132,14 @@ pub struct RingConfig {
 impl RingConfig {
     /// A cluster's first ring configuration, with the ring that the configuration file makes.
     pub fn first(ring: Ring) -> RingConfig {
-        let (incarnations, gone, barrier, leavers, tables, logs, deletes_buckets, types, regions) = Default::default();
         RingConfig {
             ring,
-            incarnations,
-            gone,
+            incarnations: BTreeMap::new(),
+            gone: BTreeSet::new(),
             change: None,
-            barrier,
-            leavers,
-            tables,
-            logs,
-            deletes_buckets,
-            types,
-            regions,
+            barrier: Barrier::default(),
+            leavers: BTreeSet::new(),
+            features: Features::default(),
             id: None,
             buckets: None,
         }
@@ -166,8 +167,8 @@ impl RingConfig {
     /// Replaces the buckets. Every node must know this format: an older one can't read the result.
     #[must_use]
     pub fn with_buckets(&self, buckets: BucketTable) -> RingConfig {
-        let types = self.types || buckets.iter().any(|bucket| bucket.mode.is_typed());
-        RingConfig { types, buckets: Some(Arc::new(buckets)), ..self.clone() }
+        let types = self.features.types || buckets.iter().any(|bucket| bucket.mode.is_typed());
+        RingConfig { buckets: Some(Arc::new(buckets)), ..self.with_features(Features { types, ..self.features }) }
     }
 
     /// The settled ring.
@@ -177,55 +178,66 @@ impl RingConfig {
 
     /// Whether the cluster uses tables. Once it does, it always will.
     pub fn has_tables(&self) -> bool {
-        self.tables
+        self.features.tables
     }
 
     /// Switches tables on. Every node must know them: an older one can't read the result. `None` if the ring has more
     /// than [`TABLE_PARTITIONS_MAX`] partitions.
     pub fn with_tables(&self) -> Option<RingConfig> {
-        (self.ring.partitions().get() <= TABLE_PARTITIONS_MAX).then(|| RingConfig { tables: true, ..self.clone() })
+        if self.ring.partitions().get() > TABLE_PARTITIONS_MAX {
+            return None;
+        }
+        Some(self.with_features(Features { tables: true, ..self.features }))
     }
 
     /// Whether tables may have logs, and other writes of several records that must stay whole. This too stays so.
     pub fn has_logs(&self) -> bool {
-        self.logs
+        self.features.logs
     }
 
     /// As [`RingConfig::with_tables`], with logs.
     pub fn with_logs(&self) -> Option<RingConfig> {
-        self.with_tables().map(|config| RingConfig { logs: true, ..config })
+        let mut next = self.with_tables()?;
+        next.features.logs = true;
+        Some(next)
     }
 
     /// Whether tables may have several regions. This too stays so.
     pub fn has_regions(&self) -> bool {
-        self.regions
+        self.features.regions
     }
 
     /// As [`RingConfig::with_logs`], with regions.
     pub fn with_regions(&self) -> Option<RingConfig> {
-        self.with_logs().map(|config| RingConfig { regions: true, ..config })
+        let mut next = self.with_logs()?;
+        next.features.regions = true;
+        Some(next)
     }
 
     /// Whether the cluster may have deleted a bucket. Once this is true, it stays so.
     pub fn deletes_buckets(&self) -> bool {
-        self.deletes_buckets
+        self.features.deletes_buckets
     }
 
     /// Switches the deletion of buckets on. Every node must know it: an older one can't read the result.
     #[must_use]
     pub fn with_bucket_deletion(&self) -> RingConfig {
-        RingConfig { deletes_buckets: true, ..self.clone() }
+        self.with_features(Features { deletes_buckets: true, ..self.features })
     }
 
     /// Whether the cluster may have sets, maps or counters. Once this is true, it stays so.
     pub fn has_types(&self) -> bool {
-        self.types
+        self.features.types
     }
 
     /// Switches sets, maps and counters on. Every node must know them: an older one can't read the result.
     #[must_use]
     pub fn with_types(&self) -> RingConfig {
-        RingConfig { types: true, ..self.clone() }
+        self.with_features(Features { types: true, ..self.features })
+    }
+
+    fn with_features(&self, features: Features) -> RingConfig {
+        RingConfig { features, ..self.clone() }
     }
 
     /// The change that is under way.
@@ -252,8 +264,9 @@ impl RingConfig {
     /// Whether other nodes may still accept data from a node. They may if it is a member, is to become one, or has left
     /// and hands over. The data of any other node may be older than what was collected since.
     pub fn takes_from(&self, id: NodeId) -> bool {
-        let joins = || self.change.iter().any(|change| change.members.iter().any(|member| member.id == id));
-        self.ring.member(id).is_some() || self.leavers.contains(&id) || joins()
+        self.ring.member(id).is_some()
+            || self.leavers.contains(&id)
+            || self.change.as_ref().is_some_and(|change| contains(&change.members, id))
     }
 
     /// The same owners at the next epoch, for round `round` of collection. None while a change is under way, or while a
@@ -267,8 +280,8 @@ impl RingConfig {
         Some(RingConfig { ring, barrier, ..self.clone() })
     }
 
-    /// These nodes have left and hold nothing for others any more, or never will. None if no node waited for any of
-    /// them.
+    /// Releases leavers that hold nothing for others any more, or never will deliver it. `None` if none of these nodes
+    /// is a leaver.
     pub fn release(&self, ids: &[NodeId]) -> Option<RingConfig> {
         let mut next = self.clone();
         next.leavers.retain(|id| !ids.contains(id));
@@ -282,9 +295,11 @@ impl RingConfig {
 
     /// Whether a node is or was a member, on this disk or a later one.
     pub fn remembers(&self, Voter { id, incarnation }: Voter) -> bool {
-        let returning = self.change.iter().filter(|change| change.cancelled).flat_map(|change| &change.members);
-        let former = self.change.iter().flat_map(|change| &change.origin).chain(returning);
-        self.ring.members().iter().chain(former).any(|member| member.id == id)
+        // The members that a cancelled change restores were members before it began.
+        let was_member =
+            |change: &RingChange| contains(&change.origin, id) || (change.cancelled && contains(&change.members, id));
+        self.ring.member(id).is_some()
+            || self.change.as_ref().is_some_and(was_member)
             || self.gone.iter().any(|gone| gone.id == id && gone.incarnation >= incarnation)
     }
 
@@ -296,7 +311,7 @@ impl RingConfig {
     /// The ring that the next step makes, at the next epoch. None without a change.
     pub fn next_ring(&self) -> Option<Ring> {
         let change = self.change.as_ref()?;
-        Some(self.after(change, &change.steps[0], change.steps.len() == 1).expect("checked when it began"))
+        Some(self.ring_after_step(change).expect("`check_steps` has passed"))
     }
 
     /// Begins a change. `version` is the version of the register's value that will hold the result.
@@ -318,19 +333,32 @@ impl RingConfig {
                 return Err(RingConfigError::Returned(member.name.clone()));
             }
         }
-        let origin = self.ring.members().to_vec();
-        let undo = Vec::new();
-        let cancelled = false;
-        let change =
-            RingChange { id: version, what, members, steps, undo, origin, lost, accept_loss, incarnations, cancelled };
-        let begun = RingConfig { change: Some(change), ..self.clone() };
-        // Each step's ring is computed now, so that no step can fail to make a ring later.
-        let mut walker = begun.clone();
-        while let Some(change) = &walker.change {
-            walker.after(change, &change.steps[0], change.steps.len() == 1)?;
-            walker = walker.switch_epoch().expect("there is a change");
+
+        let change = RingChange {
+            id: version,
+            what,
+            members,
+            steps,
+            undo: Vec::new(),
+            origin: self.ring.members().to_vec(),
+            lost,
+            accept_loss,
+            incarnations,
+            cancelled: false,
+        };
+        let next = RingConfig { change: Some(change), ..self.clone() };
+        next.check_steps()?;
+        Ok(next)
+    }
+
+    /// Computes the ring of each step of the change now, so that no step can fail to make a ring later.
+    fn check_steps(&self) -> Result<(), RingConfigError> {
+        let mut config = self.clone();
+        while let Some(change) = &config.change {
+            config.ring_after_step(change)?;
+            config = config.switch_epoch().expect("there is a change");
         }
-        Ok(begun)
+        Ok(())
     }
 
     /// Fills in incarnations that the node which began the change did not know. It may have started a moment ago and
@@ -344,9 +372,10 @@ impl RingConfig {
         for (id, incarnation) in &mut change.incarnations {
             let member = change.members.iter().chain(&change.origin).find(|member| member.id == *id);
             let name = || member.map_or_else(|| id.to_string(), |member| member.name.clone());
-            *incarnation = if *incarnation == 0 { newest(*id) } else { *incarnation };
-            let stays = change.members.iter().any(|member| member.id == *id);
-            if stays && self.gone.contains(&Gone { id: *id, incarnation: *incarnation }) {
+            if *incarnation == 0 {
+                *incarnation = newest(*id);
+            }
+            if contains(&change.members, *id) && self.gone.contains(&Gone { id: *id, incarnation: *incarnation }) {
                 return Err(RingConfigError::Returned(name()));
             }
             // A node that is down for good may never have started at all.
@@ -360,18 +389,21 @@ impl RingConfig {
     /// The step is done: its ring becomes the settled one. None without a change.
     pub fn switch_epoch(&self) -> Option<RingConfig> {
         let mut change = self.change.clone()?;
-        let ring = self.next_ring()?;
+        let mut next = RingConfig { ring: self.next_ring()?, change: None, ..self.clone() };
+        assert_eq!(next.ring.epoch(), self.ring.epoch() + 1, "a step makes ring e + 1 of ring e");
+
         let moves = change.steps.remove(0);
-        let back = moves.iter().map(|step| Move { to: self.ring.owner(step.partition).id, ..*step }).collect();
-        change.undo.insert(0, back);
-        let mut next = RingConfig { ring, ..self.clone() };
+        let undo = moves.iter().map(|&Move { partition, .. }| Move { partition, to: self.ring.owner(partition).id });
+        change.undo.insert(0, undo.collect());
+        let is_last_step = change.steps.is_empty();
+
         // A node may own nothing between two steps. If the change is taken back, it votes again under the incarnation
         // that it had.
-        let may_return = |id: &NodeId| {
-            let before = if change.cancelled { &change.members } else { &change.origin };
-            !change.steps.is_empty() && before.iter().any(|member| member.id == *id)
-        };
-        next.incarnations.retain(|id, _| next.ring.member(*id).is_some() || may_return(id));
+        let original_members = if change.cancelled { &change.members } else { &change.origin };
+        let may_return = |id: NodeId| !is_last_step && contains(original_members, id);
+        next.incarnations.retain(|id, _| next.ring.member(*id).is_some() || may_return(*id));
+
+        // A node that joins gets its vote with its first token.
         for member in next.ring.members() {
             if !change.cancelled
                 && self.ring.member(member.id).is_none()
@@ -380,18 +412,9 @@ impl RingConfig {
                 next.incarnations.insert(member.id, *incarnation);
             }
         }
-        if change.steps.is_empty() {
-            for member in &change.origin {
-                let stays = change.members.iter().any(|after| after.id == member.id);
-                let incarnation = change.incarnations.get(&member.id).or(self.incarnations.get(&member.id));
-                if let Some(&incarnation) = incarnation.filter(|_| !stays) {
-                    next.gone.insert(Gone { id: member.id, incarnation });
-                }
-                if !stays && !change.lost.contains(&member.id) {
-                    next.leavers.insert(member.id);
-                }
-            }
-            next.change = None;
+
+        if is_last_step {
+            next.record_departures(&change, &self.incarnations);
         } else {
             next.change = Some(change);
         }
@@ -399,15 +422,28 @@ impl RingConfig {
         Some(next)
     }
 
+    /// Bars the disks of the members that a finished change has taken out. Those that are not lost become leavers.
+    fn record_departures(&mut self, change: &RingChange, old_incarnations: &BTreeMap<NodeId, u64>) {
+        for &Member { id, .. } in &change.origin {
+            if contains(&change.members, id) {
+                continue;
+            }
+            if let Some(&incarnation) = change.incarnations.get(&id).or(old_incarnations.get(&id)) {
+                self.gone.insert(Gone { id, incarnation });
+            }
+            if !change.lost.contains(&id) {
+                self.leavers.insert(id);
+            }
+        }
+    }
+
     /// The step is not done, and the replicas that sealed for it serve again. This gives the same owners at the next
     /// epoch, with the same step ahead. None without a change.
     pub fn unseal(&self) -> Option<RingConfig> {
-        self.change.as_ref()?;
-        Some(self.renew())
+        self.change.is_some().then(|| self.renew())
     }
 
-    /// The same owners at the next epoch. A node that prepared for that epoch, and did not hear that it came, then
-    /// serves again.
+    /// The same owners at the next epoch. A node that has raised its fences for that epoch then serves again.
     #[must_use]
     pub fn renew(&self) -> RingConfig {
         RingConfig { ring: self.same_owners(), ..self.clone() }
@@ -423,7 +459,7 @@ impl RingConfig {
         if change.cancelled {
             return Err(RingConfigError::Cancelled(change.id));
         }
-        let back = RingChange {
+        let reversal = RingChange {
             what: format!("{} (taken back)", change.what),
             members: change.origin.clone(),
             steps: change.undo.clone(),
@@ -435,7 +471,7 @@ impl RingConfig {
         // The nodes that were to join may have copied something by now.
         let joining = change.members.iter().map(|member| member.id).filter(|id| self.ring.member(*id).is_none());
         let leavers = self.leavers.iter().copied().chain(joining).collect();
-        let change = (!back.steps.is_empty()).then_some(back);
+        let change = (!reversal.steps.is_empty()).then_some(reversal);
         Ok(RingConfig { ring: self.same_owners(), change, leavers, ..self.clone() })
     }
 
@@ -450,11 +486,14 @@ impl RingConfig {
             return Err(RingConfigError::Returned(member.name.clone()));
         }
         let mut next = self.clone();
-        let before = next.incarnations.insert(id, incarnation);
-        let before = before.or(old).filter(|before| *before != incarnation);
-        next.gone.extend(before.map(|incarnation| Gone { id, incarnation }));
-        if let Some(taking_part) = next.change.as_mut().and_then(|change| change.incarnations.get_mut(&id)) {
-            *taking_part = incarnation;
+        let replaced = next.incarnations.insert(id, incarnation).or(old);
+        if let Some(replaced) = replaced
+            && replaced != incarnation
+        {
+            next.gone.insert(Gone { id, incarnation: replaced });
+        }
+        if let Some(in_change) = next.change.as_mut().and_then(|change| change.incarnations.get_mut(&id)) {
+            *in_change = incarnation;
         }
         Ok(next)
     }
@@ -462,9 +501,13 @@ impl RingConfig {
     /// A node that is to join has got another disk. It will vote under the new incarnation. `None` if the node is a
     /// member already, does not join, or has no newer disk.
     pub fn with_joiner(&self, id: NodeId, incarnation: u64) -> Option<RingConfig> {
-        let change = self.change.as_ref().filter(|change| !change.cancelled && self.ring.member(id).is_none())?;
-        let old = *change.incarnations.get(&id).filter(|old| **old < incarnation)?;
-        change.members.iter().find(|member| member.id == id)?;
+        let change = self.change.as_ref()?;
+        let is_joining = !change.cancelled && self.ring.member(id).is_none() && contains(&change.members, id);
+        let old = *change.incarnations.get(&id)?;
+        if !is_joining || old >= incarnation {
+            return None;
+        }
+
         let mut next = self.clone();
         next.change.as_mut()?.incarnations.insert(id, incarnation);
         next.gone.insert(Gone { id, incarnation: old });
@@ -476,19 +519,21 @@ impl RingConfig {
         ring.next_epoch(ring.members().to_vec(), |partition| ring.owner(partition).id).expect("the same ring as before")
     }
 
-    /// The ring after a step. Its members are the nodes that own a token by then. After the last step they are all
-    /// members that the change wants.
-    fn after(&self, change: &RingChange, moves: &[Move], last: bool) -> Result<Ring, RingConfigError> {
-        let moved: BTreeMap<Partition, NodeId> = moves.iter().map(|step| (step.partition, step.to)).collect();
-        if moved.keys().any(|partition| u32::from(partition.0) >= self.ring.partitions().get()) {
+    /// The ring after the next step. Its members are the nodes that own a token by then. After the last step they are
+    /// all members that the change wants.
+    fn ring_after_step(&self, change: &RingChange) -> Result<Ring, RingConfigError> {
+        let moves = change.steps.first().ok_or(RingConfigError::Malformed("a change without steps"))?;
+        let new_owners: BTreeMap<Partition, NodeId> = moves.iter().map(|moved| (moved.partition, moved.to)).collect();
+        if !new_owners.keys().all(|partition| self.ring.partitions().contains(*partition)) {
             return Err(RingConfigError::Malformed("a token that the ring does not have"));
         }
-        let owner = |partition: Partition| moved.get(&partition).copied().unwrap_or(self.ring.owner(partition).id);
+        let owner = |partition: Partition| new_owners.get(&partition).copied().unwrap_or(self.ring.owner(partition).id);
+
+        // The change's members come last, so a node gets its new zone and weight in the first step.
         let mut members: BTreeMap<NodeId, &Member> =
-            self.ring.members().iter().map(|member| (member.id, member)).collect();
-        members.extend(change.members.iter().map(|member| (member.id, member)));
-        if last {
-            members.retain(|id, _| change.members.iter().any(|member| member.id == *id));
+            self.ring.members().iter().chain(&change.members).map(|member| (member.id, member)).collect();
+        if change.steps.len() == 1 {
+            members.retain(|id, _| contains(&change.members, *id));
         } else {
             let owning: BTreeSet<NodeId> = self.ring.partitions().iter().map(owner).collect();
             members.retain(|id, _| owning.contains(id));
@@ -496,4 +541,8 @@ impl RingConfig {
         let members = members.into_values().cloned().collect();
         self.ring.next_epoch(members, owner).map_err(RingConfigError::Ring)
     }
+}
+
+fn contains(members: &[Member], id: NodeId) -> bool {
+    members.iter().any(|member| member.id == id)
 }

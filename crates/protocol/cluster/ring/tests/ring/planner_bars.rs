@@ -125,7 +125,9 @@ let mut next = kind.nodes;
         let ring = ring(kind.n, kind.count(), &members);
         let mut wanted = members;
 let mut next = kind.nodes;
-        events.into_iter().for_each(|event| event.apply(kind, &mut wanted, &mut next));
+        for event in events {
+            event.apply(kind, &mut wanted, &mut next);
+        }
         let plan = planner::plan(&ring, &wanted).expect("members that make a ring");
         let middle = turn % wanted.len();
         wanted.rotate_left(middle);

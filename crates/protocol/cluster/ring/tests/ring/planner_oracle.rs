@@ -46,8 +46,8 @@ impl Walker {
                 let node = 1 << owner;
                 let zone = 1 << self.zones[usize::from(owner)];
                 if nodes & node == 0 && (!another || spread & zone == 0) {
-                    nodes = nodes | node;
-                    spread = spread | zone;
+                    nodes |= node;
+                    spread |= zone;
                 }
             }
         }
@@ -134,10 +134,8 @@ proptest! {
         let without = ring(n, Q, &members);
         members.push(last.clone());
         let with = ring(n, Q, &members);
-        let (before, wanted) = match leaves {
-            true => (with, without.members().to_vec()),
-            false => (without, with.members().to_vec()),
-        };
+        let (before, wanted) =
+            if leaves { (with, without.members().to_vec()) } else { (without, with.members().to_vec()) };
         let plan = planner::plan(&before, &wanted).expect("members that make a ring");
         let after = plan.ring();
         let members = after.members();

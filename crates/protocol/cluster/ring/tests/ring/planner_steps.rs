@@ -28,7 +28,9 @@ proptest! {
         let ring = ring(kind.n, kind.count(), &members);
         let mut wanted = members;
 let mut next = kind.nodes;
-        events.into_iter().for_each(|event| event.apply(kind, &mut wanted, &mut next));
+        for event in events {
+            event.apply(kind, &mut wanted, &mut next);
+        }
         let plan = planner::plan(&ring, &wanted).expect("members that make a ring");
         let steps = planner::steps(&plan, tokens_max);
         let same_zones = zones(ring.members()).keys().eq(zones(&wanted).keys());

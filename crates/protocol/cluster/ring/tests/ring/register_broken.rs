@@ -24,19 +24,19 @@ fn noticed(broken: Broken, wrong: impl Fn(&World) -> Option<&String>) -> u64 {
     seed.unwrap_or_else(|| panic!("{broken:?} is not noticed"))
 }
 
-fn told(world: &World) -> Option<&String> {
+fn wrong_report(world: &World) -> Option<&String> {
     world.judge.wrong.first()
 }
 
 #[test]
 fn answers_before_the_disk_has_them_are_noticed() {
-    noticed(Broken::ReplyBeforePersist, told);
+    noticed(Broken::ReplyBeforePersist, wrong_report);
 }
 
 #[long]
 #[test]
 fn changes_accepted_by_the_new_voters_alone_are_noticed() {
-    noticed(Broken::AcceptByNewVotersOnly, told);
+    noticed(Broken::AcceptByNewVotersOnly, wrong_report);
 }
 
 /// No user is told anything wrong as long as a proposer remembers the value. But the previous voters may leave with it.
@@ -51,27 +51,27 @@ fn changes_accepted_by_the_previous_voters_alone_are_noticed() {
 
 #[test]
 fn values_finished_without_their_own_voters_promises_are_noticed() {
-    noticed(Broken::FinishWithoutNewVoters, told);
+    noticed(Broken::FinishWithoutNewVoters, wrong_report);
 }
 
 #[long]
 #[test]
 fn values_finished_without_their_previous_voters_promises_are_noticed() {
-    noticed(Broken::FinishWithoutPreviousVoters, told);
+    noticed(Broken::FinishWithoutPreviousVoters, wrong_report);
 }
 
 #[test]
 fn a_wiped_disk_that_votes_again_is_noticed() {
-    noticed(Broken::WipedVotesAgain, told);
+    noticed(Broken::WipedVotesAgain, wrong_report);
 }
 
 #[long]
 #[test]
 fn a_ballot_that_is_used_again_after_a_crash_is_noticed() {
-    noticed(Broken::BallotsForgotten, told);
+    noticed(Broken::BallotsForgotten, wrong_report);
 }
 
 #[test]
 fn a_value_that_one_voter_has_accepted_taken_for_chosen_is_noticed() {
-    noticed(Broken::ReadsOneVoter, told);
+    noticed(Broken::ReadsOneVoter, wrong_report);
 }

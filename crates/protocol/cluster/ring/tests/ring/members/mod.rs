@@ -48,8 +48,7 @@ pub fn even(n: u8, count: u32, zones: usize, each: usize) -> Cluster {
 }
 
 /// The walk as the paper describes it (§4.3), from the tokens alone: clockwise, without nodes that it has, and without
-/// zones that it has used as long as there are nodes in unused ones. Also returns how many tokens of new nodes were
-/// skipped on the way to the first `homes` nodes.
+/// zones that it has used as long as there are nodes in unused ones.
 pub fn reference_walk(ring: &Ring, start: Partition) -> Vec<NodeId> {
     let count = ring.partitions().get();
     let clockwise: Vec<&Member> =

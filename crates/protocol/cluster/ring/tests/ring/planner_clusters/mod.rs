@@ -41,9 +41,10 @@ impl Kind {
 
     /// A member made from random numbers.
     pub fn member(self, index: usize, (one, other, weight): (usize, usize, u32)) -> Member {
-        match self.even {
-            true => member(index, one % self.zones, 1),
-            false => member(index, (one % self.zones).min(other % self.zones), weight),
+        if self.even {
+            member(index, one % self.zones, 1)
+        } else {
+            member(index, (one % self.zones).min(other % self.zones), weight)
         }
     }
 }
@@ -106,7 +107,9 @@ impl Event {
 
 pub fn zones(members: &[Member]) -> BTreeMap<&str, usize> {
     let mut zones = BTreeMap::new();
-    members.iter().for_each(|member| *zones.entry(member.zone.as_str()).or_default() += 1);
+    for member in members.iter() {
+        *zones.entry(member.zone.as_str()).or_default() += 1;
+    }
     zones
 }
 
@@ -180,7 +183,7 @@ pub fn skips_forced(ring: &Ring) -> usize {
     let sizes: Vec<usize> = zones(members).into_values().collect();
     let sizes = if sizes.len() == 1 { vec![1; members.len()] } else { sizes };
     let rounds = rounds(&sizes, replicas);
-    let breaks = count % replicas != 0;
+    let breaks = !count.is_multiple_of(replicas);
     let taken = |rounds: usize| sizes.iter().map(|nodes| (*nodes).min(rounds)).sum::<usize>();
     let crowd = |nodes: &usize| {
         let most = (*nodes).min(if taken(rounds) == replicas { rounds } else { rounds + 1 });
@@ -215,7 +218,7 @@ pub fn crowding(ring: &Ring) -> f64 {
     for (member, share) in members.iter().zip(fair) {
         let (most, all) = by_zone.entry(&member.zone).or_default();
         *most = most.max(share);
-        *all = *all + share;
+        *all += share;
     }
     let part = |(most, all): &(f64, f64)| match by_zone.len() {
         1 => most / count,

@@ -32,13 +32,13 @@ pub enum Broken {
 
 /// What an attempt has really heard.
 #[derive(Debug, Default)]
-pub struct Heard {
+pub struct Responses {
     promised: BTreeSet<Voter>,
     accepted: BTreeSet<Voter>,
     newest: Option<Accepted>,
 }
 
-impl Heard {
+impl Responses {
     fn note(&mut self, RegisterResponse { from, body: response, .. }: &RegisterResponse) {
         match response {
             PaxosResponse::Promised { accepted } => {
@@ -63,13 +63,14 @@ impl World {
         if job.machine.as_ref().is_none_or(|machine| machine.ballot() != reply.ballot) {
             return;
         }
-        job.heard.note(&reply);
+        job.responses.note(&reply);
         let accepting = reply.body == PaxosResponse::Accepted;
-        let value = if accepting { job.sending.clone() } else { job.heard.newest.clone().map(|newest| newest.value) };
+        let value =
+            if accepting { job.sending.clone() } else { job.responses.newest.clone().map(|newest| newest.value) };
         let Some(value) = value else { return };
         let Some((enough, unheard)) = self.broken.ignores(accepting, &value) else { return };
-        let heard = if accepting { &job.heard.accepted } else { &job.heard.promised };
-        if enough.iter().filter(|voter| heard.contains(voter)).count() * 2 > enough.len() {
+        let responses = if accepting { &job.responses.accepted } else { &job.responses.promised };
+        if enough.iter().filter(|voter| responses.contains(voter)).count() * 2 > enough.len() {
             let response = if accepting { PaxosResponse::Accepted } else { PaxosResponse::Promised { accepted: None } };
             for &from in unheard {
                 self.hear(to, RegisterResponse { from, ballot: reply.ballot, body: response.clone() });

@@ -72,7 +72,7 @@ impl World {
 
     /// This value, or one that was reported before it.
     fn something_older(&mut self, value: &Value) -> Value {
-        let older: Vec<Value> = self.judge.told.range(..value.version()).map(|(_, value)| value.clone()).collect();
+        let older: Vec<Value> = self.judge.reported.range(..value.version()).map(|(_, value)| value.clone()).collect();
         if self.chance.percent(50) { self.chance.pick(&older).unwrap_or(value.clone()) } else { value.clone() }
     }
 
@@ -164,8 +164,8 @@ impl World {
     pub fn ask_around(&mut self) {
         self.calm_down();
         self.drain();
-        let told: Vec<Value> = self.judge.told.values().rev().take(8).cloned().collect();
-        for known in told {
+        let reported: Vec<Value> = self.judge.reported.values().rev().take(8).cloned().collect();
+        for known in reported {
             let node = self.chance.index(self.proposers);
             self.nodes[node].known = known;
             self.nodes[node].job = None;

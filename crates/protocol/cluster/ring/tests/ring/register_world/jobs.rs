@@ -2,7 +2,7 @@
 
 use dynamo_ring::register::{AttemptOutcome, Ballot, Change, Proposer, ProposerEffect, Value, Voter};
 
-use super::{Broken, Node, World, broken::Heard, index};
+use super::{Broken, Node, World, broken::Responses, index};
 
 const TRIES: usize = 4;
 
@@ -22,7 +22,7 @@ pub struct Job {
     pub machine: Option<Proposer>,
     pub sending: Option<Value>,
     pub sent_own: bool,
-    pub heard: Heard,
+    pub responses: Responses,
 }
 
 impl Job {
@@ -74,7 +74,7 @@ impl World {
             machine: None,
             sending: None,
             sent_own: false,
-            heard: Heard::default(),
+            responses: Responses::default(),
         });
         self.mint(node, None);
     }
@@ -92,7 +92,9 @@ impl World {
             return others;
         }
         if self.chance.percent(50) {
-            voters.iter_mut().for_each(|voter| *voter = self.nodes[index(*voter)].voter);
+            for voter in voters.iter_mut() {
+                *voter = self.nodes[index(*voter)].voter;
+            }
         }
         for _ in 0..self.chance.index(4) {
             if voters.len() > 1 && self.chance.percent(80) {
@@ -141,7 +143,7 @@ impl World {
         job.machine = Some(machine);
         job.sending = None;
         job.sent_own = false;
-        job.heard = Heard::default();
+        job.responses = Responses::default();
         job.tries += 1;
         self.follow(node, effects);
     }

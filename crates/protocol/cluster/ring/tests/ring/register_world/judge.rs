@@ -8,7 +8,7 @@ use dynamo_ring::register::{Accepted, Ballot, Value, Voter};
 #[derive(Debug, Default)]
 pub struct Judge {
     /// By version: the value that some proposer was told is chosen.
-    pub told: BTreeMap<u64, Value>,
+    pub reported: BTreeMap<u64, Value>,
     /// By payload, each of which belongs to one change: the value that the change was planned for.
     against: BTreeMap<Vec<u8>, Value>,
     /// Payloads of changes that were reported as not made, now or ever.
@@ -27,12 +27,12 @@ fn majority(group: &[Voter], of_them: impl Fn(&Voter) -> bool) -> bool {
 
 impl Judge {
     pub fn new(first: Value) -> Judge {
-        Judge { told: BTreeMap::from([(1, first)]), ..Judge::default() }
+        Judge { reported: BTreeMap::from([(1, first)]), ..Judge::default() }
     }
 
     /// The newest value that any node knows to be chosen.
     pub fn newest(&self) -> Value {
-        self.told.last_key_value().expect("the first").1.clone()
+        self.reported.last_key_value().expect("the first").1.clone()
     }
 
     pub fn proposed(&mut self, against: &Value, payload: &[u8]) {
@@ -46,13 +46,13 @@ impl Judge {
         if version < least {
             self.wrong.push(format!("version {version} was told as the register's after version {least}"));
         }
-        let known = self.told.entry(version).or_insert_with(|| value.clone());
+        let known = self.reported.entry(version).or_insert_with(|| value.clone());
         if known != value {
             self.wrong.push(format!("two values of version {version}"));
         }
         if version > 1 {
             let base = self.against.get(value.payload());
-            let before = self.told.get(&(version - 1));
+            let before = self.reported.get(&(version - 1));
             if base.is_none() || base != before {
                 self.wrong.push(format!("version {version} was proposed against another value than the one before"));
             }
@@ -68,7 +68,7 @@ impl Judge {
     /// A proposer of `payload` is told that the register has another value of the same version.
     pub fn deny(&mut self, payload: &[u8]) {
         self.denied.insert(payload.to_vec());
-        if self.told.values().any(|value| value.payload() == payload) {
+        if self.reported.values().any(|value| value.payload() == payload) {
             self.wrong.push("a change that was made is said not to be".into());
         }
     }
@@ -95,7 +95,7 @@ impl Judge {
 
     /// At the end: the chain on the disks is the one that was reported, and no value was chosen after a newer one.
     pub fn check_disks(&mut self) {
-        let mut chain: BTreeMap<u64, Value> = self.told.clone();
+        let mut chain: BTreeMap<u64, Value> = self.reported.clone();
         let mut newest = 1;
         let mut wrong = Vec::new();
         for value in self.chosen() {

@@ -1,4 +1,5 @@
-//! Who calls, and why a caller is turned away.
+//! The identity and the rights of a caller, and the error for a caller that lacks a right. The listeners check
+//! credentials, and make a [`Caller`] of them.
 
 use std::sync::Arc;
 
@@ -33,24 +34,26 @@ impl Caller {
         self.id
     }
 
-    /// See [`Caller::new`].
+    /// The name that it was given in [`Caller::new`].
     pub fn name(&self) -> &Arc<str> {
         &self.name
     }
 
-    /// Decides whether it may make a call that needs this right.
+    /// Decides whether the caller may make a call that needs this right.
     ///
     /// # Errors
-    /// It may not.
+    /// The caller lacks the right.
     pub fn check(&self, needed: Right) -> Result<(), Denial> {
         if self.rights.have(needed) {
             return Ok(());
         }
         let is_known = !self.rights.cluster.is_empty();
-        let why = match &*self.name {
-            _ if is_known => "your credentials are not enough for this",
-            Self::ANONYMOUS => "you have not shown who you are",
-            _ => "your credentials are not known here",
+        let why = if is_known {
+            "your credentials are not enough for this"
+        } else if &*self.name == Self::ANONYMOUS {
+            "you have not shown who you are"
+        } else {
+            "your credentials are not known here"
         };
         let message = format!("{why}: nothing was read or written; give {} of this cluster", needed.given_by());
         Err(Denial { is_known, message })

@@ -1,77 +1,57 @@
-//! Gives turns to calls while the [window](crate::window) is full.
+//! Decides which call begins next while the [window](crate::window) is full, and which calls are refused.
 //!
-//! A *flow* is the calls of one caller to one table or bucket. Callers get equal shares of the work, and a caller's
-//! flows get equal parts of its share. Within a flow, calls begin in the order of their arrival. A call that has waited
-//! for too long is refused before it has done anything.
+//! Callers get equal shares of the work, and a caller's [flows](crate::flow) get equal parts of its share. Within a
+//! flow, calls begin in the order of their arrival. A call that has waited for too long is refused before it has done
+//! anything.
 //!
-//! The small calls of a flow with little work under way pass a full window, so they wait for no large call. A flow is
-//! *light* if it asks for much less than the busiest one. The window keeps the queues short for its sake.
+//! The small calls of a flow with little work under way *bypass* a full window, so they wait for no large call. A flow
+//! is *light* if it asks for much less than the busiest one. The window keeps the node's queues short for its sake.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::{
-    Caller, Cost, Intent, Kind, Pressure,
-    window::{FLOOR, TICK_US, Target, Window},
+    Claim, Cost, FlowId, Kind, Pressure,
+    flow::{Backlog, Flow, QueuedCall},
+    scheduler::{Scheduler, Share},
+    window::{Activity, SIZE_MIN, TICK_US, Target, Window},
 };
 
-/// A flow may have this much work under way past a full window.
-const PASSING: u64 = 8;
-/// What a flow's first read of a range is expected to cost.
-const FIRST_RANGE: u32 = 16;
+/// A flow may bypass a full window while it has no more than this cost under way.
+const BYPASS_COST_MAX: u64 = 8;
 /// Work leaves the window after so many ticks. It waits for something else then, such as a silent node.
-const PERIODS: usize = 32;
-/// What flows ask for is counted in spans of this length. The last two count.
-const SPAN_US: u64 = 1_000_000;
-/// The busiest flow asks for more than this many times as much as a light one. That goes by work in a second, and not
-/// by work under way: a quiet flow has much under way as soon as its calls are slow.
-const LIGHT_TIMES: u64 = 4;
+const EXPIRY_TICKS: usize = 32;
+/// The demand of flows is counted in intervals of this length. The last two count.
+const DEMAND_INTERVAL_US: u64 = 1_000_000;
+/// The busiest flow has more than this many times the demand of a light one. Work under way would be a bad measure: a
+/// quiet flow has much under way as soon as its calls are slow.
+const LIGHT_FLOW_RATIO: u64 = 4;
 /// The window is adapted for this long after it was last needed.
 const PRESSED_US: u64 = 1_000_000;
-/// A flow that has just had a call refused asks for more than it can get. Its calls wait only this part of the time.
-const HOPELESS_PARTS: u64 = 4;
+/// A flow that has just had a call refused asks for more than it can get. For `OVERLOAD_US`, its timeout is divided by
+/// `OVERLOAD_TIMEOUT_DIVISOR`.
+const OVERLOAD_US: u64 = 1_000_000;
+const OVERLOAD_TIMEOUT_DIVISOR: u64 = 4;
 /// Further flows share one flow of their caller, and further callers share one caller.
 const FLOWS_MAX: usize = 4096;
+/// How many of its quietest flows a node reports to its peers.
 const REPORTED_FLOWS: usize = 4;
 
-/// Names a flow on all nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct FlowId {
-    /// The hash of the caller's name.
-    pub caller: u64,
-    /// The hash of the table's or the bucket's name.
-    pub dataset: u64,
-}
-
-/// A call that asks for its turn.
-#[derive(Debug, Clone, Copy)]
-pub struct Claim {
-    flow: FlowId,
-    kind: Kind,
-    cost: Cost,
-    bytes: usize,
-    room_bytes: usize,
-}
-
-impl Claim {
-    /// `room_bytes` is the memory in which the calls of its listener wait.
-    pub fn new(caller: &Caller, intent: &Intent<'_>, room_bytes: usize) -> Self {
-        // A request about a table does not wait behind its data.
-        let dataset = xxh3_64_with_seed(intent.dataset.as_bytes(), u64::from(intent.kind == Kind::Look));
-        let &Intent { kind, cost, bytes, .. } = intent;
-        Self { flow: FlowId { caller: caller.id(), dataset }, kind, cost, bytes, room_bytes }
-    }
-}
-
-/// A call's part of the window. Give it back with [`FairQueue::finish`].
+/// The permit of an admitted call: its part of the window. Give it back with [`FairQueue::finish`].
 #[derive(Debug)]
 pub struct Seat {
     flow: FlowId,
     kind: Kind,
-    cost: u64,
-    period: u64,
-    has_passed: bool,
+    estimate: u64,
+    /// The tick in which the call began.
+    tick: u64,
+    lane: Lane,
+}
+
+/// How a call was admitted.
+#[derive(Debug, Clone, Copy)]
+enum Lane {
+    Window,
+    Bypass,
 }
 
 /// The calls at the listeners of one node. `W` is what the node keeps of a call that waits.
@@ -79,249 +59,186 @@ pub struct FairQueue<W> {
     timeout_us: u64,
     waiting_max: usize,
     window: Window,
-    callers: BTreeMap<u64, Party>,
+    /// Chooses among the callers. Each caller has another scheduler for its flows.
+    scheduler: Scheduler,
+    callers: BTreeMap<u64, CallerState>,
     flows: BTreeMap<FlowId, Flow<W>>,
-    rota: Rota,
-    period: u64,
-    /// The work within the window, and past it.
-    running: [Running; 2],
-    /// The most work within the window since the last tick.
-    used: u64,
-    /// The work that has left the window since then.
-    done: u64,
-    waiting: Waiting,
+    backlog: Backlog,
+    in_window: RunningWork,
+    in_bypass: RunningWork,
+    /// What has run since the window was last adapted.
+    activity: Activity,
     pressed_until_us: u64,
-    span: u64,
+    /// The present time, in units of [`TICK_US`] and of [`DEMAND_INTERVAL_US`].
+    tick: u64,
+    demand_interval: u64,
 }
 
 #[derive(Default)]
-struct Waiting {
-    calls: usize,
-    bytes: usize,
-    flows: usize,
-}
-
-/// Unfinished work, by the tick in which it began.
-#[derive(Default)]
-struct Running {
-    all: u64,
-    by_period: [u64; PERIODS],
-}
-
-/// A caller.
-#[derive(Default)]
-struct Party {
+struct CallerState {
     share: Share,
-    rota: Rota,
+    /// Chooses among the caller's flows.
+    scheduler: Scheduler,
 }
 
-struct Flow<W> {
-    share: Share,
-    queue: VecDeque<(u64, Claim, W)>,
-    queued_bytes: usize,
-    running: u64,
-    /// What its reads, writes and ranges have cost lately, in sixteenths.
-    usual: [u32; 3],
-    /// The work on data that has arrived in this span, and in the last one.
-    asked: [u64; 2],
-    /// The [`slot`] of its last call.
-    last: usize,
-    /// Until then its calls get less timeout.
-    hopeless_until_us: u64,
-}
-
-/// The work that a caller or a flow has got, on the clock of its [`Rota`].
+/// The estimated cost of the calls under way, unless they began [`EXPIRY_TICKS`] or more ago.
 #[derive(Default)]
-struct Share {
-    served: u64,
-    is_in_line: bool,
+struct RunningWork {
+    total: u64,
+    /// A ring buffer, by the tick in which the calls began.
+    by_tick: [u64; EXPIRY_TICKS],
 }
 
-/// Start-time fair queueing: the next turn goes to the one that has got least. Idle time earns no credit.
-#[derive(Default)]
-struct Rota {
-    clock: u64,
-    line: BTreeSet<(u64, u64)>,
-}
-
-impl Rota {
-    fn join(&mut self, id: u64, share: &mut Share) {
-        if !std::mem::replace(&mut share.is_in_line, true) {
-            share.served = share.served.max(self.clock);
-            self.line.insert((share.served, id));
-        }
+impl RunningWork {
+    fn add(&mut self, tick: u64, cost: u64) {
+        self.by_tick[tick as usize % EXPIRY_TICKS] += cost;
+        self.total += cost;
     }
 
-    fn next(&mut self) -> Option<u64> {
-        let (served, id) = self.line.pop_first()?;
-        self.clock = served;
-        Some(id)
-    }
-}
-
-fn slot(kind: Kind) -> usize {
-    match kind {
-        Kind::Write | Kind::Bulk | Kind::Change => 1,
-        Kind::Range => 2,
-        Kind::Read | Kind::Look => 0,
-    }
-}
-
-impl<W> Flow<W> {
-    fn new() -> Self {
-        let share = Share::default();
-        let queue = VecDeque::new();
-        let usual = [0, 0, 16 * FIRST_RANGE];
-        Self { share, queue, queued_bytes: 0, running: 0, usual, asked: [0; 2], last: 0, hopeless_until_us: 0 }
+    fn remove(&mut self, tick: u64, cost: u64) {
+        self.by_tick[tick as usize % EXPIRY_TICKS] -= cost;
+        self.total -= cost;
     }
 
-    fn estimate(&self, claim: &Claim) -> u64 {
-        claim.cost.0.max(self.usual[slot(claim.kind)] / 16).max(1).into()
-    }
-
-    fn asked(&self) -> u64 {
-        self.asked[0] + self.asked[1]
-    }
-
-    fn reads_large_pages(&self) -> bool {
-        self.last == slot(Kind::Range) && self.usual[self.last] > 16 * FIRST_RANGE
-    }
-
-    fn take(&mut self, waiting: &mut Waiting) -> Option<(Claim, W)> {
-        let (_, claim, waiter) = self.queue.pop_front()?;
-        self.queued_bytes -= claim.bytes;
-        waiting.calls -= 1;
-        waiting.bytes -= claim.bytes;
-        waiting.flows -= usize::from(self.queue.is_empty());
-        Some((claim, waiter))
+    /// Drops the work whose entry the new tick takes over.
+    fn begin_tick(&mut self, tick: u64) {
+        self.total -= std::mem::take(&mut self.by_tick[tick as usize % EXPIRY_TICKS]);
     }
 }
 
 impl<W> FairQueue<W> {
     /// A call waits for `timeout_us` at most. Beyond `waiting_max` calls, only those of the shorter queues may wait.
     pub fn new(timeout_us: u64, waiting_max: usize) -> Self {
-        let (callers, flows, rota, running, waiting) = Default::default();
-        let window = Window::new();
-        let [period, used, done, pressed_until_us, span] = [0; 5];
         Self {
             timeout_us,
             waiting_max,
-            window,
-            callers,
-            flows,
-            rota,
-            period,
-            running,
-            used,
-            done,
-            waiting,
-            pressed_until_us,
-            span,
+            window: Window::new(),
+            scheduler: Scheduler::default(),
+            callers: BTreeMap::new(),
+            flows: BTreeMap::new(),
+            backlog: Backlog::default(),
+            in_window: RunningWork::default(),
+            in_bypass: RunningWork::default(),
+            activity: Activity::default(),
+            pressed_until_us: 0,
+            tick: 0,
+            demand_interval: 0,
         }
     }
 
-    /// A call arrives. Without a seat, pass it to [`FairQueue::wait`] at once.
+    /// Admits a call that has just arrived, if it need not wait. Otherwise pass it to [`FairQueue::wait`] at once.
     pub fn try_begin(&mut self, now_us: u64, claim: &mut Claim) -> Option<Seat> {
-        self.advance(now_us);
+        self.advance_clock(now_us);
         if self.flows.len() >= FLOWS_MAX && !self.flows.contains_key(&claim.flow) {
             let caller = if self.callers.contains_key(&claim.flow.caller) { claim.flow.caller } else { 0 };
             claim.flow = FlowId { caller, dataset: 0 };
         }
-        let callers = &mut self.callers;
+
         let flow = self.flows.entry(claim.flow).or_insert_with(|| {
-            callers.entry(claim.flow.caller).or_default();
+            self.callers.entry(claim.flow.caller).or_default();
             Flow::new()
         });
-        let cost = flow.estimate(claim);
-        flow.asked[0] += if claim.kind == Kind::Look { 0 } else { cost };
-        flow.last = slot(claim.kind);
-        let may_pass = flow.queue.is_empty() && flow.running + cost <= PASSING;
-        let [within, past] = [self.running[0].all, self.running[1].all];
-        if within >= FLOOR {
-            if !self.is_pressed(now_us) {
-                let has_others = self.active(now_us).any(|(id, _)| id != claim.flow);
-                self.window.restart(has_others);
-                self.used = within;
-                self.done = 0;
-            }
-            self.pressed_until_us = now_us + PRESSED_US;
+        let estimate = flow.estimate(claim);
+        flow.record_arrival(claim.kind, estimate);
+        let may_bypass = flow.queue.is_empty() && flow.running + estimate <= BYPASS_COST_MAX;
+
+        // Below its smallest size the window can't be full, so the node need not measure anything.
+        if self.in_window.total >= SIZE_MIN {
+            self.note_pressure(now_us, claim.flow);
         }
-        let has_room = within < self.window.size && self.waiting.calls == 0;
-        (has_room || (may_pass && past < self.window.size)).then(|| self.seat(claim, !has_room))
+
+        if self.in_window.total < self.window.size && self.backlog.calls == 0 {
+            Some(self.admit(claim, Lane::Window))
+        } else if may_bypass && self.in_bypass.total < self.window.size {
+            Some(self.admit(claim, Lane::Bypass))
+        } else {
+            None
+        }
     }
 
-    /// Lets a call wait for its turn.
+    /// Keeps the window adapting. After a quiet time it starts afresh, because its size was found for another load.
+    fn note_pressure(&mut self, now_us: u64, flow: FlowId) {
+        if !self.is_pressed(now_us) {
+            let has_other_flows = self.cluster_demands(now_us).any(|(id, _)| id != flow);
+            self.window.restart(has_other_flows);
+            self.activity = Activity { peak: self.in_window.total, completed: 0 };
+        }
+        self.pressed_until_us = now_us + PRESSED_US;
+    }
+
+    /// Queues a call that [`FairQueue::try_begin`] has not admitted.
     ///
     /// # Errors
-    /// Its flow has its part of the room for waiting calls already. The call is refused.
+    /// The room for waiting calls is full, and the call's flow has its part of it already. The call is refused.
     pub fn wait(&mut self, now_us: u64, claim: Claim, waiter: W) -> Result<(), W> {
-        let flow = self.flows.get_mut(&claim.flow).expect("it has just arrived");
-        let waiting = &mut self.waiting;
-        let has_its_part =
-            |own: usize, all: usize, max: usize| all > max && own > 0 && own >= all / (waiting.flows + 1);
-        if waiting.calls >= 2 * self.waiting_max
-            || has_its_part(flow.queue.len(), waiting.calls + 1, self.waiting_max)
-            || has_its_part(flow.queued_bytes, waiting.bytes + claim.bytes, claim.room_bytes / 4 * 3)
+        let flow = self.flows.get_mut(&claim.flow).expect("`try_begin` has created the flow");
+        let backlog = &mut self.backlog;
+        let is_over_its_part =
+            |own: usize, total: usize, max: usize| total > max && own > 0 && own >= total / (backlog.flows + 1);
+        // The soft limits leave room for the flows with less than their part.
+        let soft_bytes_max = claim.room_bytes / 4 * 3;
+        if backlog.calls >= 2 * self.waiting_max
+            || is_over_its_part(flow.queue.len(), backlog.calls + 1, self.waiting_max)
+            || is_over_its_part(flow.queued_bytes, backlog.bytes + claim.bytes, soft_bytes_max)
         {
             return Err(waiter);
         }
-        waiting.flows += usize::from(flow.queue.is_empty());
-        waiting.calls += 1;
-        waiting.bytes += claim.bytes;
-        flow.queued_bytes += claim.bytes;
-        flow.queue.push_back((now_us, claim, waiter));
-        let party = self.callers.get_mut(&claim.flow.caller).expect("each flow has its caller");
-        party.rota.join(claim.flow.dataset, &mut flow.share);
-        self.rota.join(claim.flow.caller, &mut party.share);
+
+        flow.push(QueuedCall { arrived_us: now_us, claim, waiter }, backlog);
+        let caller = self.callers.get_mut(&claim.flow.caller).expect("each flow has its caller");
+        caller.scheduler.schedule(claim.flow.dataset, &mut flow.share);
+        self.scheduler.schedule(claim.flow.caller, &mut caller.share);
         Ok(())
     }
 
     /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`FairQueue::next_turn`]
     /// afterwards.
     pub fn finish(&mut self, now_us: u64, seat: Seat, cost: Cost) {
-        self.advance(now_us);
-        if self.period < seat.period + PERIODS as u64 {
-            let running = &mut self.running[usize::from(seat.has_passed)];
-            running.by_period[seat.period as usize % PERIODS] -= seat.cost;
-            running.all -= seat.cost;
-            self.done += seat.cost;
+        self.advance_clock(now_us);
+        let has_expired = self.tick >= seat.tick + EXPIRY_TICKS as u64;
+        if !has_expired {
+            self.running_in(seat.lane).remove(seat.tick, seat.estimate);
+            self.activity.completed += seat.estimate;
         }
+
         let flow = self.flows.get_mut(&seat.flow).expect("a flow stays while its calls run");
-        flow.running -= seat.cost;
+        flow.running -= seat.estimate;
         if cost == Cost::NONE {
             return;
         }
-        let usual = &mut flow.usual[slot(seat.kind)];
-        *usual = *usual - *usual / 4 + 4 * cost.0;
+        flow.record_cost(seat.kind, cost);
+
+        // Shares only matter while the flow competes with others.
         if !flow.queue.is_empty() {
-            let party = self.callers.get_mut(&seat.flow.caller).expect("each flow has its caller");
-            for share in [&mut flow.share, &mut party.share] {
-                share.served = (share.served + u64::from(cost.0)).saturating_sub(seat.cost);
-            }
+            let caller = self.callers.get_mut(&seat.flow.caller).expect("each flow has its caller");
+            flow.share.correct(seat.estimate, cost.0.into());
+            caller.share.correct(seat.estimate, cost.0.into());
         }
     }
 
-    /// A waiting call that may begin now. Repeat this until there is none.
+    /// Admits the next waiting call, if the window has room. Repeat this until it returns `None`.
     pub fn next_turn(&mut self) -> Option<(W, Seat)> {
-        while self.waiting.calls > 0 && self.running[0].all < self.window.size {
-            let caller = self.rota.next().expect("the caller of each waiting call is in line");
-            let party = self.callers.get_mut(&caller).expect("a caller stays while it is in line");
-            let dataset = party.rota.next().expect("a caller is in line only with a flow");
-            let flow = self.flows.get_mut(&FlowId { caller, dataset }).expect("a flow stays while it is in line");
-            // Its calls may have been refused meanwhile.
-            let taken = flow.take(&mut self.waiting);
-            let cost = taken.as_ref().map_or(0, |(claim, _)| flow.estimate(claim));
-            for share in [&mut flow.share, &mut party.share] {
-                *share = Share { served: share.served + cost, is_in_line: false };
-            }
+        while self.backlog.calls > 0 && self.in_window.total < self.window.size {
+            let caller_id = self.scheduler.pop().expect("the caller of each waiting call is scheduled");
+            let caller = self.callers.get_mut(&caller_id).expect("a caller stays while it is scheduled");
+            let dataset = caller.scheduler.pop().expect("a caller is scheduled only with a flow");
+            let flow_id = FlowId { caller: caller_id, dataset };
+            let flow = self.flows.get_mut(&flow_id).expect("a flow stays while it is scheduled");
+
+            // The queue is empty if its calls were refused since the flow was scheduled.
+            let call = flow.pop(&mut self.backlog);
+            let estimate = call.as_ref().map_or(0, |call| flow.estimate(&call.claim));
+            flow.share.unschedule(estimate);
+            caller.share.unschedule(estimate);
+
             if !flow.queue.is_empty() {
-                party.rota.join(dataset, &mut flow.share);
+                caller.scheduler.schedule(dataset, &mut flow.share);
             }
-            if !party.rota.line.is_empty() {
-                self.rota.join(caller, &mut party.share);
+            if !caller.scheduler.is_empty() {
+                self.scheduler.schedule(caller_id, &mut caller.share);
             }
-            if let Some((claim, waiter)) = taken {
-                return Some((waiter, self.seat(&claim, false)));
+            if let Some(call) = call {
+                return Some((call.waiter, self.admit(&call.claim, Lane::Window)));
             }
         }
         None
@@ -330,38 +247,38 @@ impl<W> FairQueue<W> {
     /// Adapts the window to the delay that the node has just measured in its queues. Returns the calls that have waited
     /// for too long. Call [`FairQueue::next_turn`] afterwards.
     pub fn tick(&mut self, now_us: u64, delay_us: u64) -> Vec<W> {
-        self.advance(now_us);
-        let used = std::mem::replace(&mut self.used, self.running[0].all);
-        // Work that never ends leaves the window, too.
-        let done = std::mem::take(&mut self.done).max(used / PERIODS as u64);
-        self.window.adapt(now_us, delay_us, (used, done), self.target(now_us));
-        self.refuse(now_us)
+        self.advance_clock(now_us);
+        let mut activity = std::mem::replace(&mut self.activity, Activity { peak: self.in_window.total, completed: 0 });
+        // Work that never ends leaves the window too, when it expires.
+        activity.completed = activity.completed.max(activity.peak / EXPIRY_TICKS as u64);
+        self.window.adapt(now_us, delay_us, activity, self.target(now_us));
+        self.refuse_timed_out(now_us)
     }
 
     /// Returns all waiting calls. The node stops.
     pub fn close(&mut self) -> Vec<W> {
-        self.refuse(u64::MAX)
+        self.refuse_timed_out(u64::MAX)
     }
 
     /// Whether the node has to call [`FairQueue::tick`], and to exchange [`Pressure`] with its peers.
     pub fn is_pressed(&self, now_us: u64) -> bool {
-        self.waiting.calls > 0 || now_us < self.pressed_until_us
+        self.backlog.calls > 0 || now_us < self.pressed_until_us
     }
 
-    /// What the node tells its peers.
+    /// What the node reports to its peers.
     pub fn report(&self) -> Pressure {
-        let mut flows = Vec::from_iter(self.own_flows());
-        flows.sort_unstable_by_key(|(_, asked)| *asked);
+        let mut flows = Vec::from_iter(self.local_demands());
+        flows.sort_unstable_by_key(|(_, demand)| *demand);
         flows.truncate(REPORTED_FLOWS);
         Pressure { delay_us: self.window.delay_us, flows }
     }
 
     /// The node has asked so many peers for their reports.
     pub fn on_asked(&mut self, peers: usize) {
-        self.window.asked = peers;
+        self.window.reports_expected = peers;
     }
 
-    /// What a peer has told.
+    /// Takes a peer's report.
     pub fn on_report(&mut self, now_us: u64, from: u128, report: Pressure) {
         self.window.on_report(now_us, from, report);
     }
@@ -378,86 +295,111 @@ impl<W> FairQueue<W> {
 
     /// The number of waiting calls.
     pub fn waiting(&self) -> usize {
-        self.waiting.calls
+        self.backlog.calls
     }
 
-    fn own_flows(&self) -> impl Iterator<Item = (FlowId, u64)> {
-        self.flows.iter().map(|(id, flow)| (*id, flow.asked())).filter(|(_, asked)| *asked > 0)
+    /// The active flows at this node, each with its demand.
+    fn local_demands(&self) -> impl Iterator<Item = (FlowId, u64)> {
+        self.flows.iter().map(|(id, flow)| (*id, flow.demand())).filter(|(_, demand)| *demand > 0)
     }
 
-    /// The flows at this listener and some at others, each with what it has lately asked for there.
-    fn active(&self, now_us: u64) -> impl Iterator<Item = (FlowId, u64)> {
-        self.own_flows().chain(self.window.reports(now_us).flat_map(|report| report.flows.iter().copied()))
+    /// The same, followed by the flows that peers have reported, each with its demand there.
+    fn cluster_demands(&self, now_us: u64) -> impl Iterator<Item = (FlowId, u64)> {
+        self.local_demands().chain(self.window.reports(now_us).flat_map(|report| report.flows.iter().copied()))
     }
 
-    /// It is short if any node has a light flow. A busy flow that sends a few calls to another node does not count.
+    /// The delay to aim for. It is short if any node has a light flow.
     fn target(&self, now_us: u64) -> Target {
-        let Some(busiest) = self.flows.values().max_by_key(|flow| flow.asked()) else { return Target::Alone };
-        let here = |id| self.flows.get(&id).map_or(0, Flow::asked);
-        match self.active(now_us).any(|(id, asked)| asked.max(here(id)) < busiest.asked() / LIGHT_TIMES) {
-            true if busiest.last == slot(Kind::Write) => Target::BesideWrites,
-            true => Target::BesideReads,
-            false if busiest.reads_large_pages() => Target::LargeReads,
-            false => Target::Alone,
+        let Some(busiest) = self.flows.values().max_by_key(|flow| flow.demand()) else { return Target::Alone };
+        // A flow that is busy here, and sends a few calls to another node, is not light.
+        let is_light = |(id, demand): (FlowId, u64)| {
+            let demand_here = self.flows.get(&id).map_or(0, Flow::demand);
+            demand.max(demand_here) < busiest.demand() / LIGHT_FLOW_RATIO
+        };
+
+        if self.cluster_demands(now_us).any(is_light) {
+            if busiest.is_writing() { Target::BesideWrites } else { Target::BesideReads }
+        } else if busiest.reads_large_pages() {
+            Target::LargeReads
+        } else {
+            Target::Alone
         }
     }
 
-    fn refuse(&mut self, now_us: u64) -> Vec<W> {
+    fn refuse_timed_out(&mut self, now_us: u64) -> Vec<W> {
         let mut refused = Vec::new();
         for flow in self.flows.values_mut() {
-            let timeout_us = self.timeout_us / if now_us < flow.hopeless_until_us { HOPELESS_PARTS } else { 1 };
-            while flow.queue.front().is_some_and(|(arrived_us, ..)| now_us >= arrived_us + timeout_us) {
-                flow.hopeless_until_us = now_us.saturating_add(SPAN_US);
-                refused.extend(flow.take(&mut self.waiting).map(|(_, waiter)| waiter));
+            let is_overloaded = now_us < flow.overloaded_until_us;
+            let timeout_us = if is_overloaded { self.timeout_us / OVERLOAD_TIMEOUT_DIVISOR } else { self.timeout_us };
+            while flow.queue.front().is_some_and(|call| now_us >= call.arrived_us + timeout_us) {
+                let call = flow.pop(&mut self.backlog).expect("the queue has a call");
+                refused.push(call.waiter);
+                flow.overloaded_until_us = now_us.saturating_add(OVERLOAD_US);
             }
         }
         refused
     }
 
-    fn seat(&mut self, claim: &Claim, has_passed: bool) -> Seat {
-        let flow = self.flows.get_mut(&claim.flow).expect("it has arrived");
-        let cost = flow.estimate(claim);
-        flow.running += cost;
-        let running = &mut self.running[usize::from(has_passed)];
-        running.by_period[self.period as usize % PERIODS] += cost;
-        running.all += cost;
-        self.used = self.used.max(self.running[0].all);
-        Seat { flow: claim.flow, kind: claim.kind, cost, period: self.period, has_passed }
+    fn admit(&mut self, claim: &Claim, lane: Lane) -> Seat {
+        let flow = self.flows.get_mut(&claim.flow).expect("`try_begin` has created the flow");
+        let estimate = flow.estimate(claim);
+        flow.running += estimate;
+
+        let tick = self.tick;
+        self.running_in(lane).add(tick, estimate);
+        self.activity.peak = self.activity.peak.max(self.in_window.total);
+        Seat { flow: claim.flow, kind: claim.kind, estimate, tick, lane }
     }
 
-    /// Threads read the clock before they get here, so `now_us` may lie a little in the past.
-    fn advance(&mut self, now_us: u64) {
-        if now_us < (self.period + 1) * TICK_US {
+    fn running_in(&mut self, lane: Lane) -> &mut RunningWork {
+        match lane {
+            Lane::Window => &mut self.in_window,
+            Lane::Bypass => &mut self.in_bypass,
+        }
+    }
+
+    /// Lets old work and old demand expire. Threads read the clock before they get here, so `now_us` may lie a little
+    /// in the past.
+    fn advance_clock(&mut self, now_us: u64) {
+        if now_us < (self.tick + 1) * TICK_US {
             return;
         }
-        for period in (self.period + 1..=now_us / TICK_US).take(PERIODS) {
-            for running in &mut self.running {
-                running.all -= std::mem::take(&mut running.by_period[period as usize % PERIODS]);
-            }
+        for tick in (self.tick + 1..=now_us / TICK_US).take(EXPIRY_TICKS) {
+            self.in_window.begin_tick(tick);
+            self.in_bypass.begin_tick(tick);
         }
-        self.period = now_us / TICK_US;
-        if now_us / SPAN_US > self.span {
-            let follows = std::mem::replace(&mut self.span, now_us / SPAN_US) + 1 == self.span;
-            self.flows.values_mut().for_each(|flow| flow.asked = [0, if follows { flow.asked[0] } else { 0 }]);
-            self.sweep();
+        self.tick = now_us / TICK_US;
+
+        let demand_interval = now_us / DEMAND_INTERVAL_US;
+        if demand_interval > self.demand_interval {
+            for flow in self.flows.values_mut() {
+                flow.begin_demand_interval(demand_interval == self.demand_interval + 1);
+            }
+            self.demand_interval = demand_interval;
+            self.forget_idle_flows();
         }
     }
 
-    /// Forgets idle flows.
-    fn sweep(&mut self) {
-        if self.waiting.calls == 0 {
-            self.rota.line.clear();
-            for party in self.callers.values_mut() {
-                party.share.is_in_line = false;
-                party.rota.line.clear();
+    fn forget_idle_flows(&mut self) {
+        if self.backlog.calls == 0 {
+            assert!(self.backlog.flows == 0 && self.backlog.bytes == 0, "the backlog sums up the queues");
+            // Flows whose calls were all refused are still scheduled, and would never be forgotten.
+            self.scheduler.clear();
+            for caller in self.callers.values_mut() {
+                caller.share.unschedule(0);
+                caller.scheduler.clear();
             }
             for flow in self.flows.values_mut() {
-                flow.share.is_in_line = false;
+                flow.share.unschedule(0);
+                // Frees the memory of a queue that was long.
                 flow.queue = VecDeque::new();
             }
         }
-        self.flows.retain(|_, flow| flow.share.is_in_line || flow.running > 0 || flow.asked() > 0);
-        let first = |caller: u64| self.flows.range(FlowId { caller, dataset: 0 }..).next();
-        self.callers.retain(|caller, _| first(*caller).is_some_and(|(id, _)| id.caller == *caller));
+
+        self.flows.retain(|_, flow| flow.share.is_scheduled() || flow.running > 0 || flow.demand() > 0);
+        self.callers.retain(|&caller, _| {
+            let mut flows_from_caller = self.flows.range(FlowId { caller, dataset: 0 }..);
+            flows_from_caller.next().is_some_and(|(id, _)| id.caller == caller)
+        });
     }
 }

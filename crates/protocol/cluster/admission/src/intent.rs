@@ -1,6 +1,10 @@
 //! What a call wants, as far as a listener can tell before the call runs.
 
 use crate::Right;
+const READ_BYTES_PER_UNIT: usize = 16 << 10;
+const WRITTEN_BYTES_PER_UNIT: usize = 2 << 10;
+/// No call counts as more, so sums and averages of costs can't overflow.
+const COST_MAX: usize = 1 << 20;
 
 /// What a listener knows about a call.
 #[derive(Debug, Clone, Copy)]
@@ -20,15 +24,16 @@ pub struct Intent<'a> {
 }
 
 impl<'a> Intent<'a> {
-    /// Of a call that takes no turn, and needs no right to the whole cluster.
+    /// A call that never waits for admission, and needs no right to the whole cluster.
     pub fn new(operation: &'static str, kind: Kind, dataset: &'a str) -> Self {
         Self { operation, kind, needs: None, dataset, cost: Cost::NONE, bytes: 0 }
     }
 
-    /// The same for a call that brings so many bytes, and takes a turn.
+    /// The same for a call that brings so many bytes, and has to be admitted by the fair queue.
     #[must_use]
     pub fn with_turn(self, bytes: usize) -> Self {
-        Self { cost: Cost::of(1, 0, if self.kind == Kind::Write { bytes } else { 0 }), bytes, ..self }
+        let written_bytes = if self.kind == Kind::Write { bytes } else { 0 };
+        Self { cost: Cost::of(1, 0, written_bytes), bytes, ..self }
     }
 
     /// The same for a call that needs this right.
@@ -47,7 +52,7 @@ pub enum Kind {
     Write,
     /// Reads a range: a query, a scan, or a stream's records.
     Range,
-    /// Is one of the many calls of a listing, a backup or a restore. Only its writes take turns.
+    /// Is one of the many calls of a listing, a backup or a restore. Only its writes wait for admission.
     Bulk,
     /// Reads the state of the cluster, or definitions.
     Look,
@@ -67,12 +72,13 @@ impl Kind {
 pub struct Cost(pub u32);
 
 impl Cost {
-    /// Of a call that takes no turn: it never waits, and is never refused for the load.
+    /// The cost of a call that needs no admission: it never waits, and is never refused for the load.
     pub const NONE: Self = Self(0);
 
-    /// Of so many requests to partitions, which together read and write so many bytes. Written bytes count more,
-    /// because each replica stores them, and merges them several times.
+    /// The cost of so many requests to partitions, which together read and write so many bytes. Written bytes count
+    /// more, because each replica stores them, and merges them several times.
     pub fn of(requests: usize, read_bytes: usize, written_bytes: usize) -> Self {
-        Self((requests.max(1) + read_bytes / (16 << 10) + written_bytes / (2 << 10)).min(1 << 20) as u32)
+        let units = requests.max(1) + read_bytes / READ_BYTES_PER_UNIT + written_bytes / WRITTEN_BYTES_PER_UNIT;
+        Self(units.min(COST_MAX) as u32)
     }
 }

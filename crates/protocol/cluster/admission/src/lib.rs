@@ -4,9 +4,12 @@
 //! | module | subject |
 //! | --- | --- |
 //! | `rights` | what a caller may do |
-//! | `caller` | who calls, and why a caller is turned away |
+//! | `folders` | which folders in S3 a caller may use |
+//! | `caller` | a caller's identity, and the error for a missing right |
 //! | `intent` | what a call wants, and what that costs |
 //! | `fair_queue` | which call begins next, and which one is refused |
+//! | `flow` | the queue and the usual costs of one caller at one table or bucket |
+//! | `scheduler` | which caller or flow is next |
 //! | `window` | how much work may run at once |
 //! | `units` | the capacity units that a call has used |
 //! | `limits` | how many units a key or a table may use in a second, in the whole cluster |
@@ -19,16 +22,19 @@
 
 mod caller;
 mod fair_queue;
+mod flow;
 mod folders;
 mod intent;
 mod limits;
 mod repeats;
 mod rights;
+mod scheduler;
 mod units;
 mod window;
 
 pub use caller::{Caller, Denial};
-pub use fair_queue::{Claim, FairQueue, FlowId, Seat};
+pub use fair_queue::{FairQueue, Seat};
+pub use flow::{Claim, FlowId};
 pub use folders::{is_in_folders, is_s3_folder};
 pub use intent::{Cost, Intent, Kind};
 pub use limits::{Demand, Limit, LimitId, Limits, Spending, Tab};

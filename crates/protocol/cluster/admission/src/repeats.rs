@@ -9,18 +9,22 @@ const MINUTE_US: u64 = 60_000_000;
 /// The events of the present minute.
 pub struct Repeats {
     kinds_max: usize,
+    /// The hashes of the kinds that have got a line.
     seen: BTreeSet<u64>,
+    /// The end of the minute.
     until_us: u64,
+    /// The events without a line since the last line.
     skipped: u64,
 }
 
 impl Repeats {
-    /// Allows so many lines a minute.
+    /// Allows `kinds_max` lines a minute.
     pub fn new(kinds_max: usize) -> Self {
         Self { kinds_max, seen: BTreeSet::new(), until_us: 0, skipped: 0 }
     }
 
-    /// Events with the same words are of one kind. If this one gets a line: how many since the last line did not.
+    /// Returns `None` if the event gets no line. Otherwise it returns how many events were skipped since the last line.
+    /// Events with the same words are of one kind.
     pub fn admit(&mut self, now_us: u64, words: &[&str]) -> Option<u64> {
         if now_us >= self.until_us {
             self.seen.clear();

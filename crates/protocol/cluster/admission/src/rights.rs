@@ -25,7 +25,7 @@ pub enum Right {
 impl Right {
     /// `Write` does not include `List`: an application may rely on keys that its users can't guess.
     fn includes(self, other: Self) -> bool {
-        let next: &[Self] = match self {
+        let directly_included: &[Self] = match self {
             Self::Metrics | Self::Link => &[],
             Self::Read => &[Self::Metrics],
             Self::Write | Self::List => &[Self::Read],
@@ -33,7 +33,7 @@ impl Right {
             Self::Restore => &[Self::Write, Self::Backup],
             Self::Admin => return true,
         };
-        self == other || next.iter().any(|right| right.includes(other))
+        self == other || directly_included.iter().any(|right| right.includes(other))
     }
 
     /// The credentials that give it, for a message.

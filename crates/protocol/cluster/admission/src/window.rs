@@ -1,8 +1,9 @@
 //! The window: how much work a node lets run at once.
 //!
 //! All queues behind the listeners are first come, first served. So the window shrinks while they are slow, and calls
-//! wait at the listener instead, where they can take turns. It follows the delay in those queues, and not the time that
-//! calls take. A distant zone, an election or a lock makes calls slow too, and fewer calls would not help there.
+//! wait at the listener instead, where the node can choose among them. The window follows the delay in those queues,
+//! and not the time that calls take. A distant zone, an election or a lock makes calls slow too, and fewer calls would
+//! not help there.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +12,17 @@ use crate::FlowId;
 /// How often a node adapts its window while that matters.
 pub const TICK_US: u64 = 10_000;
 /// The window is never smaller. So a node that is slow for another reason still serves every caller.
-pub(crate) const FLOOR: u64 = 16;
+pub(crate) const SIZE_MIN: u64 = 16;
 /// A lone caller has this much before it has shown that the cluster can take more.
-const OPEN: u64 = 2048;
+const ALONE_SIZE_INITIAL: u64 = 2048;
 /// Without a light flow the window does not shrink below this.
-const ALONE_FLOOR: u64 = 512;
+const ALONE_SIZE_MIN: u64 = 512;
+/// After it has shrunk, the window waits for the effect for this long at most.
+const SHRINK_PAUSE_MAX_US: u64 = 10 * TICK_US;
 /// A peer's report counts for this long.
 const REPORT_US: u64 = 2_000_000;
 
-/// The delay that the window keeps. The statistics were found with `dynamo-bench neighbours`.
+/// The delay that the window aims for, in microseconds. The values were found with `dynamo-bench neighbours`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
     /// A light flow shares the cluster with a busy one that reads.
@@ -32,6 +35,17 @@ pub(crate) enum Target {
     Alone = 80_000,
 }
 
+impl Target {
+    fn delay_us(self) -> u64 {
+        self as u64
+    }
+
+    /// With a short target the window shrinks fast and grows slowly. Otherwise it does the opposite.
+    fn is_short(self) -> bool {
+        self != Target::Alone
+    }
+}
+
 /// What a node tells its peers about its load.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Pressure {
@@ -41,68 +55,123 @@ pub struct Pressure {
     pub flows: Vec<(FlowId, u64)>,
 }
 
+/// The work since the window was last adapted.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Activity {
+    /// The most work that was in the window at once.
+    pub peak: u64,
+    /// The work that has ended.
+    pub completed: u64,
+}
+
+struct PeerReport {
+    received_us: u64,
+    pressure: Pressure,
+}
+
 pub(crate) struct Window {
+    /// The cost that may run at once.
     pub size: u64,
     /// This node's delay, smoothed.
     pub delay_us: u64,
-    /// It does not shrink again before the last step can have had an effect.
-    held_until_us: u64,
-    peers: BTreeMap<u128, (u64, Pressure)>,
     /// How many peers were asked for a report.
-    pub asked: usize,
+    pub reports_expected: usize,
+    /// The window does not shrink again before the last step can have had an effect.
+    next_shrink_us: u64,
+    peers: BTreeMap<u128, PeerReport>,
 }
 
 impl Window {
     pub fn new() -> Self {
-        Self { size: OPEN, delay_us: 0, held_until_us: 0, peers: BTreeMap::new(), asked: 0 }
+        Self { size: ALONE_SIZE_INITIAL, delay_us: 0, reports_expected: 0, next_shrink_us: 0, peers: BTreeMap::new() }
     }
 
     /// A load begins. Beside other flows it has to earn its window.
-    pub fn restart(&mut self, has_others: bool) {
-        self.size = if has_others { FLOOR } else { OPEN };
+    pub fn restart(&mut self, has_other_flows: bool) {
+        self.size = if has_other_flows { SIZE_MIN } else { ALONE_SIZE_INITIAL };
     }
 
-    pub fn on_report(&mut self, now_us: u64, from: u128, report: Pressure) {
-        self.peers.retain(|_, (at_us, _)| now_us < *at_us + REPORT_US);
-        self.peers.insert(from, (now_us, Pressure { delay_us: report.delay_us.min(REPORT_US), ..report }));
+    pub fn on_report(&mut self, now_us: u64, from: u128, mut pressure: Pressure) {
+        self.peers.retain(|_, report| now_us < report.received_us + REPORT_US);
+        // The number comes from a peer, and must not overflow in `adapt`.
+        pressure.delay_us = pressure.delay_us.min(REPORT_US);
+        self.peers.insert(from, PeerReport { received_us: now_us, pressure });
     }
 
+    /// The peers' reports that still count.
     pub fn reports(&self, now_us: u64) -> impl Iterator<Item = &Pressure> {
-        self.peers.values().filter(move |(at_us, _)| now_us < at_us + REPORT_US).map(|(_, report)| report)
+        self.peers.values().filter(move |report| now_us < report.received_us + REPORT_US).map(|report| &report.pressure)
     }
 
-    /// This node's delay, or the second longest of all nodes. One slow peer has a fault that quorums hide, and must not
-    /// slow down the whole cluster. A silent peer is that one, so quorums then need all the others.
-    fn felt_us(&self, now_us: u64) -> u64 {
-        let longest_two = |[first, second]: [u64; 2], us: u64| [first.max(us), second.max(first.min(us))];
-        let [first, second] = self.reports(now_us).map(|report| report.delay_us).fold([0, 0], longest_two);
-        self.delay_us.max(if self.reports(now_us).count() < self.asked { first } else { second })
+    /// This node's delay, or the second longest of its peers if that is longer. One slow peer has a fault that quorums
+    /// hide, and must not slow down the whole cluster.
+    fn cluster_delay_us(&self, now_us: u64) -> u64 {
+        let mut longest_us = 0;
+        let mut second_longest_us = 0;
+        for report in self.reports(now_us) {
+            second_longest_us = second_longest_us.max(longest_us.min(report.delay_us));
+            longest_us = longest_us.max(report.delay_us);
+        }
+        // While a peer is silent, quorums need all the others, and hide no slow one.
+        let is_a_peer_silent = self.reports(now_us).count() < self.reports_expected;
+        self.delay_us.max(if is_a_peer_silent { longest_us } else { second_longest_us })
     }
 
-    /// Since the last step, at most `used` has run at once, and `done` has ended.
-    ///
-    /// The work that ends in a given time is the work that makes a queue of that delay. The window changes by so much,
-    /// which is a small part of it if calls spend most of their time elsewhere.
-    pub fn adapt(&mut self, now_us: u64, measured_us: u64, (used, done): (u64, u64), target: Target) {
+    /// Takes a measurement of this node's delay, and moves the size towards the one that gives the target.
+    pub fn adapt(&mut self, now_us: u64, measured_us: u64, activity: Activity, target: Target) {
         self.delay_us = (3 * self.delay_us + measured_us) / 4;
-        let delay_us = self.felt_us(now_us);
-        let target_us = target as u64;
-        let is_short = target != Target::Alone;
-        let size = self.size;
-        let difference = (done * delay_us.abs_diff(target_us)).div_ceil(TICK_US);
-        let next = match delay_us > target_us {
-            true if now_us < self.held_until_us => size,
-            true => {
-                self.held_until_us = now_us + delay_us.min(10 * TICK_US);
-                let size = size.min(used);
-                // While the queues are far too long, little ends.
-                (size - difference.min(size / if is_short { 2 } else { 8 })).min(size * 4 * target_us / delay_us)
+        let delay_us = self.cluster_delay_us(now_us);
+
+        // The work that ends in a given time is the work that makes a queue of that delay. The window changes by so
+        // much, which is a small part of it if calls spend most of their time elsewhere.
+        let correction = (activity.completed * delay_us.abs_diff(target.delay_us())).div_ceil(TICK_US);
+        let size = if delay_us <= target.delay_us() {
+            if activity.peak < self.size {
+                self.size_while_unfilled(activity.peak, target)
+            } else {
+                self.grown_size(correction, delay_us, target)
             }
-            false if used < size && is_short => size.min(2 * used).max(size / 8 * 7),
-            false if used < size => size.max(OPEN.min(size + size / 2)),
-            false if is_short && delay_us < target_us / 4 => size + size / 16,
-            false => size + difference.min(size / if is_short { 16 } else { 2 }),
+        } else if now_us >= self.next_shrink_us {
+            self.next_shrink_us = now_us + delay_us.min(SHRINK_PAUSE_MAX_US);
+            self.shrunk_size(activity.peak, correction, delay_us, target)
+        } else {
+            self.size
         };
-        self.size = next.max(if is_short { FLOOR } else { ALONE_FLOOR.min(size) });
+
+        let size_min = if target.is_short() { SIZE_MIN } else { ALONE_SIZE_MIN.min(self.size) };
+        self.size = size.max(size_min);
+    }
+
+    /// The delay is above the target.
+    fn shrunk_size(&self, peak: u64, correction: u64, delay_us: u64, target: Target) -> u64 {
+        // Removing room that was not used would change nothing.
+        let used = self.size.min(peak);
+        let step_max = if target.is_short() { used / 2 } else { used / 8 };
+        // While the queues are far too long, little work ends, and the correction is too small. This bound takes over
+        // beyond four times the target.
+        let proportional = used * 4 * target.delay_us() / delay_us;
+        (used - correction.min(step_max)).min(proportional)
+    }
+
+    /// The delay is within the target, and the window was full.
+    fn grown_size(&self, correction: u64, delay_us: u64, target: Target) -> u64 {
+        let step = if !target.is_short() {
+            correction.min(self.size / 2)
+        } else if delay_us < target.delay_us() / 4 {
+            self.size / 16
+        } else {
+            correction.min(self.size / 16)
+        };
+        self.size + step
+    }
+
+    /// The delay is within the target, but the window was not full. So the delay says nothing about its size.
+    fn size_while_unfilled(&self, peak: u64, target: Target) -> u64 {
+        if target.is_short() {
+            // Decays to twice the load, so that a burst can't fill the queues in front of a light flow.
+            self.size.min(2 * peak).max(self.size / 8 * 7)
+        } else {
+            self.size.max(ALONE_SIZE_INITIAL.min(self.size + self.size / 2))
+        }
     }
 }

@@ -91,12 +91,16 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
             Event::Ends((app, arrived_us), seat) => {
                 queue.finish(now_us, seat, Cost(apps[app].cost));
                 got[app].work_us += u64::from(counts) * u64::from(apps[app].cost) * UNIT_US;
-                got[app].latencies_us.extend(counts.then_some(now_us - arrived_us));
+                if counts {
+                    got[app].latencies_us.push(now_us - arrived_us);
+                }
                 later.push((now_us + apps[app].pause_us, Event::Arrives(app)));
             }
             Event::Tick => {
                 queue.on_asked(world.peers.len() + world.silent_peers);
-                (0..).zip(&world.peers).for_each(|(peer, report)| queue.on_report(now_us, peer, report.clone()));
+                for (peer, report) in (0..).zip(&world.peers) {
+                    queue.on_report(now_us, peer, report.clone());
+                }
                 for (app, arrived_us) in queue.tick(now_us, u64::saturating_sub(busy_until_us, now_us)) {
                     assert!((TIMEOUT_US / 4..=TIMEOUT_US + TICK_US).contains(&(now_us - arrived_us)));
                     got[app].refused += u64::from(arrived_us >= 1_000_000);

@@ -49,7 +49,9 @@ fn run(flood: &Flood, seconds: u64) -> Vec<u64> {
             if (ms + 17 * from as u64).is_multiple_of(100) || (nodes[from].is_urgent() && ms.is_multiple_of(10)) {
                 let report = nodes[from].report(now_us);
                 let others = nodes.iter_mut().enumerate().filter(|(to, _)| *to != from && (flood.arrives)(ms));
-                others.for_each(|(_, node)| node.on_report(now_us, from as u128, &report));
+                for (_, node) in others {
+                    node.on_report(now_us, from as u128, &report);
+                }
             }
         }
     }
@@ -96,7 +98,8 @@ fn nodes_that_were_cut_off_leave_no_debt_behind() {
 fn a_refusal_takes_nothing_and_a_call_without_usage_gets_its_units_back() {
     let mut node = Limits::new(SECOND_US);
     let key = Limit { id: LimitId::of_caller(&caller("a"), Direction::Read), units: 2 };
-    let [mut first, mut second] = [(); 2].map(|()| Tab::default());
+    let mut first = Tab::default();
+    let mut second = Tab::default();
     let both = [(key, Demand::Item(2)), (limit(1), Demand::Item(2))];
     assert_eq!(node.take(0, &both, &mut first), Ok(()));
     assert_eq!([(); 3].map(|()| node.take(0, &both, &mut second)), [Err(1); 3]);

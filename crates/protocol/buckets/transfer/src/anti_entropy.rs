@@ -1,19 +1,21 @@
 //! Anti-entropy between the replicas of partitions (§4.7): decides which partition is compared with which peer next.
 //!
-//! At every interval the node asks one peer, in turn, whether the roots of all shared partitions are the same
+//! At every interval the node asks one peer, round-robin, whether the roots of all shared partitions are the same
 //! (`roots.rs`). Partitions that differ are compared, a few at once, beginning with the one that was found equal
 //! longest ago. Both replicas of a pair ask. The one with the lower id compares at once. The other compares only if the
 //! difference is still there a round later, and not while the first one is comparing ([`Schedule::on_asked`]).
 //!
-//! A peer that is down is left out. After silence or a failed comparison the node waits longer and longer before it
-//! tries again. Bounds: one entry for each shared partition and peer, one request to each peer, `parallel`
-//! comparisons.
+//! A peer that is down is left out. After silence or a failed comparison the node backs off exponentially. Bounds: one
+//! entry for each shared partition and peer, one request to each peer, and `parallel` comparisons.
 
 mod roots;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
-use dynamo_merkle::{PeerError, Roots};
+use dynamo_merkle::{PeerError, Roots, RootsResponse};
 use dynamo_ring::NodeId;
 use smallvec::SmallVec;
 
@@ -59,47 +61,101 @@ pub enum ScheduleEffect {
 /// Effects in the order in which to carry them out.
 pub type ScheduleEffects = SmallVec<[ScheduleEffect; 2]>;
 
+/// An exponential back-off after failures.
 #[derive(Clone, Copy, Default, Debug)]
-struct Pause {
+struct Backoff {
     failures: u32,
     until: u64,
 }
 
-impl Pause {
-    fn longer(&mut self, settings: &ScheduleSettings, now: u64) {
+impl Backoff {
+    fn extend(&mut self, settings: &ScheduleSettings, now: u64) {
         let doubled = settings.backoff_min_us.saturating_mul(1 << self.failures.min(32));
         self.failures = self.failures.saturating_add(1);
         self.until = now.saturating_add(doubled.min(settings.backoff_max_us).max(1));
     }
 }
 
-/// A partition that this node shares with another replica.
-#[derive(Clone, Copy, Debug)]
-struct Pair {
-    since: u64,
-    last_equal: Option<u64>,
-    /// Whether the partition differs, and is left to the peer to compare until the next round.
-    seen: bool,
-    /// Whether this node has to compare the partition.
-    due: bool,
-    pause: Pause,
-    /// When the present comparison began.
-    began: u64,
+/// Names a partition that this node shares with a peer. Ids are sorted by peer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct PairId {
+    peer: NodeId,
+    partition: u16,
 }
 
+impl PairId {
+    fn all_with(peer: NodeId) -> RangeInclusive<PairId> {
+        PairId { peer, partition: 0 }..=PairId { peer, partition: u16::MAX }
+    }
+}
+
+/// What is known about one partition at one peer.
+#[derive(Clone, Copy, Debug)]
+struct Pair {
+    /// Since when both nodes are replicas of the partition.
+    shared_since: u64,
+    last_equal: Option<u64>,
+    /// Whether the last round found a difference, which no node has begun to compare.
+    differed: bool,
+    /// Whether this node has to compare the partition.
+    needs_comparison: bool,
+    backoff: Backoff,
+    comparison_began_at: u64,
+}
+
+impl Pair {
+    fn new(now: u64) -> Pair {
+        Pair {
+            shared_since: now,
+            last_equal: None,
+            differed: false,
+            needs_comparison: false,
+            backoff: Backoff::default(),
+            comparison_began_at: now,
+        }
+    }
+
+    /// Since when the two copies are not known to be equal.
+    fn unverified_since(&self) -> u64 {
+        self.last_equal.unwrap_or(self.shared_since)
+    }
+
+    fn clear_difference(&mut self) {
+        self.differed = false;
+        self.needs_comparison = false;
+    }
+
+    /// Both nodes now have what either had at `time`.
+    fn mark_equal(&mut self, time: u64) {
+        self.last_equal = self.last_equal.max(Some(time));
+        self.clear_difference();
+        self.backoff = Backoff::default();
+    }
+}
+
+/// A request for roots that has no response yet.
 #[derive(Debug)]
 struct PendingRequest {
     round: u32,
     /// The roots that were sent. None if only the digest was.
     roots: Option<Roots>,
-    at: u64,
+    sent_at: u64,
     due: u64,
+}
+
+impl PendingRequest {
+    fn is_answered_by(&self, reply: &RootsReply) -> bool {
+        match reply {
+            RootsReply::Digest { round, .. } => *round == self.round && self.roots.is_none(),
+            RootsReply::Each(response) => response.round == self.round && self.roots.is_some(),
+        }
+    }
 }
 
 #[derive(Default, Debug)]
 struct Peer {
     pending: Option<PendingRequest>,
-    pause: Pause,
+    backoff: Backoff,
 }
 
 /// Decides which partition is compared with which peer, and when.
@@ -108,14 +164,15 @@ pub struct Schedule {
     node: NodeId,
     settings: ScheduleSettings,
     epoch: u64,
-    pairs: BTreeMap<(NodeId, u16), Pair>,
+    pairs: BTreeMap<PairId, Pair>,
+    /// The nodes that share a partition with this one.
     peers: BTreeMap<NodeId, Peer>,
     up: BTreeSet<NodeId>,
-    running: BTreeSet<(NodeId, u16)>,
+    /// The comparisons under way.
+    running: BTreeSet<PairId>,
     round: u32,
-    round_at: u64,
-    /// The peer that was asked last.
-    turn: Option<NodeId>,
+    next_round_at: u64,
+    last_asked: Option<NodeId>,
 }
 
 impl Schedule {
@@ -135,28 +192,27 @@ impl Schedule {
             up: BTreeSet::new(),
             running: BTreeSet::new(),
             round: 0,
-            round_at: now.saturating_add(random % settings.interval_us),
+            next_round_at: now.saturating_add(random % settings.interval_us),
             settings,
-            turn: None,
+            last_asked: None,
         }
     }
 
     /// Sets the partitions of which this node is a replica in this epoch, with the other replicas of each. What is
     /// known about pairs that stay is kept. The driver has to end comparisons of the epoch before.
     pub fn set_ring(&mut self, epoch: u64, replicas: impl IntoIterator<Item = (u16, Vec<NodeId>)>, now: u64) {
-        let mut before = std::mem::take(&mut self.pairs);
+        self.epoch = epoch;
+        let mut old_pairs = std::mem::take(&mut self.pairs);
         for (partition, others) in replicas {
             for peer in others.into_iter().filter(|peer| *peer != self.node) {
-                let new =
-                    Pair { since: now, last_equal: None, seen: false, due: false, pause: Pause::default(), began: now };
-                let pair = before.remove(&(peer, partition)).unwrap_or(new);
-                self.pairs.insert((peer, partition), pair);
+                let id = PairId { peer, partition };
+                self.pairs.insert(id, old_pairs.remove(&id).unwrap_or(Pair::new(now)));
             }
         }
-        self.epoch = epoch;
-        let replicas: BTreeSet<NodeId> = self.pairs.keys().map(|&(peer, _)| peer).collect();
-        self.peers.retain(|peer, _| replicas.contains(peer));
-        for peer in replicas {
+
+        let peers: BTreeSet<NodeId> = self.pairs.keys().map(|id| id.peer).collect();
+        self.peers.retain(|peer, _| peers.contains(peer));
+        for peer in peers {
             // A response by another ring would belong to another request.
             self.peers.entry(peer).or_default().pending = None;
         }
@@ -179,23 +235,28 @@ impl Schedule {
     pub fn on_time(&mut self, now: u64, root_of: impl Fn(u16) -> Option<u64>, effects: &mut ScheduleEffects) {
         for peer in self.peers.values_mut() {
             if peer.pending.take_if(|pending| pending.due <= now).is_some() {
-                peer.pause.longer(&self.settings, now);
+                peer.backoff.extend(&self.settings, now);
             }
         }
-        if self.round_at <= now {
-            self.round_at = now.saturating_add(self.settings.interval_us);
-            self.ask_next(now, root_of, effects);
+        if self.next_round_at <= now {
+            self.next_round_at = now.saturating_add(self.settings.interval_us);
+            self.begin_round(now, root_of, effects);
         }
-        self.compare(now, effects);
+        self.begin_comparisons(now, effects);
     }
 
     /// When to call [`Schedule::on_time`] next. None while no peer is up with which this node shares anything.
     pub fn next_time(&self) -> Option<u64> {
-        let round = self.peers.keys().any(|peer| self.up.contains(peer)).then_some(self.round_at);
-        let silence = self.peers.values().filter_map(|peer| peer.pending.as_ref()).map(|pending| pending.due).min();
-        let room = self.running.len() < self.settings.parallel;
-        let due = self.candidates().filter(|_| room).map(|(_, pair)| pair.pause.until).min();
-        round.into_iter().chain(silence).chain(due).min()
+        let is_any_peer_up = self.peers.keys().any(|peer| self.up.contains(peer));
+        let next_round = is_any_peer_up.then_some(self.next_round_at);
+        let next_timeout =
+            self.peers.values().filter_map(|peer| peer.pending.as_ref()).map(|pending| pending.due).min();
+        let next_comparison = if self.running.len() < self.settings.parallel {
+            self.candidates().map(|(_, pair)| pair.backoff.until).min()
+        } else {
+            None
+        };
+        [next_round, next_timeout, next_comparison].into_iter().flatten().min()
     }
 
     /// Answers a peer's request.
@@ -206,9 +267,10 @@ impl Schedule {
                 RootsReply::Digest { round: *round, epoch: self.epoch, same }
             }
             RootsRequest::Each(roots) => {
-                let shared = |partition: u16| self.pairs.contains_key(&(peer, partition));
-                let root_of = |partition: u16| root_of(partition).filter(|_| shared(partition));
-                RootsReply::Each(roots.answer(self.epoch, root_of))
+                let shared_root_of = |partition: u16| {
+                    if self.pairs.contains_key(&PairId { peer, partition }) { root_of(partition) } else { None }
+                };
+                RootsReply::Each(roots.answer(self.epoch, shared_root_of))
             }
         }
     }
@@ -222,52 +284,55 @@ impl Schedule {
         root_of: impl Fn(u16) -> Option<u64>,
         effects: &mut ScheduleEffects,
     ) -> Result<(), PeerError> {
-        let (round, epoch, of_each) = match &reply {
-            RootsReply::Digest { round, epoch, .. } => (*round, *epoch, false),
-            RootsReply::Each(response) => (response.round, response.epoch, true),
-        };
-        let Some(entry) = self.peers.get_mut(&peer) else { return Ok(()) };
-        let waited_for = |pending: &mut PendingRequest| pending.round == round && pending.roots.is_some() == of_each;
-        let Some(pending) = entry.pending.take_if(waited_for) else { return Ok(()) };
-        entry.pause = Pause::default();
-        if epoch != self.epoch {
-            // One of the two nodes will soon hear of the newer ring.
+        let Some(state) = self.peers.get_mut(&peer) else { return Ok(()) };
+        let Some(pending) = state.pending.take_if(|pending| pending.is_answered_by(&reply)) else { return Ok(()) };
+        state.backoff = Backoff::default();
+        if reply.epoch() != self.epoch {
+            // One of the two nodes will soon learn of the newer ring.
             return Ok(());
         }
-        match (reply, pending.roots) {
-            (RootsReply::Digest { same: true, .. }, _) => {
-                let all: Vec<u16> = self.shared_with(peer).map(|(partition, _)| partition).collect();
-                all.into_iter().for_each(|partition| self.equal(peer, partition, pending.at));
+
+        match reply {
+            RootsReply::Digest { same: true, .. } => {
+                for (_, pair) in self.pairs.range_mut(PairId::all_with(peer)) {
+                    pair.mark_equal(pending.sent_at);
+                }
             }
-            (RootsReply::Digest { same: false, .. }, _) => {
-                let roots = self.roots(peer, root_of);
-                let roots = Roots { round, epoch: self.epoch, roots };
-                self.ask(peer, RootsRequest::Each(roots), now, effects);
+            RootsReply::Digest { same: false, round, .. } => {
+                let roots = Roots { round, epoch: self.epoch, roots: self.roots(peer, root_of) };
+                self.send_request(peer, RootsRequest::Each(roots), now, effects);
             }
-            (RootsReply::Each(response), Some(roots)) => {
+            RootsReply::Each(response) => {
+                let roots = pending.roots.expect("this reply answers only a request with roots");
                 if let Err(error) = response.differing_of(&roots) {
-                    self.peers.entry(peer).or_default().pause.longer(&self.settings, now);
+                    state.backoff.extend(&self.settings, now);
                     return Err(error);
                 }
-                for &(partition, _) in &roots.roots {
-                    if response.differing.binary_search(&partition).is_ok() {
-                        self.differs(peer, partition);
-                    } else if response.refused.binary_search(&partition).is_err() {
-                        self.equal(peer, partition, pending.at);
-                    }
-                }
-                self.compare(now, effects);
+                self.note_differences(peer, &roots, &response, pending.sent_at);
+                self.begin_comparisons(now, effects);
             }
-            (RootsReply::Each(_), None) => unreachable!("not waited for"),
         }
         Ok(())
     }
 
+    /// Marks each of the partitions whose `roots` were sent as equal or as different.
+    fn note_differences(&mut self, peer: NodeId, roots: &Roots, response: &RootsResponse, sent_at: u64) {
+        for &(partition, _) in &roots.roots {
+            let Some(pair) = self.pairs.get_mut(&PairId { peer, partition }) else { continue };
+            if response.differing.binary_search(&partition).is_ok() {
+                // The node with the higher id gives the other one a round to compare, so that only one of them does.
+                pair.needs_comparison |= self.node < peer || pair.differed;
+                pair.differed = true;
+            } else if response.refused.binary_search(&partition).is_err() {
+                pair.mark_equal(sent_at);
+            }
+        }
+    }
+
     /// A comparison that the peer began asks this node about a partition. So this node need not begin one as well.
     pub fn on_asked(&mut self, partition: u16, peer: NodeId) {
-        if let Some(pair) = self.pairs.get_mut(&(peer, partition)) {
-            pair.seen = false;
-            pair.due = false;
+        if let Some(pair) = self.pairs.get_mut(&PairId { peer, partition }) {
+            pair.clear_difference();
         }
     }
 
@@ -280,33 +345,32 @@ impl Schedule {
         now: u64,
         effects: &mut ScheduleEffects,
     ) {
-        if !self.running.remove(&(peer, partition)) {
+        let id = PairId { peer, partition };
+        if !self.running.remove(&id) {
             return;
         }
-        if let Some(pair) = self.pairs.get_mut(&(peer, partition)) {
-            let began = pair.began;
+        if let Some(pair) = self.pairs.get_mut(&id) {
             if let Ended::Complete { .. } = ended {
-                self.equal(peer, partition, began);
+                // Writes that came during the comparison may have been missed.
+                pair.mark_equal(pair.comparison_began_at);
             } else {
-                pair.due = true;
-                pair.pause.longer(&self.settings, now);
+                pair.needs_comparison = true;
+                pair.backoff.extend(&self.settings, now);
             }
         }
-        self.compare(now, effects);
+        self.begin_comparisons(now, effects);
     }
 
     /// When a partition was last known to be equal at a peer. Both have now what either had then.
     pub fn last_equal(&self, partition: u16, peer: NodeId) -> Option<u64> {
-        self.pairs.get(&(peer, partition))?.last_equal
+        self.pairs.get(&PairId { peer, partition })?.last_equal
     }
 
     /// The partition and peer that have not been known to be equal for the longest time, and since when. If they never
     /// were, this is the time since they share the partition.
     pub fn stalest(&self) -> Option<(u16, NodeId, u64)> {
-        let since = |(&(peer, partition), pair): (&(NodeId, u16), &Pair)| {
-            (pair.last_equal.unwrap_or(pair.since), partition, peer)
-        };
-        self.pairs.iter().map(since).min().map(|(since, partition, peer)| (partition, peer, since))
+        let (id, pair) = self.pairs.iter().min_by_key(|(id, pair)| (pair.unverified_since(), id.partition, id.peer))?;
+        Some((id.partition, id.peer, pair.unverified_since()))
     }
 
     /// How many comparisons are under way.
@@ -314,72 +378,55 @@ impl Schedule {
         self.running.len()
     }
 
-    fn shared_with(&self, peer: NodeId) -> impl Iterator<Item = (u16, &Pair)> {
-        self.pairs.range((peer, 0)..=(peer, u16::MAX)).map(|(&(_, partition), pair)| (partition, pair))
-    }
-
+    /// The roots of the partitions that this node shares with a peer.
     fn roots(&self, peer: NodeId, root_of: impl Fn(u16) -> Option<u64>) -> Vec<(u16, u64)> {
-        self.shared_with(peer).filter_map(|(partition, _)| Some((partition, root_of(partition)?))).collect()
+        let shared = self.pairs.range(PairId::all_with(peer));
+        shared.filter_map(|(id, _)| Some((id.partition, root_of(id.partition)?))).collect()
     }
 
-    /// Asks the next peer in turn.
-    fn ask_next(&mut self, now: u64, root_of: impl Fn(u16) -> Option<u64>, effects: &mut ScheduleEffects) {
-        let free = |(_, peer): &(&NodeId, &Peer)| peer.pending.is_none() && peer.pause.until <= now;
-        let free = self.peers.iter().filter(free).map(|(&peer, _)| peer).filter(|peer| self.up.contains(peer));
-        let turn = self.turn;
+    /// Sends the digest of the shared roots to the next peer that can be asked.
+    fn begin_round(&mut self, now: u64, root_of: impl Fn(u16) -> Option<u64>, effects: &mut ScheduleEffects) {
+        let mut available = self
+            .peers
+            .iter()
+            .filter(|(id, peer)| self.up.contains(id) && peer.pending.is_none() && peer.backoff.until <= now)
+            .map(|(id, _)| *id);
         // The peer after the one that was asked last, or else the first.
-        let Some(peer) = free.min_by_key(|peer| (turn.is_some_and(|turn| *peer <= turn), *peer)) else { return };
-        self.turn = Some(peer);
+        let Some(peer) = available.clone().find(|id| Some(*id) > self.last_asked).or(available.next()) else { return };
+
+        self.last_asked = Some(peer);
         self.round = self.round.wrapping_add(1);
         let digest = digest_of(self.roots(peer, root_of));
-        self.ask(peer, RootsRequest::Digest { round: self.round, epoch: self.epoch, digest }, now, effects);
+        self.send_request(peer, RootsRequest::Digest { round: self.round, epoch: self.epoch, digest }, now, effects);
     }
 
-    fn ask(&mut self, peer: NodeId, request: RootsRequest, now: u64, effects: &mut ScheduleEffects) {
+    fn send_request(&mut self, peer: NodeId, request: RootsRequest, now: u64, effects: &mut ScheduleEffects) {
         let (round, roots) = match &request {
             RootsRequest::Digest { round, .. } => (*round, None),
             RootsRequest::Each(roots) => (roots.round, Some(roots.clone())),
         };
         let due = now.saturating_add(self.settings.reply_timeout_us);
-        self.peers.entry(peer).or_default().pending = Some(PendingRequest { round, roots, at: now, due });
+        self.peers.entry(peer).or_default().pending = Some(PendingRequest { round, roots, sent_at: now, due });
         effects.push(ScheduleEffect::Request { peer, request });
     }
 
-    fn equal(&mut self, peer: NodeId, partition: u16, at: u64) {
-        if let Some(pair) = self.pairs.get_mut(&(peer, partition)) {
-            pair.last_equal = pair.last_equal.max(Some(at));
-            pair.seen = false;
-            pair.due = false;
-            pair.pause = Pause::default();
-        }
-    }
-
-    fn differs(&mut self, peer: NodeId, partition: u16) {
-        let first = self.node < peer;
-        if let Some(pair) = self.pairs.get_mut(&(peer, partition)) {
-            pair.due |= first || pair.seen;
-            pair.seen = true;
-        }
-    }
-
-    fn candidates(&self) -> impl Iterator<Item = ((NodeId, u16), &Pair)> {
-        let due = self.pairs.iter().map(|(&name, pair)| (name, pair)).filter(|(_, pair)| pair.due);
-        due.filter(|(name, _)| self.up.contains(&name.0) && !self.running.contains(name))
+    /// The pairs that wait for a comparison with a peer that is up.
+    fn candidates(&self) -> impl Iterator<Item = (&PairId, &Pair)> {
+        self.pairs
+            .iter()
+            .filter(|(id, pair)| pair.needs_comparison && self.up.contains(&id.peer) && !self.running.contains(id))
     }
 
     /// Begins comparisons, with the pairs that were equal longest ago first.
-    fn compare(&mut self, now: u64, effects: &mut ScheduleEffects) {
+    fn begin_comparisons(&mut self, now: u64, effects: &mut ScheduleEffects) {
         while self.running.len() < self.settings.parallel {
-            let ready = self.candidates().filter(|(_, pair)| pair.pause.until <= now);
-            let stalest = ready.min_by_key(|(name, pair)| (pair.last_equal.unwrap_or(pair.since), *name));
-            let Some((name, _)) = stalest else { return };
-            let pair = self.pairs.get_mut(&name).expect("just seen");
-            pair.seen = false;
-            pair.due = false;
-            pair.began = now;
-            self.running.insert(name);
-            let (peer, partition) = name;
-            effects.push(ScheduleEffect::Compare { partition, peer });
+            let ready = self.candidates().filter(|(_, pair)| pair.backoff.until <= now);
+            let Some((&id, _)) = ready.min_by_key(|(id, pair)| (pair.unverified_since(), **id)) else { return };
+            let pair = self.pairs.get_mut(&id).expect("a candidate is one of the pairs");
+            pair.clear_difference();
+            pair.comparison_began_at = now;
+            self.running.insert(id);
+            effects.push(ScheduleEffect::Compare { partition: id.partition, peer: id.peer });
         }
     }
 }

@@ -5,9 +5,9 @@
 //! interrupted begins again and moves only the rest. If this node has nothing of the partition, it first copies the
 //! partition page by page (`bulk.rs`).
 //!
-//! *Memory:* under way are one step down the tree, or up to `in_flight` fetches and pushes (`moves.rs`), or one page
-//! while those before it are merged. So memory holds `in_flight` times `fetch_bytes`, one more record for each, and the
-//! differences that one reply can name.
+//! *Memory:* under way are one step down the tree, or up to `in_flight` fetches and pushes (`transfers.rs`), or one
+//! page while those before it are merged. So memory holds `in_flight` times `fetch_bytes`, one more record for each,
+//! and the differences that one reply can name.
 //!
 //! *Pace:* steps down the tree cost nothing. Keys and states are moved only within what [`Comparison::grant`] allowed.
 //! When that is used up, the comparison sends one [`ComparisonEffect::Hungry`]. It may exceed the budget by one record,
@@ -17,18 +17,19 @@
 //! first sign of trouble.
 
 mod bulk;
-mod moves;
 mod requester;
+mod transfers;
 
 use dynamo_merkle::{self as merkle, Call, Cursor, Ending, Entry, Initiator, Key, LeafRead, PeerError, Shape, Tree};
 use smallvec::SmallVec;
 
 use crate::message::{
-    MergeRefusal, Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody,
+    MergeRefusal, Page, Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse,
+    SyncResponseBody,
 };
 use bulk::Bulk;
-use moves::Moves;
 use requester::Requester;
+use transfers::Transfers;
 
 /// Bounds of a comparison.
 #[derive(Clone, Copy, Debug)]
@@ -184,8 +185,12 @@ pub enum Ended {
 
 #[derive(Debug)]
 enum Phase {
-    New { resume: Option<Key> },
+    /// Not started. `resume` is where an interrupted bulk copy goes on.
+    New {
+        resume: Option<Key>,
+    },
     Bulk(Bulk),
+    /// The two trees are compared, and the differences are moved.
     Exchange,
     Finished,
 }
@@ -196,8 +201,8 @@ enum Phase {
 /// use dynamo_merkle::{Shape, Tree};
 /// use dynamo_ring::NodeId;
 /// use dynamo_transfer::{
-///     Answering, AnsweringEffect, AnsweringEffects, AnsweringSettings, Comparison, ComparisonEffect,
-///     ComparisonEffects, ComparisonSettings, Ended, PartitionView, Purpose,
+///     Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, PartitionView, Purpose,
+///     ResponderEffect, ResponderEffects, ResponderSettings, SyncResponder,
 /// };
 ///
 /// // This node and its peer have the same key, so a step down the tree is all it takes.
@@ -212,17 +217,17 @@ enum Phase {
 /// let mut comparison = Comparison::new(1, 7, 3, Purpose::Both, settings);
 /// let mut effects = ComparisonEffects::new();
 /// comparison.start(&mine, 0, &mut effects);
-/// let Some(ComparisonEffect::Ask(request)) = effects.pop() else { panic!("a question to the peer") };
+/// let Some(ComparisonEffect::Request(request)) = effects.pop() else { panic!("a request to the peer") };
 ///
 /// let exchange = settings.exchange;
-/// let bounds = AnsweringSettings { exchange, jobs_max: 64, jobs_per_peer_max: 8, bytes_max: 1 << 20 };
-/// let mut answering = Answering::new(bounds);
-/// let mut answers = AnsweringEffects::new();
+/// let bounds = ResponderSettings { exchange, jobs_max: 64, jobs_per_peer_max: 8, bytes_max: 1 << 20 };
+/// let mut responder = SyncResponder::new(bounds);
+/// let mut replies = ResponderEffects::new();
 /// let view = PartitionView { epoch: 3, sealed: true, whole: true, tree: Some(&theirs) };
-/// answering.on_question(NodeId(2), 0, request, view, &mut answers)?;
-/// let Some(AnsweringEffect::Reply { answer, .. }) = answers.pop() else { panic!("its answer") };
+/// responder.on_request(NodeId(2), 0, request, view, &mut replies)?;
+/// let Some(ResponderEffect::Reply { response, .. }) = replies.pop() else { panic!("its response") };
 ///
-/// comparison.on_reply(answer, &mine, 10, &mut effects);
+/// comparison.on_reply(response, &mine, 10, &mut effects);
 /// let Some(ComparisonEffect::Finished(outcome)) = effects.pop() else { panic!("the end") };
 /// assert_eq!(outcome.ended, Ended::Complete { sealed: true, whole: true, equal: true });
 /// # Ok::<(), dynamo_merkle::PeerError>(())
@@ -233,16 +238,17 @@ pub struct Comparison {
     purpose: Purpose,
     phase: Phase,
     initiator: Initiator,
-    /// The step down the tree whose answer is awaited.
-    step: Option<u32>,
+    /// The step down the tree whose response is awaited.
+    awaited_step: Option<u32>,
     /// Whether the initiator waits until the differences that it found are moved.
     settling: bool,
-    moves: Moves,
-    hungry: bool,
+    transfers: Transfers,
+    has_asked_for_budget: bool,
     /// Records that the bulk copy could not read or merge. The exchange mostly finds them again.
-    bulk_lost: u64,
+    bulk_failed_keys: u64,
     /// How far the bulk copy was if the comparison ended during it.
     interrupted_at: Option<Key>,
+    // The fields of `Ended::Complete`. Each stays true until a response shows otherwise.
     sealed: bool,
     whole: bool,
     equal: bool,
@@ -259,11 +265,11 @@ impl Comparison {
             requester: Requester::new(call, epoch, settings),
             purpose,
             phase: Phase::New { resume: None },
-            step: None,
+            awaited_step: None,
             settling: false,
-            moves: Moves::default(),
-            hungry: false,
-            bulk_lost: 0,
+            transfers: Transfers::default(),
+            has_asked_for_budget: false,
+            bulk_failed_keys: 0,
             interrupted_at: None,
             sealed: true,
             whole: true,
@@ -284,6 +290,7 @@ impl Comparison {
     pub fn start(&mut self, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
         let Phase::New { resume } = &mut self.phase else { return };
         let resume = resume.take();
+        // An empty tree has the root 0. Every key would differ, so pages are cheaper than a descent.
         if self.purpose != Purpose::Push && (resume.is_some() || tree.root() == 0) {
             self.phase = Phase::Bulk(Bulk::new(resume));
         } else {
@@ -295,8 +302,8 @@ impl Comparison {
     /// Allows the comparison to move this many more bytes.
     pub fn grant(&mut self, bytes: u64, now: u64, effects: &mut ComparisonEffects) {
         self.requester.budget.grant(bytes);
-        self.hungry = false;
-        self.fill(now, effects);
+        self.has_asked_for_budget = false;
+        self.move_data(now, effects);
     }
 
     /// The budget that was granted and not used. After the end it can be given back.
@@ -322,29 +329,26 @@ impl Comparison {
 
     /// The peer's response. A response to another comparison, or one that is no longer awaited, is ignored.
     pub fn on_reply(&mut self, response: SyncResponse, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
-        let SyncResponse { call, epoch, sealed, whole, body: reply } = response;
-        let own = self.requester.call();
-        if self.is_finished() || (call.partition, call.exchange) != (own.partition, own.exchange) {
+        let SyncResponse { call, epoch, sealed, whole, body } = response;
+        if self.is_finished() || !self.requester.is_own(call) {
             return;
         }
         self.sealed &= sealed;
         self.whole &= whole;
-        let told = match reply {
+
+        let result = match body {
             SyncResponseBody::Refused(reason) => return self.finish(Ended::Refused { epoch, reason }, effects),
             _ if epoch != self.requester.epoch => {
                 return self.finish(Ended::Refused { epoch, reason: Refused::Epoch }, effects);
             }
             SyncResponseBody::Tree(response) => self.on_tree(call, response, tree, now, effects),
-            SyncResponseBody::Fetched(states) => self.moves.on_fetched(call.step, states, &mut self.requester, effects),
-            SyncResponseBody::Pushed { refused } => self.moves.on_pushed(call.step, refused, &mut self.requester),
-            SyncResponseBody::Page(page) => match &mut self.phase {
-                Phase::Bulk(bulk) => bulk.on_page(call.step, page, &mut self.requester, effects).map(|found| {
-                    self.equal &= !found;
-                }),
-                _ => Ok(()),
-            },
+            SyncResponseBody::Fetched(states) => {
+                self.transfers.on_fetched(call.step, states, &mut self.requester, effects)
+            }
+            SyncResponseBody::Pushed { refused } => self.transfers.on_pushed(call.step, refused, &mut self.requester),
+            SyncResponseBody::Page(page) => self.on_page(call.step, page, effects),
         };
-        match told {
+        match result {
             Ok(()) => self.advance(tree, now, effects),
             Err(error) => self.finish(Ended::Broken(error), effects),
         }
@@ -361,12 +365,12 @@ impl Comparison {
         if self.is_finished() {
             return;
         }
-        let mut told = merkle::Effects::new();
+        let mut tree_effects = merkle::Effects::new();
         match page {
-            Ok((entries, end)) => self.initiator.on_leaf_page(io_id, entries, end, now, &mut told),
-            Err(StoreFailed) => self.initiator.on_leaf_failed(io_id, &mut told),
+            Ok((entries, end)) => self.initiator.on_leaf_page(io_id, entries, end, now, &mut tree_effects),
+            Err(StoreFailed) => self.initiator.on_leaf_failed(io_id, &mut tree_effects),
         }
-        self.drive(told, effects);
+        self.carry_out(tree_effects, effects);
     }
 
     /// The response to [`ComparisonEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
@@ -384,7 +388,7 @@ impl Comparison {
         }
         match states {
             Ok(states) => {
-                self.moves.on_records(io_id, states, &mut self.requester, now, effects);
+                self.transfers.on_records(io_id, states, &mut self.requester, now, effects);
                 self.advance(tree, now, effects);
             }
             Err(StoreFailed) => self.finish(Ended::Failed, effects),
@@ -400,8 +404,10 @@ impl Comparison {
         now: u64,
         effects: &mut ComparisonEffects,
     ) {
+        if self.is_finished() {
+            return;
+        }
         let refused = match merged {
-            _ if self.is_finished() => return,
             Ok(()) => 0,
             Err(MergeRefusal::Some { keys }) => keys,
             Err(MergeRefusal::Sealed | MergeRefusal::Outdated { .. }) => return self.finish(Ended::Outdated, effects),
@@ -409,7 +415,7 @@ impl Comparison {
         };
         match &mut self.phase {
             Phase::Bulk(bulk) => bulk.on_merged(io_id, refused, &mut self.requester),
-            _ => self.moves.on_merged(io_id, refused, &mut self.requester),
+            _ => self.transfers.on_merged(io_id, refused, &mut self.requester),
         }
         self.advance(tree, now, effects);
     }
@@ -438,8 +444,16 @@ impl Comparison {
         match &self.phase {
             Phase::New { .. } | Phase::Finished => None,
             Phase::Bulk(bulk) => bulk.next_time(),
-            Phase::Exchange => self.initiator.next_time().into_iter().chain(self.moves.next_time()).min(),
+            Phase::Exchange => self.initiator.next_time().into_iter().chain(self.transfers.next_time()).min(),
         }
+    }
+
+    fn on_page(&mut self, io_id: u32, page: Page, effects: &mut ComparisonEffects) -> Result<(), PeerError> {
+        if let Phase::Bulk(bulk) = &mut self.phase {
+            let had_records = bulk.on_page(io_id, page, &mut self.requester, effects)?;
+            self.equal &= !had_records;
+        }
+        Ok(())
     }
 
     fn on_tree(
@@ -451,42 +465,45 @@ impl Comparison {
         effects: &mut ComparisonEffects,
     ) -> Result<(), PeerError> {
         // A response that comes late or twice is no error.
-        if self.step.take_if(|step| *step == call.step).is_none() {
+        if self.awaited_step != Some(call.step) {
             return Ok(());
         }
-        let mut told = merkle::Effects::new();
-        self.initiator.on_reply(merkle::TreeResponse { call, body: response }, tree, now, &mut told)?;
-        self.drive(told, effects);
+        self.awaited_step = None;
+
+        let mut tree_effects = merkle::Effects::new();
+        self.initiator.on_reply(merkle::TreeResponse { call, body: response }, tree, now, &mut tree_effects)?;
+        self.carry_out(tree_effects, effects);
         Ok(())
     }
 
     fn begin_exchange(&mut self, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
         self.phase = Phase::Exchange;
-        let mut told = merkle::Effects::new();
-        self.initiator.start(tree, now, &mut told);
-        self.drive(told, effects);
+        let mut tree_effects = merkle::Effects::new();
+        self.initiator.start(tree, now, &mut tree_effects);
+        self.carry_out(tree_effects, effects);
     }
 
     /// Carries out what the initiator wants.
-    fn drive(&mut self, told: merkle::Effects, effects: &mut ComparisonEffects) {
+    fn carry_out(&mut self, tree_effects: merkle::Effects, effects: &mut ComparisonEffects) {
         let mut want = Vec::new();
         let mut offer = Vec::new();
-        for effect in told {
+        for effect in tree_effects {
             match effect {
                 merkle::Effect::Send(merkle::TreeRequest { call, epoch, shape, body }) => {
-                    self.step = Some(call.step);
-                    self.requester
-                        .send(SyncRequest { call, epoch, body: SyncRequestBody::Tree { shape, body } }, effects);
+                    self.awaited_step = Some(call.step);
+                    let body = SyncRequestBody::Tree { shape, body };
+                    self.requester.send(SyncRequest { call, epoch, body }, effects);
                 }
                 merkle::Effect::ReadLeaf(read) => effects.push(ComparisonEffect::ReadLeaf(read)),
-                merkle::Effect::Want(found) => want = found,
-                merkle::Effect::Offer(found) => offer = found,
+                merkle::Effect::Want(differences) => want = differences,
+                merkle::Effect::Offer(differences) => offer = differences,
                 merkle::Effect::Finished(ending) => return self.finish(self.ended(ending), effects),
             }
         }
         if want.is_empty() && offer.is_empty() {
             return;
         }
+
         self.settling = true;
         self.equal = false;
         match self.purpose {
@@ -494,53 +511,59 @@ impl Comparison {
             Purpose::Push => want.clear(),
             Purpose::Both => {}
         }
-        self.moves.add(want, offer);
+        self.transfers.add(want, offer);
     }
 
     fn ended(&self, ending: Ending) -> Ended {
         // The exchange meets the keys again that the bulk copy could not get, unless they were repaired meanwhile. So
         // the larger number counts.
-        match (ending, self.moves.lost.max(self.bulk_lost)) {
-            (Ending::Complete, 0) => Ended::Complete { sealed: self.sealed, whole: self.whole, equal: self.equal },
-            (Ending::Complete, keys) => Ended::Partial { keys },
-            (Ending::Paused, _) => Ended::TooLong,
-            (Ending::Outdated, _) => Ended::Outdated,
-            (Ending::Silent, _) => Ended::Silent,
-            (Ending::Failed, _) => Ended::Failed,
-            (Ending::Refused { .. }, _) => unreachable!("refusals are not handed to the exchange"),
+        let failed_keys = self.transfers.failed_keys.max(self.bulk_failed_keys);
+        match ending {
+            Ending::Complete if failed_keys > 0 => Ended::Partial { keys: failed_keys },
+            Ending::Complete => {
+                assert!(self.transfers.is_idle(), "a comparison is complete only when all its transfers are durable");
+                Ended::Complete { sealed: self.sealed, whole: self.whole, equal: self.equal }
+            }
+            Ending::Paused => Ended::TooLong,
+            Ending::Outdated => Ended::Outdated,
+            Ending::Silent => Ended::Silent,
+            Ending::Failed => Ended::Failed,
+            Ending::Refused { .. } => unreachable!("refusals are not handed to the exchange"),
         }
     }
 
     /// Continues as far as possible.
     fn advance(&mut self, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
-        self.fill(now, effects);
+        self.move_data(now, effects);
         if let Phase::Bulk(bulk) = &self.phase
             && bulk.is_done()
         {
-            self.bulk_lost = bulk.lost;
+            self.bulk_failed_keys = bulk.failed_keys;
             self.begin_exchange(tree, now, effects);
         }
-        while self.settling && self.moves.is_idle() && !self.is_finished() {
+
+        // All differences so far are moved, so the initiator may look for more.
+        while self.settling && self.transfers.is_idle() && !self.is_finished() {
             self.settling = false;
-            let mut told = merkle::Effects::new();
-            self.initiator.on_settled(tree, now, &mut told);
-            self.drive(told, effects);
-            self.fill(now, effects);
+            let mut tree_effects = merkle::Effects::new();
+            self.initiator.on_settled(tree, now, &mut tree_effects);
+            self.carry_out(tree_effects, effects);
+            self.move_data(now, effects);
         }
     }
 
-    /// Asks for data and sends data, as far as slots and budget allow.
-    fn fill(&mut self, now: u64, effects: &mut ComparisonEffects) {
+    /// Requests data and sends data, as far as `in_flight` and the budget allow.
+    fn move_data(&mut self, now: u64, effects: &mut ComparisonEffects) {
         let wants_budget = match &mut self.phase {
             Phase::Bulk(_) if self.requester.moved.requests >= self.requester.settings.exchange.requests_max => {
                 return self.finish(Ended::TooLong, effects);
             }
             Phase::Bulk(bulk) => bulk.advance(&mut self.requester, now, effects),
-            Phase::Exchange => self.moves.advance(&mut self.requester, now, effects),
+            Phase::Exchange => self.transfers.advance(&mut self.requester, now, effects),
             Phase::New { .. } | Phase::Finished => false,
         };
-        if wants_budget && !self.hungry {
-            self.hungry = true;
+        if wants_budget && !self.has_asked_for_budget {
+            self.has_asked_for_budget = true;
             effects.push(ComparisonEffect::Hungry);
         }
     }
@@ -549,7 +572,7 @@ impl Comparison {
         if !self.is_finished() {
             self.interrupted_at = self.bulk_position().cloned();
             self.phase = Phase::Finished;
-            self.moves = Moves::default();
+            self.transfers = Transfers::default();
             effects.push(ComparisonEffect::Finished(ComparisonOutcome { ended, moved: self.requester.moved }));
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! A *pass* reads the target's hints in key order, page by page, and sends them within a window and a rate. A hint is
 //! dropped (compared and deleted) only after the target has confirmed that very state as durable. If the target goes
-//! down, the pass continues from the same place when the target returns. Hints that were stored, left behind or changed
+//! down, the pass continues at the same key when the target returns. Hints that were stored, left behind or changed
 //! meanwhile cause another pass. When a pass leaves nothing, the machine is idle. After a crash of this node only the
 //! sends that were not confirmed are repeated.
 //!
@@ -122,17 +122,21 @@ pub struct Progress {
     pub in_flight: usize,
 }
 
+/// A hint that was sent and is not answered yet.
 #[derive(Debug)]
 struct InFlight {
     hint: HintMeta,
     due: u64,
 }
 
+/// How far the present pass has read the store's hints.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Listing {
     /// The next page is to be read.
     More,
+    /// A page is being read.
     Reading,
+    /// The last page has been read.
     End,
 }
 
@@ -157,36 +161,37 @@ enum Listing {
 /// };
 /// let mut delivery = Delivery::new(NodeId(3), settings, 0);
 /// let mut effects = Effects::new();
-/// let told = |effects: &mut Effects| effects.drain(..).collect::<Vec<_>>();
+/// let drain = |effects: &mut Effects| effects.drain(..).collect::<Vec<_>>();
 ///
 /// delivery.on_target_up(10, &mut effects);
-/// assert_eq!(told(&mut effects), [Effect::ReadPage { after: None, limit: 128 }]);
+/// assert_eq!(drain(&mut effects), [Effect::ReadPage { after: None, limit: 128 }]);
 /// let key = Bytes::from("cart/17");
 /// delivery.on_page(vec![HintMeta { key: key.clone(), digest: 5, bytes: 300 }], true, 20, &mut effects);
-/// assert_eq!(told(&mut effects), [Effect::Send { key: key.clone(), digest: 5 }]);
+/// assert_eq!(drain(&mut effects), [Effect::Send { key: key.clone(), digest: 5 }]);
 ///
 /// // A newer write of the record was kept meanwhile, and that was sent: state 6 may be dropped, and nothing else.
 /// delivery.on_confirmed(&key, 6, 30, &mut effects);
-/// assert_eq!(told(&mut effects), [Effect::Drop { key: key.clone(), digest: 6 }]);
+/// assert_eq!(drain(&mut effects), [Effect::Drop { key: key.clone(), digest: 6 }]);
 /// delivery.on_dropped(&key, true, 40, &mut effects);
-/// assert_eq!(told(&mut effects), [Effect::Idle]);
+/// assert_eq!(drain(&mut effects), [Effect::Idle]);
 /// assert_eq!(delivery.progress().delivered, 1);
 /// ```
 #[derive(Debug)]
 pub struct Delivery {
     target: NodeId,
     settings: DeliverySettings,
-    up: bool,
+    is_target_up: bool,
     idle: bool,
     listing: Listing,
     /// The last key that was listed in this pass.
     after: Option<Bytes>,
+    /// Hints that were listed, and wait to be sent.
     queue: VecDeque<HintMeta>,
     in_flight: Vec<InFlight>,
     /// Keys of confirmed hints whose `Drop` is not answered yet.
     dropping: Vec<Bytes>,
     /// Whether another pass is needed because something was stored or changed.
-    again: bool,
+    needs_another_pass: bool,
     /// Set if another pass is needed after a pause, because hints were left behind. Holds the random number for that
     /// pause.
     left_behind: Option<u64>,
@@ -205,14 +210,14 @@ impl Delivery {
         Delivery {
             target,
             settings,
-            up: false,
+            is_target_up: false,
             idle: false,
             listing: Listing::More,
             after: None,
             queue: VecDeque::new(),
             in_flight: Vec::new(),
             dropping: Vec::new(),
-            again: false,
+            needs_another_pass: false,
             left_behind: None,
             failures: 0,
             pause_until: 0,
@@ -243,8 +248,8 @@ impl Delivery {
 
     /// The target can be reached. A pause after earlier failures ends.
     pub fn on_target_up(&mut self, now: u64, effects: &mut Effects) {
-        if !self.up {
-            self.up = true;
+        if !self.is_target_up {
+            self.is_target_up = true;
             self.failures = 0;
             self.pause_until = 0;
         }
@@ -253,7 +258,7 @@ impl Delivery {
 
     /// The target cannot be reached. Hints that were sent and not confirmed are sent again when it is up.
     pub fn on_target_down(&mut self) {
-        self.up = false;
+        self.is_target_up = false;
         while let Some(sent) = self.in_flight.pop() {
             self.queue.push_front(sent.hint);
         }
@@ -261,7 +266,7 @@ impl Delivery {
 
     /// A hint for the target was stored.
     pub fn on_hint_stored(&mut self, now: u64, effects: &mut Effects) {
-        self.again = true;
+        self.needs_another_pass = true;
         self.idle = false;
         self.advance(now, effects);
     }
@@ -292,7 +297,7 @@ impl Delivery {
     /// The target holds the state with this digest, as durably as it was asked to. Late confirmations count, and
     /// duplicates do no harm.
     pub fn on_confirmed(&mut self, key: &[u8], digest: u64, now: u64, effects: &mut Effects) {
-        let Some(hint) = self.take(key) else { return };
+        let Some(hint) = self.remove_hint(key) else { return };
         self.failures = 0;
         self.progress.delivered += 1;
         self.progress.delivered_bytes += u64::from(hint.bytes);
@@ -304,8 +309,7 @@ impl Delivery {
     /// The target, or this node's own disk, refused a hint. If the reason concerns this hint alone, it is left for the
     /// next pass, so that it does not hold up the others. A refusal of a hint that is not under way is ignored.
     pub fn on_refused(&mut self, key: &[u8], refusal: Refusal, now: u64, random: u64, effects: &mut Effects) {
-        let Some(position) = self.in_flight.iter().position(|sent| sent.hint.key == key) else { return };
-        let hint = self.in_flight.remove(position).hint;
+        let Some(hint) = self.remove_in_flight(key) else { return };
         self.progress.refused += 1;
         if refusal.concerns_target() {
             self.queue.push_front(hint);
@@ -321,11 +325,11 @@ impl Delivery {
     pub fn on_dropped(&mut self, key: &[u8], dropped: bool, now: u64, effects: &mut Effects) {
         if let Some(position) = self.dropping.iter().position(|dropping| dropping == key) {
             self.dropping.swap_remove(position);
-        } else if self.take(key).is_none() {
+        } else if self.remove_hint(key).is_none() {
             return;
         }
         if !dropped {
-            self.again = true;
+            self.needs_another_pass = true;
             // If the store fails to delete, this must not become a tight loop.
             self.pause_until = self.pause_until.max(now.saturating_add(self.settings.backoff_min_us));
         }
@@ -335,10 +339,10 @@ impl Delivery {
     /// Time has passed; see [`Delivery::next_time`]. A call that is too early does nothing. Hints that stayed
     /// unanswered for too long are sent again after a pause, in their order.
     pub fn on_time(&mut self, now: u64, random: u64, effects: &mut Effects) {
-        let silent: Vec<InFlight> = self.in_flight.extract_if(.., |sent| sent.due <= now).collect();
-        if !silent.is_empty() {
-            self.progress.refused += silent.len() as u64;
-            for sent in silent.into_iter().rev() {
+        let timed_out: Vec<InFlight> = self.in_flight.extract_if(.., |sent| sent.due <= now).collect();
+        if !timed_out.is_empty() {
+            self.progress.refused += timed_out.len() as u64;
+            for sent in timed_out.into_iter().rev() {
                 self.queue.push_front(sent.hint);
             }
             self.back_off(now, random);
@@ -348,47 +352,60 @@ impl Delivery {
 
     /// When to call [`Delivery::on_time`] next, in microseconds. None while only an event from outside can help.
     pub fn next_time(&self) -> Option<u64> {
-        if !self.up {
+        if !self.is_target_up {
             return None;
         }
-        let silence = self.in_flight.iter().map(|sent| sent.due).min();
-        let room = self.in_flight.len() + self.dropping.len() < self.settings.window.max(1);
-        let to_send = !self.queue.is_empty() && room;
-        let to_list = self.queue.is_empty() && self.listing == Listing::More;
-        let to_begin = self.pass_done() && (self.again || self.left_behind.is_some() || !self.idle);
-        let work = if to_send {
-            Some(self.pause_until.max(self.rate.allowed_at()))
-        } else {
-            (to_list || to_begin).then_some(self.pause_until)
-        };
-        silence.into_iter().chain(work).min()
+        let next_timeout = self.in_flight.iter().map(|sent| sent.due).min();
+        [next_timeout, self.next_work_time()].into_iter().flatten().min()
+    }
+
+    /// When `advance` will have something to do, if no event comes before.
+    fn next_work_time(&self) -> Option<u64> {
+        if !self.queue.is_empty() && self.has_room_in_window() {
+            return Some(self.pause_until.max(self.rate.allowed_at()));
+        }
+        let has_to_list = self.queue.is_empty() && self.listing == Listing::More;
+        let has_to_end_pass =
+            self.is_pass_done() && (self.needs_another_pass || self.left_behind.is_some() || !self.idle);
+        (has_to_list || has_to_end_pass).then_some(self.pause_until)
     }
 
     /// Removes a hint whose delivery has ended, whether it is in flight or waits to be sent again.
-    fn take(&mut self, key: &[u8]) -> Option<HintMeta> {
-        if let Some(position) = self.in_flight.iter().position(|sent| sent.hint.key == key) {
-            return Some(self.in_flight.remove(position).hint);
+    fn remove_hint(&mut self, key: &[u8]) -> Option<HintMeta> {
+        if let Some(hint) = self.remove_in_flight(key) {
+            return Some(hint);
         }
         let position = self.queue.iter().position(|hint| hint.key == key)?;
         self.queue.remove(position)
     }
 
-    fn pass_done(&self) -> bool {
-        let nothing = self.queue.is_empty() && self.in_flight.is_empty() && self.dropping.is_empty();
-        nothing && self.listing == Listing::End
+    fn remove_in_flight(&mut self, key: &[u8]) -> Option<HintMeta> {
+        let position = self.in_flight.iter().position(|sent| sent.hint.key == key)?;
+        Some(self.in_flight.remove(position).hint)
     }
 
+    fn has_room_in_window(&self) -> bool {
+        self.in_flight.len() + self.dropping.len() < self.settings.window.max(1)
+    }
+
+    fn is_pass_done(&self) -> bool {
+        self.listing == Listing::End && self.queue.is_empty() && self.in_flight.is_empty() && self.dropping.is_empty()
+    }
+
+    /// Ends or begins a pass, reads the next page, and sends hints, as far as each is due.
     fn advance(&mut self, now: u64, effects: &mut Effects) {
-        if !self.up || now < self.pause_until {
+        if !self.is_target_up || now < self.pause_until {
             return;
         }
-        if self.pass_done() {
+
+        if self.is_pass_done() {
             if let Some(random) = self.left_behind.take() {
-                self.again = true;
+                // The target would refuse the same hints again at once, so the next pass comes after a pause.
+                self.needs_another_pass = true;
                 return self.back_off(now, random);
             }
-            if self.again {
-                self.again = false;
+            if self.needs_another_pass {
+                self.needs_another_pass = false;
                 self.after = None;
                 self.listing = Listing::More;
             } else if !self.idle {
@@ -396,6 +413,7 @@ impl Delivery {
                 effects.push(Effect::Idle);
             }
         }
+
         if self.listing == Listing::More && self.queue.is_empty() {
             self.listing = Listing::Reading;
             effects.push(Effect::ReadPage { after: self.after.clone(), limit: self.settings.page.max(1) });
@@ -405,7 +423,7 @@ impl Delivery {
 
     fn send(&mut self, now: u64, effects: &mut Effects) {
         self.rate.refill(now);
-        while self.in_flight.len() + self.dropping.len() < self.settings.window.max(1) && self.rate.allows() {
+        while self.has_room_in_window() && self.rate.allows() {
             let Some(hint) = self.queue.pop_front() else { break };
             self.rate.spend(hint.bytes);
             effects.push(Effect::Send { key: hint.key.clone(), digest: hint.digest });

@@ -1,7 +1,7 @@
 //! What two replicas say to each other while one compares a partition with the other and moves what is missing (§4.7,
 //! 4.9).
 //!
-//! One side asks ([`crate::Comparison`]). The other responses ([`crate::Answering`]) and keeps nothing between
+//! One side asks ([`crate::Comparison`]). The other answers ([`crate::SyncResponder`]), and keeps nothing between
 //! requests. Every response names the epoch in which it was given, and says whether the partition was sealed.
 //! `encode.rs` describes the encoding.
 
@@ -22,23 +22,23 @@ pub struct SyncRequest {
 /// The kinds of requests.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SyncRequestBody {
-    /// Where do our trees differ?
+    /// Asks where the two trees differ.
     Tree {
         /// The shape of the asking side's tree.
         shape: Shape,
         /// The step down the tree.
         body: merkle::TreeRequestBody,
     },
-    /// What are your states of these keys?
+    /// Asks for the receiver's states of these keys.
     Fetch {
         /// At least one.
         keys: Vec<Key>,
         /// No further state once there are this many bytes of keys and states. The first one comes in any case.
         bytes_max: u32,
     },
-    /// Merge these states durably.
+    /// Asks the receiver to merge these states durably.
     Push(Vec<Record>),
-    /// What comes next in the partition, in order of keys?
+    /// Asks for the next records of the partition, in order of keys.
     Page {
         /// Only keys greater than this. None means from the first.
         after: Option<Key>,
@@ -120,19 +120,19 @@ pub struct SyncResponse {
 /// The kinds of responses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SyncResponseBody {
-    /// The response to [`TreeRequestBody::Tree`]. Never [`merkle::TreeResponseBody::Refused`], because
+    /// The response to [`SyncRequestBody::Tree`]. Never [`merkle::TreeResponseBody::Refused`], because
     /// [`SyncResponseBody::Refused`] is used for that.
     Tree(merkle::TreeResponseBody),
-    /// The response to [`TreeRequestBody::Fetch`]: the states of the first, or first few, of the keys, in their order.
+    /// The response to [`SyncRequestBody::Fetch`]: the states of the first, or first few, of the keys, in their order.
     /// The others have to be asked for again.
     Fetched(Vec<Stored>),
-    /// The response to [`TreeRequestBody::Push`]: the records were merged durably, except for `refused` of them.
+    /// The response to [`SyncRequestBody::Push`]: the records were merged durably, except for `refused` of them.
     Pushed {
         /// Records that the answering node cannot merge, because its own record is damaged or the pushed one makes no
         /// sense.
         refused: u32,
     },
-    /// The response to [`TreeRequestBody::Page`].
+    /// The response to [`SyncRequestBody::Page`].
     Page(Page),
     /// A refusal of any request.
     Refused(Refused),
@@ -141,7 +141,7 @@ pub enum SyncResponseBody {
 /// Why a request was refused. Nothing of it was done. Only with [`Refused::Failed`] a part may have been.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refused {
-    /// The answering node has another epoch ([`TreeResponseBody::epoch`]).
+    /// The answering node has another epoch ([`SyncResponse::epoch`]).
     Epoch,
     /// The answering node does not serve this partition to this peer in this epoch.
     NotServed,
@@ -182,13 +182,16 @@ pub enum MergeRefusal {
     Failed,
 }
 
-/// How many items fit within a limit of bytes. None begins beyond the limit, and the first one is always included.
-pub(crate) fn fitting(weights: impl Iterator<Item = u64>, bytes_max: u32) -> usize {
+/// How many items of these sizes fit within a limit. None begins beyond the limit, and the first one always fits.
+pub(crate) fn count_fitting(sizes: impl Iterator<Item = u64>, bytes_max: u32) -> usize {
+    let mut count = 0;
     let mut bytes = 0;
-    let within = weights.enumerate().take_while(|&(at, weight)| {
-        let room = at == 0 || bytes < u64::from(bytes_max);
-        bytes += weight;
-        room
-    });
-    within.count()
+    for size in sizes {
+        if count > 0 && bytes >= u64::from(bytes_max) {
+            break;
+        }
+        count += 1;
+        bytes += size;
+    }
+    count
 }

@@ -18,7 +18,7 @@ use smallvec::SmallVec;
 
 use crate::message::{
     MergeRefusal, Page, Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse,
-    SyncResponseBody, fitting,
+    SyncResponseBody, count_fitting,
 };
 
 /// Bounds of the answering side.
@@ -108,10 +108,21 @@ pub enum ResponderEffect {
 /// Effects in the order in which to carry them out.
 pub type ResponderEffects = SmallVec<[ResponderEffect; 2]>;
 
+/// A request that waits for the store.
+#[derive(Debug)]
+struct Job {
+    reply_to: ReplyTo,
+    work: Work,
+}
+
+/// What is needed to answer a job's request once the store has reported.
 #[derive(Debug)]
 enum Work {
-    /// Holds the responder's own I/O id.
-    Tree(Box<Responder>, u32),
+    /// The `responder` numbers its reads by itself, and knows this one as `inner_io_id`.
+    Tree {
+        responder: Box<Responder>,
+        inner_io_id: u32,
+    },
     Fetch {
         keys: Vec<Key>,
         bytes_max: u32,
@@ -126,7 +137,7 @@ enum Work {
 
 /// The receiver of a response, and the state of the partition when the request came.
 #[derive(Clone, Copy, Debug)]
-struct Addressee {
+struct ReplyTo {
     peer: NodeId,
     call_id: u64,
     call: Call,
@@ -135,11 +146,15 @@ struct Addressee {
     whole: bool,
 }
 
-impl Addressee {
-    fn reply(self, reply: SyncResponseBody, effects: &mut ResponderEffects) {
-        let Addressee { peer, call_id, call, epoch, sealed, whole } = self;
-        let response = SyncResponse { call, epoch, sealed, whole, body: reply };
+impl ReplyTo {
+    fn reply(self, body: SyncResponseBody, effects: &mut ResponderEffects) {
+        let ReplyTo { peer, call_id, call, epoch, sealed, whole } = self;
+        let response = SyncResponse { call, epoch, sealed, whole, body };
         effects.push(ResponderEffect::Reply { peer, call_id, response });
+    }
+
+    fn refuse(self, reason: Refused, effects: &mut ResponderEffects) {
+        self.reply(SyncResponseBody::Refused(reason), effects);
     }
 }
 
@@ -147,16 +162,16 @@ impl Addressee {
 #[derive(Debug)]
 pub struct SyncResponder {
     settings: ResponderSettings,
-    io_ids: u32,
+    last_io_id: u32,
     /// By I/O id.
-    jobs: BTreeMap<u32, (Addressee, Work)>,
+    jobs: BTreeMap<u32, Job>,
 }
 
 impl SyncResponder {
-    /// An answering side that was asked nothing yet.
+    /// A responder without jobs.
     pub fn new(settings: ResponderSettings) -> SyncResponder {
         let bytes_max = settings.bytes_max.max(1);
-        SyncResponder { settings: ResponderSettings { bytes_max, ..settings }, io_ids: 0, jobs: BTreeMap::new() }
+        SyncResponder { settings: ResponderSettings { bytes_max, ..settings }, last_io_id: 0, jobs: BTreeMap::new() }
     }
 
     /// How many requests wait for the store.
@@ -175,47 +190,58 @@ impl SyncResponder {
         view: PartitionView<'_>,
         effects: &mut ResponderEffects,
     ) -> Result<(), PeerError> {
-        let SyncRequest { call, epoch: asked, body } = request;
+        let call = request.call;
         let PartitionView { epoch, sealed, whole, tree } = view;
-        let to = Addressee { peer, call_id, call, epoch, sealed, whole };
-        let refused = match (tree, &body) {
-            _ if asked != epoch => Some(Refused::Epoch),
-            (None, _) => Some(Refused::NotServed),
-            (_, SyncRequestBody::Push(_)) if sealed => Some(Refused::Sealed),
-            (_, SyncRequestBody::Tree { body: merkle::TreeRequestBody::Nodes(_), .. }) => None,
-            _ => self.is_full(peer).then_some(Refused::Busy),
-        };
-        if let Some(refused) = refused {
-            to.reply(SyncResponseBody::Refused(refused), effects);
+        let reply_to = ReplyTo { peer, call_id, call, epoch, sealed, whole };
+        if let Some(reason) = self.reason_to_refuse(peer, &request, view) {
+            reply_to.refuse(reason, effects);
             return Ok(());
         }
-        match body {
+
+        match request.body {
             SyncRequestBody::Tree { shape, body } => {
                 let request = merkle::TreeRequest { call, epoch, shape, body };
                 let mut responder = Box::new(Responder::new(self.settings.exchange));
-                let mut told = merkle::ResponderEffects::new();
-                responder.on_request(request, epoch, tree, &mut told)?;
-                self.drive(to, responder, told, effects);
+                let mut tree_effects = merkle::ResponderEffects::new();
+                responder.on_request(request, epoch, tree, &mut tree_effects)?;
+                self.carry_out(reply_to, responder, tree_effects, effects);
             }
             SyncRequestBody::Fetch { keys, bytes_max } => {
                 if keys.is_empty() || keys.len() > merkle::ENTRIES_MAX {
                     return Err(PeerError::TooMuch);
                 }
                 let bytes_max = bytes_max.min(self.settings.bytes_max);
-                let io_id = self.add(to, Work::Fetch { keys: keys.clone(), bytes_max });
+                let io_id = self.add_job(reply_to, Work::Fetch { keys: keys.clone(), bytes_max });
                 effects.push(ResponderEffect::ReadRecords { io_id, partition: call.partition, keys, bytes_max });
             }
             SyncRequestBody::Push(records) => {
-                let io_id = self.add(to, Work::Push { records: records.len() });
+                let io_id = self.add_job(reply_to, Work::Push { records: records.len() });
                 effects.push(ResponderEffect::Merge { io_id, partition: call.partition, epoch, records });
             }
             SyncRequestBody::Page { after, bytes_max } => {
                 let bytes_max = bytes_max.min(self.settings.bytes_max);
-                let io_id = self.add(to, Work::Page { bytes_max });
+                let io_id = self.add_job(reply_to, Work::Page { bytes_max });
                 effects.push(ResponderEffect::ReadPage { io_id, partition: call.partition, after, bytes_max });
             }
         }
         Ok(())
+    }
+
+    fn reason_to_refuse(&self, peer: NodeId, request: &SyncRequest, view: PartitionView<'_>) -> Option<Refused> {
+        // A step down inner nodes is answered from memory, and makes no job.
+        let needs_store =
+            !matches!(request.body, SyncRequestBody::Tree { body: merkle::TreeRequestBody::Nodes(_), .. });
+        if request.epoch != view.epoch {
+            Some(Refused::Epoch)
+        } else if view.tree.is_none() {
+            Some(Refused::NotServed)
+        } else if view.sealed && matches!(request.body, SyncRequestBody::Push(_)) {
+            Some(Refused::Sealed)
+        } else if needs_store && self.is_full(peer) {
+            Some(Refused::Busy)
+        } else {
+            None
+        }
     }
 
     /// The response to [`ResponderEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
@@ -225,108 +251,108 @@ impl SyncResponder {
         page: Result<(Vec<Entry>, bool), StoreFailed>,
         effects: &mut ResponderEffects,
     ) {
-        let Some((to, Work::Tree(mut responder, inner))) = self.take(io_id, |work| matches!(work, Work::Tree(..)))
-        else {
-            return;
-        };
-        let mut told = merkle::ResponderEffects::new();
+        let job = self.take_job(io_id, |work| matches!(work, Work::Tree { .. }));
+        let Some(Job { reply_to, work: Work::Tree { mut responder, inner_io_id } }) = job else { return };
+
+        let mut tree_effects = merkle::ResponderEffects::new();
         match page {
-            Ok((entries, end)) => responder.on_leaf_page(inner, entries, end, &mut told),
-            Err(StoreFailed) => responder.on_leaf_failed(inner, to.epoch, &mut told),
+            Ok((entries, end)) => responder.on_leaf_page(inner_io_id, entries, end, &mut tree_effects),
+            Err(StoreFailed) => responder.on_leaf_failed(inner_io_id, reply_to.epoch, &mut tree_effects),
         }
-        self.drive(to, responder, told, effects);
+        self.carry_out(reply_to, responder, tree_effects, effects);
     }
 
     /// The response to [`ResponderEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
     /// one.
     pub fn on_records(&mut self, io_id: u32, states: Result<Vec<Stored>, StoreFailed>, effects: &mut ResponderEffects) {
-        let Some((to, Work::Fetch { keys, bytes_max })) = self.take(io_id, |work| matches!(work, Work::Fetch { .. }))
-        else {
-            return;
-        };
-        let Ok(mut states) = states else { return to.reply(SyncResponseBody::Refused(Refused::Failed), effects) };
+        let job = self.take_job(io_id, |work| matches!(work, Work::Fetch { .. }));
+        let Some(Job { reply_to, work: Work::Fetch { keys, bytes_max } }) = job else { return };
+        let Ok(mut states) = states else { return reply_to.refuse(Refused::Failed, effects) };
+
         assert!(!states.is_empty() && states.len() <= keys.len(), "the store gave states that were not asked for");
-        let weights = keys.iter().zip(&states).map(|(key, stored)| key.len() as u64 + stored.set_bytes());
-        states.truncate(fitting(weights, bytes_max));
-        to.reply(SyncResponseBody::Fetched(states), effects);
+        let sizes = keys.iter().zip(&states).map(|(key, stored)| key.len() as u64 + stored.set_bytes());
+        states.truncate(count_fitting(sizes, bytes_max));
+        reply_to.reply(SyncResponseBody::Fetched(states), effects);
     }
 
     /// The response to [`ResponderEffect::ReadPage`].
     pub fn on_page(&mut self, io_id: u32, page: Result<Page, StoreFailed>, effects: &mut ResponderEffects) {
-        let Some((to, Work::Page { bytes_max })) = self.take(io_id, |work| matches!(work, Work::Page { .. })) else {
-            return;
-        };
-        let Ok(mut page) = page else { return to.reply(SyncResponseBody::Refused(Refused::Failed), effects) };
-        let fits = fitting(page.records.iter().map(Record::bytes), bytes_max);
+        let job = self.take_job(io_id, |work| matches!(work, Work::Page { .. }));
+        let Some(Job { reply_to, work: Work::Page { bytes_max } }) = job else { return };
+        let Ok(mut page) = page else { return reply_to.refuse(Refused::Failed, effects) };
+
+        let fits = count_fitting(page.records.iter().map(Record::bytes), bytes_max);
         if fits < page.records.len() {
             // Damaged records beyond the cut are counted here, and again with the next page. That is too often, but not
             // too rarely.
             page.records.truncate(fits);
             page.go_on = page.records.last().map(|last| last.key.clone());
         }
-        to.reply(SyncResponseBody::Page(page), effects);
+        reply_to.reply(SyncResponseBody::Page(page), effects);
     }
 
     /// The response to [`ResponderEffect::Merge`]: everything is durable at this node, or it is not.
     pub fn on_merged(&mut self, io_id: u32, merged: Result<(), MergeRefusal>, effects: &mut ResponderEffects) {
-        let Some((mut to, Work::Push { records })) = self.take(io_id, |work| matches!(work, Work::Push { .. })) else {
-            return;
-        };
-        let reply = match merged {
+        let job = self.take_job(io_id, |work| matches!(work, Work::Push { .. }));
+        let Some(Job { mut reply_to, work: Work::Push { records } }) = job else { return };
+
+        let body = match merged {
             Ok(()) => SyncResponseBody::Pushed { refused: 0 },
             Err(MergeRefusal::Some { keys }) => SyncResponseBody::Pushed { refused: keys.min(records as u32) },
             Err(MergeRefusal::Sealed) => SyncResponseBody::Refused(Refused::Sealed),
             Err(MergeRefusal::Outdated { epoch }) => {
-                to.epoch = epoch;
-                to.sealed = false;
+                // The response names the new epoch. A seal held only for the old one.
+                reply_to.epoch = epoch;
+                reply_to.sealed = false;
                 SyncResponseBody::Refused(Refused::Epoch)
             }
             Err(MergeRefusal::DiskFull) => SyncResponseBody::Refused(Refused::DiskFull),
             Err(MergeRefusal::Failed) => SyncResponseBody::Refused(Refused::Failed),
         };
-        to.reply(reply, effects);
+        reply_to.reply(body, effects);
     }
 
-    /// The peer's connection broke. The peer gets no more answers, and what the store reports for it is ignored.
+    /// The peer's connection broke. The peer gets no more responses, and what the store reports for it is ignored.
     pub fn on_lost(&mut self, peer: NodeId) {
-        self.jobs.retain(|_, (to, _)| to.peer != peer);
+        self.jobs.retain(|_, job| job.reply_to.peer != peer);
     }
 
     fn is_full(&self, peer: NodeId) -> bool {
-        let of_peer = self.jobs.values().filter(|(to, _)| to.peer == peer).count();
-        self.jobs.len() >= self.settings.jobs_max || of_peer >= self.settings.jobs_per_peer_max
+        let jobs_of_peer = self.jobs.values().filter(|job| job.reply_to.peer == peer).count();
+        self.jobs.len() >= self.settings.jobs_max || jobs_of_peer >= self.settings.jobs_per_peer_max
     }
 
-    fn add(&mut self, to: Addressee, work: Work) -> u32 {
-        self.io_ids = self.io_ids.wrapping_add(1);
-        self.jobs.insert(self.io_ids, (to, work));
-        self.io_ids
+    /// Returns the job's I/O id.
+    fn add_job(&mut self, reply_to: ReplyTo, work: Work) -> u32 {
+        self.last_io_id = self.last_io_id.wrapping_add(1);
+        self.jobs.insert(self.last_io_id, Job { reply_to, work });
+        self.last_io_id
     }
 
-    fn take(&mut self, io_id: u32, fits: impl Fn(&Work) -> bool) -> Option<(Addressee, Work)> {
-        self.jobs.get(&io_id).filter(|(_, work)| fits(work))?;
+    /// Removes a job, if it waits for this kind of result.
+    fn take_job(&mut self, io_id: u32, is_expected: impl Fn(&Work) -> bool) -> Option<Job> {
+        if !is_expected(&self.jobs.get(&io_id)?.work) {
+            return None;
+        }
         self.jobs.remove(&io_id)
     }
 
     /// Carries out what the responder wants, which is one effect at a time.
-    fn drive(
+    fn carry_out(
         &mut self,
-        to: Addressee,
+        reply_to: ReplyTo,
         responder: Box<Responder>,
-        mut told: merkle::ResponderEffects,
+        mut tree_effects: merkle::ResponderEffects,
         effects: &mut ResponderEffects,
     ) {
-        match told.pop() {
-            Some(merkle::ResponderEffect::Send(merkle::TreeResponse { body: response, .. })) => {
-                let reply = match response {
-                    merkle::TreeResponseBody::Refused { reason, .. } => SyncResponseBody::Refused(reason.into()),
-                    response => SyncResponseBody::Tree(response),
-                };
-                to.reply(reply, effects);
-            }
+        match tree_effects.pop() {
+            Some(merkle::ResponderEffect::Send(response)) => match response.body {
+                merkle::TreeResponseBody::Refused { reason, .. } => reply_to.refuse(reason.into(), effects),
+                body => reply_to.reply(SyncResponseBody::Tree(body), effects),
+            },
             Some(merkle::ResponderEffect::ReadLeaf(mut read)) => {
-                let partition = to.call.partition;
-                read.io_id = self.add(to, Work::Tree(responder, read.io_id));
+                let partition = reply_to.call.partition;
+                read.io_id = self.add_job(reply_to, Work::Tree { responder, inner_io_id: read.io_id });
                 effects.push(ResponderEffect::ReadLeaf { partition, read });
             }
             None => {}

@@ -8,9 +8,9 @@
 //! and only then into the reserves of the classes that rest. A class that was refused counts as wanting until it gets
 //! something. So a class that asks rarely loses nothing to one that asks all the time.
 //!
-//! *Bound:* in any span of time all classes together take at most what the rate allowed in it, the burst, and one last
-//! piece for each class. (If a class has anything left, a piece is let through whole and paid off afterwards.) A class
-//! that keeps to its share by a rate of its own ([`Slices::paced`]) may add that rate's burst.
+//! *Bound:* in any period all classes together take at most what the rate allowed in it, the burst, and one last
+//! request for each class. (If a class has any credit, its request is let through whole and paid off afterwards.) A
+//! class that keeps to its share by a rate of its own ([`Slices::paced`]) may add that rate's burst.
 
 use crate::controller::{Controller, Watch, Work};
 
@@ -18,6 +18,7 @@ use crate::controller::{Controller, Watch, Work};
 pub const CLASSES: usize = 6;
 /// The highest rate while the merges of the store are late.
 const LATE_BYTES_PER_S: u64 = 1 << 20;
+/// The same for writes of items. See [`Slices::paced_items`].
 const LATE_ITEM_BYTES_PER_S: u64 = 64 << 10;
 
 /// The kinds of background work that move bytes.
@@ -96,17 +97,19 @@ pub struct ClassState {
 
 /// One byte, in the units in which credit is counted. They are so small that even the share of a class in 1 byte a
 /// second is many of them for each microsecond.
-const BYTE: i128 = 1_000_000_000_000;
+const CREDIT_PER_BYTE: i128 = 1_000_000_000_000;
 /// What a rate of 1 byte a second earns in a microsecond.
-const BYTE_PER_S: i128 = BYTE / 1_000_000;
+const CREDIT_PER_US: i128 = CREDIT_PER_BYTE / 1_000_000;
 
+/// The token bucket of one class.
 #[derive(Clone, Copy, Debug)]
 struct Share {
     weight: i128,
-    /// The most that it keeps for later.
-    most: i128,
-    /// What it may move now. Negative after a piece that was larger than the rest.
+    /// Its part of the burst.
+    credit_max: i128,
+    /// What it may move now. Negative after a request that was larger than the rest.
     credit: i128,
+    /// When the class last wanted something.
     asked_at: Option<u64>,
     /// Whether it was refused and has not got anything since.
     waiting: bool,
@@ -114,13 +117,20 @@ struct Share {
 }
 
 impl Share {
+    /// Whether the class counts as wanting something.
     fn is_active(&self, now: u64, window_us: u64) -> bool {
-        let lately = self.asked_at.is_some_and(|at| now.saturating_sub(at) < window_us);
-        lately || self.waiting || self.credit < 0
+        let has_asked_lately = self.asked_at.is_some_and(|asked_at| now.saturating_sub(asked_at) < window_us);
+        has_asked_lately || self.waiting || self.credit < 0
     }
 
+    /// How much more credit it can keep.
     fn room(&self) -> i128 {
-        self.most - self.credit
+        self.credit_max - self.credit
+    }
+
+    fn spend(&mut self, bytes: u64) {
+        self.credit -= i128::from(bytes) * CREDIT_PER_BYTE;
+        self.taken_bytes = self.taken_bytes.saturating_add(bytes);
     }
 }
 
@@ -132,7 +142,7 @@ pub struct Slices {
     controller: Controller,
     are_merges_late: bool,
     /// Whether some class was refused since the last sample.
-    refused: bool,
+    was_any_refused: bool,
     /// How much all classes had taken by the last sample.
     taken_at_sample: u64,
     refilled_at: u64,
@@ -150,18 +160,19 @@ impl Slices {
             weights: settings.weights.map(|weight| weight.clamp(1, 1_000)),
             ..settings
         };
-        let whole: i128 = settings.weights.iter().map(|&weight| i128::from(weight)).sum();
+        let total_weight: i128 = settings.weights.iter().map(|&weight| i128::from(weight)).sum();
         let share = |weight: u32| {
             let weight = i128::from(weight);
-            let most = (i128::from(settings.burst_bytes) * BYTE * weight / whole).max(BYTE);
-            Share { weight, most, credit: most, asked_at: None, waiting: false, taken_bytes: 0 }
+            let credit_max =
+                (i128::from(settings.burst_bytes) * CREDIT_PER_BYTE * weight / total_weight).max(CREDIT_PER_BYTE);
+            Share { weight, credit_max, credit: credit_max, asked_at: None, waiting: false, taken_bytes: 0 }
         };
         Slices {
             shares: settings.weights.map(share),
             controller: Controller::new(settings, now),
             settings,
             are_merges_late: false,
-            refused: false,
+            was_any_refused: false,
             taken_at_sample: 0,
             refilled_at: now,
         }
@@ -173,7 +184,7 @@ impl Slices {
         // What was earned until now was earned at the old rate.
         self.refill(now);
         let taken: u64 = self.shares.iter().map(|share| share.taken_bytes).fold(0, u64::saturating_add);
-        let wanted_more = std::mem::take(&mut self.refused);
+        let wanted_more = std::mem::take(&mut self.was_any_refused);
         let work = Work { taken_bytes: taken.saturating_sub(self.taken_at_sample), wanted_more };
         self.taken_at_sample = taken;
         self.controller.on_sample(p99_us, busy_permille, work, now);
@@ -205,28 +216,31 @@ impl Slices {
 
     /// Takes this many bytes for a class, if it has anything left. False means not now: see [`Slices::allowed_at`].
     pub fn take(&mut self, class: Class, bytes: u64, now: u64) -> bool {
-        self.shares[class as usize].asked_at = Some(now.max(self.refilled_at));
-        self.refill(now);
-        let share = &mut self.shares[class as usize];
+        let share = self.activate(class, now);
         share.waiting = share.credit <= 0;
         if share.waiting {
-            self.refused = true;
+            self.was_any_refused = true;
             return false;
         }
-        share.credit -= i128::from(bytes) * BYTE;
-        share.taken_bytes = share.taken_bytes.saturating_add(bytes);
+        share.spend(bytes);
         true
     }
 
     /// Takes this many bytes, whatever is left, for work that can't wait. This may exceed the bound, and is paid off
     /// afterwards.
     pub fn owe(&mut self, class: Class, bytes: u64, now: u64) {
+        let share = self.activate(class, now);
+        share.spend(bytes);
+        if share.credit < 0 {
+            self.was_any_refused = true;
+        }
+    }
+
+    /// Marks a class as wanting something before the refill, so that it gets its part. Returns its share.
+    fn activate(&mut self, class: Class, now: u64) -> &mut Share {
         self.shares[class as usize].asked_at = Some(now.max(self.refilled_at));
         self.refill(now);
-        let share = &mut self.shares[class as usize];
-        share.credit -= i128::from(bytes) * BYTE;
-        share.taken_bytes = share.taken_bytes.saturating_add(bytes);
-        self.refused |= share.credit < 0;
+        &mut self.shares[class as usize]
     }
 
     /// For a class that keeps to its part by a rate of its own, as each target of hints does. It has moved this many
@@ -245,7 +259,7 @@ impl Slices {
     /// Gives back bytes that were taken and not moved.
     pub fn give_back(&mut self, class: Class, bytes: u64) {
         let share = &mut self.shares[class as usize];
-        share.credit = (share.credit + i128::from(bytes) * BYTE).min(share.most);
+        share.credit = (share.credit + i128::from(bytes) * CREDIT_PER_BYTE).min(share.credit_max);
         share.taken_bytes = share.taken_bytes.saturating_sub(bytes);
     }
 
@@ -255,34 +269,39 @@ impl Slices {
         if share.credit > 0 {
             return now;
         }
-        let others = self.shares.iter().enumerate().filter(|&(at, _)| at != class as usize);
-        let others = others.filter(|(_, other)| other.is_active(now, self.settings.window_us));
-        let whole = share.weight + others.map(|(_, other)| other.weight).sum::<i128>();
-        let needed = (1 - share.credit).saturating_mul(whole);
-        let earned = i128::from(self.rate()) * BYTE_PER_S * share.weight;
-        // One microsecond more makes up for rounding.
-        let wait = needed / earned + 2;
-        self.refilled_at.saturating_add(u64::try_from(wait).unwrap_or(u64::MAX)).max(now)
+
+        let mut total_weight = self.active_weight(now);
+        if !share.is_active(now, self.settings.window_us) {
+            total_weight += share.weight;
+        }
+        // The class earns `weight / total_weight` of the rate, and needs a credit of 1.
+        let needed = (1 - share.credit).saturating_mul(total_weight);
+        let earned_per_us = i128::from(self.rate()) * CREDIT_PER_US * share.weight;
+        // One microsecond rounds the division up, and another makes up for the rounding in `distribute`.
+        let wait_us = needed / earned_per_us + 2;
+        self.refilled_at.saturating_add(u64::try_from(wait_us).unwrap_or(u64::MAX)).max(now)
     }
 
     /// What the controller does and sees.
     pub fn state(&self, now: u64) -> SliceState {
-        let active = |share: &Share| share.is_active(now, self.settings.window_us);
-        let whole: i128 = self.shares.iter().filter(|share| active(share)).map(|share| share.weight).sum();
-        let class = |share: Share| {
-            let part = if active(&share) { i128::from(self.rate()) * share.weight / whole } else { 0 };
-            ClassState {
-                taken_bytes: share.taken_bytes,
-                active: active(&share),
-                rate_bytes_per_s: u64::try_from(part).expect("no more than the rate"),
-            }
+        let total_weight = self.active_weight(now);
+        let state_of = |share: Share| {
+            let active = share.is_active(now, self.settings.window_us);
+            let rate = if active { i128::from(self.rate()) * share.weight / total_weight } else { 0 };
+            let rate_bytes_per_s = u64::try_from(rate).expect("a part is no more than the whole rate");
+            ClassState { taken_bytes: share.taken_bytes, active, rate_bytes_per_s }
         };
         SliceState {
             rate_bytes_per_s: self.rate(),
             p99_us: self.controller.p99_us(),
             target_us: self.controller.target_us(),
-            classes: self.shares.map(class),
+            classes: self.shares.map(state_of),
         }
+    }
+
+    /// The weights of all classes that want something.
+    fn active_weight(&self, now: u64) -> i128 {
+        self.shares.iter().filter(|share| share.is_active(now, self.settings.window_us)).map(|share| share.weight).sum()
     }
 
     fn rate(&self) -> u64 {
@@ -295,28 +314,31 @@ impl Slices {
     fn refill(&mut self, now: u64) {
         let elapsed = now.saturating_sub(self.refilled_at);
         self.refilled_at = self.refilled_at.max(now);
-        let earned = i128::from(elapsed).saturating_mul(i128::from(self.rate())).saturating_mul(BYTE_PER_S);
+        let earned = i128::from(elapsed).saturating_mul(i128::from(self.rate())).saturating_mul(CREDIT_PER_US);
         let room: i128 = self.shares.iter().map(Share::room).sum();
-        let mut earned = earned.min(room);
-        let active = self.shares.map(|share| share.is_active(now, self.settings.window_us));
-        for wanted in [true, false] {
-            // In each round one more class is full, or everything is handed out.
-            for _ in 0..self.shares.len() {
-                earned -= self.hand_out(earned, active.map(|active| active == wanted));
-            }
-        }
+
+        let is_active = self.shares.map(|share| share.is_active(now, self.settings.window_us));
+        let is_idle = is_active.map(|is_active| !is_active);
+        let left_over = self.distribute(earned.min(room), is_active);
+        self.distribute(left_over, is_idle);
     }
 
-    /// Hands out by weight to the picked classes that have room. Returns how much.
-    fn hand_out(&mut self, earned: i128, picked: [bool; CLASSES]) -> i128 {
-        let takers = || self.shares.iter().zip(picked).filter(|(share, picked)| *picked && share.room() > 0);
-        let whole: i128 = takers().map(|(share, _)| share.weight).sum();
-        let mut handed_out = 0;
-        for (share, _) in self.shares.iter_mut().zip(picked).filter(|(share, picked)| *picked && share.room() > 0) {
-            let part = (earned * share.weight / whole).min(share.room());
-            share.credit += part;
-            handed_out += part;
+    /// Adds credit by weight to the `selected` classes, as far as they have room. Returns what is left over.
+    fn distribute(&mut self, mut credit: i128, selected: [bool; CLASSES]) -> i128 {
+        // In each round one more class becomes full, or everything is handed out.
+        for _ in 0..CLASSES {
+            let receives: [bool; CLASSES] =
+                std::array::from_fn(|class| selected[class] && self.shares[class].room() > 0);
+            let receivers = || (0..CLASSES).filter(|class| receives[*class]);
+            let total_weight: i128 = receivers().map(|class| self.shares[class].weight).sum();
+            let available = credit;
+            for class in receivers() {
+                let share = &mut self.shares[class];
+                let part = (available * share.weight / total_weight).min(share.room());
+                share.credit += part;
+                credit -= part;
+            }
         }
-        handed_out
+        credit
     }
 }

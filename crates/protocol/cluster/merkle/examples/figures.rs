@@ -66,7 +66,8 @@ fn partitioned() -> Vec<Store> {
 
 /// Compares all roots at once, then runs an exchange for each partition that differs.
 fn differing(mine: &[Store], count: usize) {
-    let (mut mine, mut theirs) = (mine.to_vec(), mine.to_vec());
+    let mut theirs = mine.to_vec();
+    let mut mine = mine.to_vec();
     for number in (0..count).map(|number| key(number * (KEYS / count))) {
         theirs[hash(&number) as usize % PARTITIONS].merge(&number, 2);
     }

@@ -1,6 +1,6 @@
 //! The canonical encoding of messages. Equal messages have equal bytes.
 //!
-//! A message is `format u8 | kind u8 | fields`. Requests and replies begin with `partition | exchange | step`. A
+//! A message is `format u8 | kind u8 | fields`. Requests and responses begin with `partition | exchange | step`. A
 //! request goes on with `epoch | depth u8`. The list comes last.
 //! - Numbers are varints (LEB128 in the shortest form). Sums and digests are 8 bytes, big-endian. Lists begin with
 //!   their count.
@@ -26,15 +26,16 @@ use output::Output;
 /// The format of messages that is written, and the newest that is read.
 pub const FORMAT: u8 = 1;
 
+// The kinds of messages.
 const ROOTS: u8 = 1;
 const ROOTS_RESPONSE: u8 = 2;
-const ASK_NODES: u8 = 3;
-const ASK_PAGES: u8 = 4;
+const REQUEST_NODES: u8 = 3;
+const REQUEST_PAGES: u8 = 4;
 const RESPONSE_NODES: u8 = 5;
 const RESPONSE_PAGES: u8 = 6;
 const REFUSED: u8 = 7;
 
-/// Why bytes are no message.
+/// Why bytes can't be decoded as a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DecodeError {
     /// They end too early.
@@ -86,19 +87,19 @@ impl Message {
         match self {
             Message::Roots(Roots { round, epoch, roots }) => {
                 out.u8(ROOTS);
-                out.number((*round).into());
-                out.number(*epoch);
+                out.varint((*round).into());
+                out.varint(*epoch);
                 out.roots(roots);
             }
-            Message::RootsAnswer(RootsResponse { round, epoch, differing, refused }) => {
+            Message::RootsResponse(RootsResponse { round, epoch, differing, refused }) => {
                 out.u8(ROOTS_RESPONSE);
-                out.number((*round).into());
-                out.number(*epoch);
+                out.varint((*round).into());
+                out.varint(*epoch);
                 out.ascending(differing.iter().map(|&partition| partition.into()));
                 out.ascending(refused.iter().map(|&partition| partition.into()));
             }
             Message::Request(request) => out.request(request),
-            Message::Reply(reply) => out.reply(reply),
+            Message::Reply(response) => out.response(response),
         }
         out.0
     }
@@ -122,19 +123,20 @@ impl Message {
                 let epoch = reader.input.varint()?;
                 let differing = reader.partitions()?;
                 let refused = reader.partitions()?;
-                Message::RootsAnswer(RootsResponse { round, epoch, differing, refused })
+                Message::RootsResponse(RootsResponse { round, epoch, differing, refused })
             }
-            kind @ (ASK_NODES | ASK_PAGES) => {
+            kind @ (REQUEST_NODES | REQUEST_PAGES) => {
                 let call = reader.call()?;
                 let epoch = reader.input.varint()?;
                 let shape = reader.shape()?;
-                Message::Request(TreeRequest { call, epoch, shape, body: reader.ask(kind)? })
+                Message::Request(TreeRequest { call, epoch, shape, body: reader.request_body(kind)? })
             }
             kind @ (RESPONSE_NODES | RESPONSE_PAGES | REFUSED) => {
-                Message::Reply(TreeResponse { call: reader.call()?, body: reader.answer(kind)? })
+                Message::Reply(TreeResponse { call: reader.call()?, body: reader.response_body(kind)? })
             }
             _ => return Err(DecodeError::NotCanonical("a message of unknown kind")),
         };
-        if reader.input.rest().is_empty() { Ok(message) } else { Err(DecodeError::TrailingBytes) }
+        reader.input.end()?;
+        Ok(message)
     }
 }

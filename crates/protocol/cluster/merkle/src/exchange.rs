@@ -92,18 +92,17 @@ impl LeafRead {
     /// Cuts a page that is longer than was asked for. Returns whether the page still goes to the leaf's end.
     ///
     /// Panics if the store gave keys out of order: an exchange over them would find nonsense.
-    pub(crate) fn fit(&self, page: &mut Vec<Entry>, end: bool) -> bool {
+    pub(crate) fn truncate(&self, page: &mut Vec<Entry>, end: bool) -> bool {
         assert!(is_sorted(self.after.as_deref(), page), "the store gave a leaf's keys out of order");
-        let mut bytes = 0;
-        let within = page.iter().take(self.entries_max).take_while(|entry| {
-            let room = bytes < self.bytes_max;
-            bytes += entry.key.len();
-            room
-        });
-        let within = within.count();
-        let end = page.is_empty() || (end && within == page.len());
-        page.truncate(within);
-        end
+        let mut kept = 0;
+        let mut kept_bytes = 0;
+        while kept < page.len().min(self.entries_max) && kept_bytes < self.bytes_max {
+            kept_bytes += page[kept].key.len();
+            kept += 1;
+        }
+        let reaches_end = page.is_empty() || (end && kept == page.len());
+        page.truncate(kept);
+        reaches_end
     }
 }
 
@@ -125,7 +124,7 @@ pub enum PeerError {
     /// A response that contradicts itself or the request.
     Contradiction,
     /// A request that came before the last one was answered.
-    Impatient,
+    OverlappingRequest,
 }
 
 impl fmt::Display for PeerError {
@@ -137,7 +136,7 @@ impl fmt::Display for PeerError {
             Self::ForeignKey => "a key of another leaf: does it run another version?",
             Self::NotAsked => "an answer to what was not asked",
             Self::Contradiction => "an answer that contradicts itself",
-            Self::Impatient => "a request before the last one was answered",
+            Self::OverlappingRequest => "a request before the last one was answered",
         };
         write!(f, "the peer sent {what}; the comparison was given up, no data was changed")
     }
@@ -147,8 +146,17 @@ impl std::error::Error for PeerError {}
 
 /// Whether the keys ascend strictly, from beyond `after`.
 pub(crate) fn is_sorted(after: Option<&[u8]>, entries: &[Entry]) -> bool {
-    let first = entries.first().is_none_or(|first| after.is_none_or(|after| *first.key > *after));
-    first && entries.is_sorted_by(|one, next| one.key < next.key)
+    let starts_in_range = entries.first().is_none_or(|first| after.is_none_or(|after| *first.key > *after));
+    starts_in_range && entries.is_sorted_by(|one, next| one.key < next.key)
+}
+
+/// Checks that these are no more keys than one message may have.
+pub(crate) fn check_size<'a>(entries: impl Iterator<Item = &'a Entry> + Clone) -> Result<(), PeerError> {
+    let key_bytes: usize = entries.clone().map(|entry| entry.key.len()).sum();
+    if entries.count() > ENTRIES_MAX || key_bytes > KEYS_BYTES_MAX {
+        return Err(PeerError::TooMuch);
+    }
+    Ok(())
 }
 
 /// Checks the keys that a peer names in a leaf.
@@ -162,6 +170,9 @@ pub(crate) fn check_keys(
     if !is_sorted(after, entries) {
         return Err(PeerError::Unsorted);
     }
-    let of_leaf = |key: &[u8]| (1..=KEY_BYTES_MAX).contains(&key.len()) && shape.leaf_of(hash(key)) == leaf;
-    if entries.iter().all(|entry| of_leaf(&entry.key)) { Ok(()) } else { Err(PeerError::ForeignKey) }
+    let is_of_leaf = |key: &[u8]| (1..=KEY_BYTES_MAX).contains(&key.len()) && shape.leaf_of(hash(key)) == leaf;
+    if !entries.iter().all(|entry| is_of_leaf(&entry.key)) {
+        return Err(PeerError::ForeignKey);
+    }
+    Ok(())
 }

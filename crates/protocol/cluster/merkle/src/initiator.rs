@@ -18,7 +18,7 @@ use crate::exchange::{Cursor, Difference, LeafRead, PeerError, Settings};
 use crate::message::{
     Call, Entry, Key, LeafPage, NodeSums, Reason, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
-use crate::shape::{FANOUT, Shape};
+use crate::shape::{BITS_PER_LEVEL, FANOUT, Shape};
 use crate::tree::Tree;
 
 /// What the driver of the asking side has to do.
@@ -78,6 +78,7 @@ pub struct Progress {
     pub offered: u64,
 }
 
+/// A node of the tree, by its level and its index in that level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Node {
     level: u8,
@@ -87,21 +88,24 @@ struct Node {
 #[derive(Debug)]
 enum State {
     New,
-    Comparing {
+    /// The peer compares the children of these inner nodes.
+    AwaitingNodes {
         nodes: Vec<Node>,
-        due: u64,
+        deadline_us: u64,
     },
+    /// The store reads a leaf, which will follow `pages` in the next request.
     Reading {
         read: LeafRead,
         pages: Vec<LeafPage>,
     },
-    Paging {
+    /// The peer compares these pages.
+    AwaitingPages {
         pages: Vec<LeafPage>,
-        due: u64,
+        deadline_us: u64,
     },
-    /// The first pending leaf continues after this key.
+    /// The driver transfers the differences. Afterwards the first pending leaf continues after this key.
     Settling {
-        go_on: Option<Key>,
+        resume_after: Option<Key>,
     },
     Finished,
 }
@@ -114,7 +118,7 @@ pub struct Initiator {
     epoch: u64,
     shape: Shape,
     settings: Settings,
-    io_ids: u32,
+    last_io_id: u32,
     /// Nodes still to be compared. The last element is the first in the order of leaves.
     pending: Vec<Node>,
     cursor: Cursor,
@@ -132,7 +136,7 @@ impl Initiator {
             epoch,
             shape,
             settings: settings.clamped(),
-            io_ids: 0,
+            last_io_id: 0,
             pending: vec![Node { level: 0, index: 0 }],
             cursor: from,
             state: State::New,
@@ -163,37 +167,41 @@ impl Initiator {
         matches!(self.state, State::Finished)
     }
 
-    /// The peer's reply. A reply to another exchange is ignored. After an error this exchange is over, without an
+    /// The peer's response. A response to another exchange is ignored. After an error this exchange is over, without an
     /// effect.
     pub fn on_reply(
         &mut self,
-        reply: TreeResponse,
+        response: TreeResponse,
         tree: &Tree,
         now: u64,
         effects: &mut Effects,
     ) -> Result<(), PeerError> {
-        let call = self.call;
-        let named = reply.call;
-        if self.is_finished() || (named.partition, named.exchange) != (call.partition, call.exchange) {
+        let is_own = response.call.partition == self.call.partition && response.call.exchange == self.call.exchange;
+        if self.is_finished() || !is_own {
             return Ok(());
         }
+
+        // The state stays `Finished` if anything below fails.
         let state = std::mem::replace(&mut self.state, State::Finished);
-        if named.step != call.step {
+        if response.call.step != self.call.step {
             return Err(PeerError::NotAsked);
         }
-        match (state, reply.body) {
-            (State::Comparing { .. } | State::Paging { .. }, TreeResponseBody::Refused { epoch, reason }) => {
+        match (state, response.body) {
+            (
+                State::AwaitingNodes { .. } | State::AwaitingPages { .. },
+                TreeResponseBody::Refused { epoch, reason },
+            ) => {
                 self.finish(Ending::Refused { epoch, reason }, effects);
             }
-            (State::Comparing { nodes, .. }, TreeResponseBody::Nodes(masks)) => {
+            (State::AwaitingNodes { nodes, .. }, TreeResponseBody::Nodes(masks)) => {
                 self.call.step += 1;
                 self.descend(&nodes, &masks)?;
                 self.advance(None, tree, now, effects);
             }
-            (State::Paging { pages, .. }, TreeResponseBody::Pages(diffs)) => {
+            (State::AwaitingPages { pages, .. }, TreeResponseBody::Pages(diffs)) => {
                 self.call.step += 1;
                 let compared = compare(self.settings.hash, self.shape, &pages, diffs)?;
-                self.hand_out(&pages, compared, tree, now, effects);
+                self.emit_differences(&pages, compared, tree, now, effects);
             }
             _ => return Err(PeerError::NotAsked),
         }
@@ -202,9 +210,9 @@ impl Initiator {
 
     /// The wanted states were merged and the offered ones sent, or this failed and is left to another exchange.
     pub fn on_settled(&mut self, tree: &Tree, now: u64, effects: &mut Effects) {
-        if let State::Settling { go_on } = &mut self.state {
-            let go_on = go_on.take();
-            self.advance(go_on, tree, now, effects);
+        if let State::Settling { resume_after } = &mut self.state {
+            let resume_after = resume_after.take();
+            self.advance(resume_after, tree, now, effects);
         }
     }
 
@@ -213,7 +221,7 @@ impl Initiator {
     pub fn on_leaf_page(&mut self, io_id: u32, mut entries: Vec<Entry>, end: bool, now: u64, effects: &mut Effects) {
         match std::mem::replace(&mut self.state, State::Finished) {
             State::Reading { read, mut pages } if read.io_id == io_id => {
-                let end = read.fit(&mut entries, end);
+                let end = read.truncate(&mut entries, end);
                 pages.push(LeafPage { leaf: read.leaf, after: read.after, entries, end });
                 self.read_or_send(pages, now, effects);
             }
@@ -237,7 +245,7 @@ impl Initiator {
 
     /// Time has passed; see [`Initiator::next_time`]. A call that is too early does nothing.
     pub fn on_time(&mut self, now: u64, effects: &mut Effects) {
-        if self.next_time().is_some_and(|due| due <= now) {
+        if self.next_time().is_some_and(|deadline_us| deadline_us <= now) {
             self.finish(Ending::Silent, effects);
         }
     }
@@ -245,19 +253,20 @@ impl Initiator {
     /// When to call [`Initiator::on_time`] next. None while the exchange does not wait for the peer.
     pub fn next_time(&self) -> Option<u64> {
         match self.state {
-            State::Comparing { due, .. } | State::Paging { due, .. } => Some(due),
+            State::AwaitingNodes { deadline_us, .. } | State::AwaitingPages { deadline_us, .. } => Some(deadline_us),
             State::New | State::Reading { .. } | State::Settling { .. } | State::Finished => None,
         }
     }
 
-    /// Takes the next nodes or the next leaves, the first of them after the key `go_on`. Everything before is compared
-    /// and settled.
-    fn advance(&mut self, go_on: Option<Key>, tree: &Tree, now: u64, effects: &mut Effects) {
+    /// Requests the next inner nodes or the next leaves. Everything before them is compared and settled. The first leaf
+    /// begins after the key `resume_after`.
+    fn advance(&mut self, resume_after: Option<Key>, tree: &Tree, now: u64, effects: &mut Effects) {
         assert!(tree.shape() == self.shape, "an exchange over a tree of another shape");
         let Some(&next) = self.pending.last() else { return self.finish(Ending::Complete, effects) };
         let leaf = self.first_leaf(next);
-        if leaf > self.cursor.leaf || go_on.is_some() {
-            self.cursor = Cursor { leaf, after: go_on };
+        // A node's first leaf may lie before the cursor at which the exchange began. The cursor never moves back.
+        if leaf > self.cursor.leaf || resume_after.is_some() {
+            self.cursor = Cursor { leaf, after: resume_after };
         }
         if self.call.step >= self.settings.requests_max {
             return self.finish(Ending::Paused, effects);
@@ -265,33 +274,43 @@ impl Initiator {
         if next.level == self.shape.depth() {
             return self.read_or_send(Vec::new(), now, effects);
         }
-        let inner = self.pending.iter().rev().take_while(|node| node.level < self.shape.depth());
-        let count = inner.take(self.settings.nodes_max).count();
+        self.send_nodes(tree, now, effects);
+    }
+
+    /// Sends the children's sums of the next pending nodes, up to the first leaf among them.
+    fn send_nodes(&mut self, tree: &Tree, now: u64, effects: &mut Effects) {
+        let inner_nodes = self.pending.iter().rev().take_while(|node| node.level < self.shape.depth());
+        let count = inner_nodes.take(self.settings.nodes_max).count();
         let nodes: Vec<Node> = self.pending.drain(self.pending.len() - count..).rev().collect();
-        let sums = |&Node { level, index }: &Node| NodeSums { level, index, sums: tree.children(level, index) };
+        let sums_of = |&Node { level, index }: &Node| NodeSums { level, index, sums: tree.children(level, index) };
+
         self.progress.nodes += count as u64;
-        self.send(TreeRequestBody::Nodes(nodes.iter().map(sums).collect()), effects);
-        self.state = State::Comparing { nodes, due: now.saturating_add(self.settings.reply_timeout_us) };
+        self.send(TreeRequestBody::Nodes(nodes.iter().map(sums_of).collect()), effects);
+        self.state = State::AwaitingNodes { nodes, deadline_us: now.saturating_add(self.settings.reply_timeout_us) };
     }
 
     /// Adds one more leaf to the request. Sends the request if it is full, or if the next node is no leaf.
     fn read_or_send(&mut self, pages: Vec<LeafPage>, now: u64, effects: &mut Effects) {
-        let entries = || pages.iter().flat_map(|page| &page.entries);
-        let entries_max = self.settings.entries_max.saturating_sub(entries().count());
-        let bytes_max = self.settings.keys_bytes_max.saturating_sub(entries().map(|entry| entry.key.len()).sum());
-        let room = entries_max > 0 && bytes_max > 0 && pages.len() < self.settings.nodes_max;
-        // The request is also full if a page ended within its leaf: that page must be the last one.
-        let room = room && pages.last().is_none_or(|last| last.end);
-        let next = self.pending.pop_if(|node| room && node.level == self.shape.depth());
-        let Some(Node { index: leaf, .. }) = next else {
-            self.progress.entries += entries().count() as u64;
+        let entries: usize = pages.iter().map(|page| page.entries.len()).sum();
+        let key_bytes: usize = pages.iter().flat_map(|page| &page.entries).map(|entry| entry.key.len()).sum();
+        let entries_max = self.settings.entries_max.saturating_sub(entries);
+        let bytes_max = self.settings.keys_bytes_max.saturating_sub(key_bytes);
+        let is_full = entries_max == 0 || bytes_max == 0 || pages.len() >= self.settings.nodes_max;
+        // A page that ends within its leaf must be the last one of its request.
+        let may_add_page = !is_full && pages.last().is_none_or(|last| last.end);
+
+        let next_leaf = if may_add_page { self.pending.pop_if(|node| node.level == self.shape.depth()) } else { None };
+        let Some(Node { index: leaf, .. }) = next_leaf else {
+            self.progress.entries += entries as u64;
             self.send(TreeRequestBody::Pages(pages.clone()), effects);
-            self.state = State::Paging { pages, due: now.saturating_add(self.settings.reply_timeout_us) };
+            self.state =
+                State::AwaitingPages { pages, deadline_us: now.saturating_add(self.settings.reply_timeout_us) };
             return;
         };
+
         let after = if leaf == self.cursor.leaf { self.cursor.after.clone() } else { None };
-        self.io_ids = self.io_ids.wrapping_add(1);
-        let read = LeafRead { io_id: self.io_ids, leaf, after, entries_max, bytes_max };
+        self.last_io_id = self.last_io_id.wrapping_add(1);
+        let read = LeafRead { io_id: self.last_io_id, leaf, after, entries_max, bytes_max };
         effects.push(Effect::ReadLeaf(read.clone()));
         self.state = State::Reading { read, pages };
     }
@@ -312,11 +331,12 @@ impl Initiator {
         if nodes.len() != masks.len() {
             return Err(PeerError::Contradiction);
         }
+        // `pending` is a stack, so the last child goes in first.
         for (node, mask) in nodes.iter().zip(masks).rev() {
-            for slot in (0..FANOUT as u32).rev().filter(|slot| mask & 1 << slot != 0) {
-                let child = Node { level: node.level + 1, index: node.index * FANOUT as u32 + slot };
-                let last = self.first_leaf(Node { index: child.index + 1, ..child }) - 1;
-                if last >= self.cursor.leaf {
+            for offset in (0..FANOUT as u32).rev().filter(|offset| mask & (1 << offset) != 0) {
+                let child = Node { level: node.level + 1, index: node.index * FANOUT as u32 + offset };
+                let last_leaf = self.first_leaf(Node { index: child.index + 1, ..child }) - 1;
+                if last_leaf >= self.cursor.leaf {
                     self.pending.push(child);
                 }
             }
@@ -325,17 +345,25 @@ impl Initiator {
     }
 
     /// Hands out the differences. Leaves that the response does not cover are compared again.
-    fn hand_out(&mut self, pages: &[LeafPage], compared: Compared, tree: &Tree, now: u64, effects: &mut Effects) {
-        let Compared { want, offer, pages: covered, go_on } = compared;
-        let again = covered - usize::from(go_on.is_some());
+    fn emit_differences(
+        &mut self,
+        pages: &[LeafPage],
+        compared: Compared,
+        tree: &Tree,
+        now: u64,
+        effects: &mut Effects,
+    ) {
+        let Compared { want, offer, pages: covered_pages, resume_after } = compared;
+        let finished_pages = covered_pages - usize::from(resume_after.is_some());
         let level = self.shape.depth();
-        self.pending.extend(pages[again..].iter().rev().map(|page| Node { level, index: page.leaf }));
+        self.pending.extend(pages[finished_pages..].iter().rev().map(|page| Node { level, index: page.leaf }));
+
         if want.is_empty() && offer.is_empty() {
-            return self.advance(go_on, tree, now, effects);
+            return self.advance(resume_after, tree, now, effects);
         }
         self.progress.wanted += want.len() as u64;
         self.progress.offered += offer.len() as u64;
-        self.state = State::Settling { go_on };
+        self.state = State::Settling { resume_after };
         if !want.is_empty() {
             effects.push(Effect::Want(want));
         }
@@ -345,6 +373,6 @@ impl Initiator {
     }
 
     fn first_leaf(&self, node: Node) -> u32 {
-        node.index << (4 * (self.shape.depth() - node.level))
+        node.index << (BITS_PER_LEVEL * (self.shape.depth() - node.level))
     }
 }

@@ -4,7 +4,6 @@
 //! - [`Roots`] compares many partitions at once.
 //! - For a partition that differs, an [`Initiator`] at one replica and a [`Responder`] at the other find the keys.
 //! - [`Message`] is what the replicas send each other.
-//! - [`Agreement`] tells whether all replicas hold the same.
 //!
 //! This crate has no clock, no socket and no disk. It sees the digests of states, never the states, and treats
 //! tombstones as keys like others. The caller decides when and how fast to compare. It also chooses the hash of keys,
@@ -13,7 +12,6 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-mod agreement;
 mod compare;
 mod encode;
 mod exchange;
@@ -24,7 +22,6 @@ mod roots;
 mod shape;
 mod tree;
 
-pub use agreement::{Agreement, Barrier, Verdict};
 pub use encode::{DecodeError, FORMAT};
 pub use exchange::{Cursor, Difference, KeyHash, LeafRead, PeerError, Settings};
 pub use initiator::{Effect, Effects, Ending, Initiator, Progress};

@@ -21,10 +21,10 @@ pub const KEYS_BYTES_MAX: usize = 1 << 20;
 /// once.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Message {
-    /// Does the receiver have the same roots?
+    /// Asks whether the receiver has the same roots.
     Roots(Roots),
-    /// The roots that differ.
-    RootsAnswer(RootsResponse),
+    /// Names the roots that differ.
+    RootsResponse(RootsResponse),
     /// A step of an exchange; for a [`Responder`](crate::Responder).
     Request(TreeRequest),
     /// Its response; for the [`Initiator`](crate::Initiator) of [`Call::partition`].
@@ -56,12 +56,12 @@ pub struct TreeRequest {
     pub body: TreeRequestBody,
 }
 
-/// A request.
+/// What the initiator wants to have compared.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TreeRequestBody {
-    /// Which children of these nodes differ?
+    /// Asks which children of these nodes differ.
     Nodes(Vec<NodeSums>),
-    /// Which keys of these leaves differ? Only the last page may end before its leaf does.
+    /// Asks which keys of these leaves differ. Only the last page may end before its leaf does.
     Pages(Vec<LeafPage>),
 }
 
@@ -70,7 +70,7 @@ pub enum TreeRequestBody {
 pub struct NodeSums {
     /// The node's level; the root has 0.
     pub level: u8,
-    /// Its place in the level.
+    /// Its index in the level.
     pub index: u32,
     /// The sums of its children.
     pub sums: [u64; FANOUT],
@@ -108,7 +108,7 @@ pub struct TreeResponse {
     pub body: TreeResponseBody,
 }
 
-/// A response.
+/// The result of a comparison at the responder.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TreeResponseBody {
     /// The response to [`TreeRequestBody::Nodes`]. For each node it has one bit for each child that differs, the lowest
@@ -144,7 +144,7 @@ pub struct LeafDiff {
 pub enum Covered {
     /// All of it.
     Whole,
-    /// The range up to this key, because the reply was full. This is the last response of the reply.
+    /// The range up to this key, because the response was full. This is the last diff of the response.
     UpTo(Key),
 }
 

@@ -1,17 +1,17 @@
 //! The answering side of an exchange (§4.7). It keeps nothing between requests. It answers requests about nodes from
 //! the tree at once, and requests about pages after it has read its own keys in their ranges.
 //!
-//! The responder works on one request at a time. What the request names and this side's own settings bound the reply.
-//! The initiator asks again for what does not fit.
+//! The responder works on one request at a time. What the request names and this side's own settings bound the
+//! response. The initiator asks again for what does not fit.
 
 use smallvec::SmallVec;
 
-use crate::exchange::{LeafRead, PeerError, Settings, check_keys};
+use crate::exchange::{LeafRead, PeerError, Settings, check_keys, check_size};
 use crate::message::{
-    Call, Covered, ENTRIES_MAX, Entry, KEYS_BYTES_MAX, Key, LeafDiff, LeafPage, NODES_MAX, NodeSums, Reason,
-    TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
+    Call, Covered, Entry, Key, LeafDiff, LeafPage, NODES_MAX, NodeSums, Reason, TreeRequest, TreeRequestBody,
+    TreeResponse, TreeResponseBody,
 };
-use crate::shape::Shape;
+use crate::shape::{FANOUT, Shape};
 use crate::tree::Tree;
 
 /// What the driver of the answering side has to do.
@@ -30,14 +30,18 @@ pub type ResponderEffects = SmallVec<[ResponderEffect; 1]>;
 #[derive(Debug)]
 struct Job {
     call: Call,
-    pages: std::vec::IntoIter<LeafPage>,
+    /// The page that is being compared, and those after it.
     page: LeafPage,
+    later_pages: std::vec::IntoIter<LeafPage>,
+    /// The differences in `page` so far.
     diff: LeafDiff,
-    /// How many entries of the page were compared.
+    /// How many entries of `page` were compared.
     compared: usize,
-    /// The last of this side's own keys that was compared in this page.
-    own: Option<Key>,
+    /// The last of this side's own keys that was compared in `page`. At first it is the page's `after`.
+    last_own_key: Option<Key>,
+    /// The differences in the earlier pages.
     diffs: Vec<LeafDiff>,
+    /// How many more keys, and bytes of keys, fit into the response.
     extra_left: usize,
     bytes_left: usize,
 }
@@ -46,14 +50,15 @@ struct Job {
 #[derive(Debug)]
 pub struct Responder {
     settings: Settings,
-    io_ids: u32,
+    last_io_id: u32,
+    /// The request that is being worked on, after the read for which it waits.
     job: Option<(LeafRead, Job)>,
 }
 
 impl Responder {
     /// A responder that waits for a request.
     pub fn new(settings: Settings) -> Responder {
-        Responder { settings: settings.clamped(), io_ids: 0, job: None }
+        Responder { settings: settings.clamped(), last_io_id: 0, job: None }
     }
 
     /// Whether no request is being worked on.
@@ -73,31 +78,34 @@ impl Responder {
         tree: Option<&Tree>,
         effects: &mut ResponderEffects,
     ) -> Result<(), PeerError> {
-        let TreeRequest { call, epoch: asked, shape, body } = request;
+        let TreeRequest { call, epoch: peer_epoch, shape, body } = request;
         if let Some((_, job)) = self.job.take()
             && job.call.exchange == call.exchange
         {
-            return Err(PeerError::Impatient);
+            return Err(PeerError::OverlappingRequest);
         }
-        let reason = match tree {
-            Some(tree) if asked == epoch && tree.shape() == shape => None,
-            Some(_) if asked == epoch => Some(Reason::Shape),
-            _ => Some(Reason::Epoch),
+
+        let tree = match tree {
+            Some(tree) if peer_epoch == epoch => tree,
+            _ => {
+                Responder::refuse(call, epoch, Reason::Epoch, effects);
+                return Ok(());
+            }
         };
-        if let Some(reason) = reason {
-            Responder::refuse(call, epoch, reason, effects);
+        if tree.shape() != shape {
+            Responder::refuse(call, epoch, Reason::Shape, effects);
             return Ok(());
         }
-        match (body, tree) {
-            (TreeRequestBody::Nodes(nodes), Some(tree)) => {
-                let response = TreeResponseBody::Nodes(differing(&nodes, tree)?);
-                effects.push(ResponderEffect::Send(TreeResponse { call, body: response }));
+
+        match body {
+            TreeRequestBody::Nodes(nodes) => {
+                let body = TreeResponseBody::Nodes(differing_children(&nodes, tree)?);
+                effects.push(ResponderEffect::Send(TreeResponse { call, body }));
             }
-            (TreeRequestBody::Pages(pages), _) => {
+            TreeRequestBody::Pages(pages) => {
                 check_pages(&self.settings, shape, &pages)?;
                 self.begin(call, pages, effects);
             }
-            (TreeRequestBody::Nodes(_), None) => unreachable!("refused above"),
         }
         Ok(())
     }
@@ -106,18 +114,15 @@ impl Responder {
     /// page is an end, too. A page with another I/O id is ignored.
     pub fn on_leaf_page(&mut self, io_id: u32, mut entries: Vec<Entry>, end: bool, effects: &mut ResponderEffects) {
         let Some((read, mut job)) = self.job.take_if(|(read, _)| read.io_id == io_id) else { return };
-        let end = read.fit(&mut entries, end);
+        let end = read.truncate(&mut entries, end);
         match job.compare(entries, end) {
-            Step::ReadOn => self.read(job, effects),
-            Step::NextPage => match job.next_page() {
-                true => self.read(job, effects),
-                false => effects.push(job.reply()),
-            },
-            Step::Full => effects.push(job.reply()),
+            Step::ReadMore => self.read(job, effects),
+            Step::NextPage if job.next_page() => self.read(job, effects),
+            Step::NextPage | Step::Full => effects.push(job.into_response()),
         }
     }
 
-    /// The leaf could not be read. The peer is told. `epoch` is this node's.
+    /// The leaf could not be read. The peer gets a refusal. `epoch` is this node's.
     pub fn on_leaf_failed(&mut self, io_id: u32, epoch: u64, effects: &mut ResponderEffects) {
         if let Some((_, job)) = self.job.take_if(|(read, _)| read.io_id == io_id) {
             Responder::refuse(job.call, epoch, Reason::Failed, effects);
@@ -130,13 +135,13 @@ impl Responder {
     }
 
     fn begin(&mut self, call: Call, pages: Vec<LeafPage>, effects: &mut ResponderEffects) {
-        let mut pages = pages.into_iter();
-        let page = pages.next().expect("checked");
+        let mut later_pages = pages.into_iter();
+        let page = later_pages.next().expect("`check_pages` refuses a request without pages");
         let job = Job {
             call,
-            own: page.after.clone(),
+            last_own_key: page.after.clone(),
             page,
-            pages,
+            later_pages,
             diff: LeafDiff::EMPTY,
             compared: 0,
             diffs: Vec::new(),
@@ -147,13 +152,13 @@ impl Responder {
     }
 
     fn read(&mut self, job: Job, effects: &mut ResponderEffects) {
-        self.io_ids = self.io_ids.wrapping_add(1);
+        self.last_io_id = self.last_io_id.wrapping_add(1);
         // If the range ends within the leaf, one key more than expected shows that the range is over.
         let expected = if job.page.end { usize::MAX } else { job.page.entries.len() - job.compared + 1 };
         let read = LeafRead {
-            io_id: self.io_ids,
+            io_id: self.last_io_id,
             leaf: job.page.leaf,
-            after: job.own.clone(),
+            after: job.last_own_key.clone(),
             entries_max: self.settings.entries_max.min(expected),
             bytes_max: self.settings.keys_bytes_max,
         };
@@ -162,17 +167,19 @@ impl Responder {
     }
 }
 
+/// What a job needs after it has compared some keys.
 enum Step {
     /// The page's range has more of this side's keys.
-    ReadOn,
+    ReadMore,
     /// The page is compared.
     NextPage,
-    /// The reply is full.
+    /// The response is full.
     Full,
 }
 
 impl Job {
-    /// Compares this side's next keys with the page. `end` says that the leaf has no more.
+    /// Compares this side's next keys with the page, like a merge of two sorted lists. `end` says that the leaf has no
+    /// more.
     fn compare(&mut self, entries: Vec<Entry>, end: bool) -> Step {
         for own in entries {
             if self.is_beyond(&own.key) {
@@ -185,22 +192,23 @@ impl Job {
                         self.diff.differing.push((self.compared as u32, own.digest));
                     }
                     self.compared += 1;
-                    self.own = Some(own.key);
+                    self.last_own_key = Some(own.key);
                 }
                 _ => {
                     if self.extra_left == 0 || self.bytes_left == 0 {
-                        return self.full();
+                        return self.end_early();
                     }
                     self.extra_left -= 1;
                     self.bytes_left = self.bytes_left.saturating_sub(own.key.len());
-                    self.own = Some(own.key.clone());
+                    self.last_own_key = Some(own.key.clone());
                     self.diff.extra.push(own);
                 }
             }
         }
-        if end { self.page_done() } else { Step::ReadOn }
+        if end { self.page_done() } else { Step::ReadMore }
     }
 
+    /// Whether a key lies beyond the page's range.
     fn is_beyond(&self, key: &Key) -> bool {
         !self.page.end && self.page.entries.last().is_none_or(|last| *key > last.key)
     }
@@ -214,31 +222,33 @@ impl Job {
     }
 
     fn page_done(&mut self) -> Step {
+        // This side has no more keys in the range, so it lacks the page's remaining entries.
         self.diff.missing.extend(self.compared as u32..self.page.entries.len() as u32);
         self.diffs.push(std::mem::replace(&mut self.diff, LeafDiff::EMPTY));
         Step::NextPage
     }
 
-    /// There is no room for another key. The reply ends with what was compared of this page.
-    fn full(&mut self) -> Step {
-        let theirs = self.compared.checked_sub(1).map(|last| &self.page.entries[last].key);
-        let own = self.own.as_ref().filter(|own| Some(*own) != self.page.after.as_ref());
-        if let Some(last) = theirs.max(own) {
-            let covered = Covered::UpTo(last.clone());
+    /// There is no room for another key. The response ends with what was compared of this page, if anything was.
+    fn end_early(&mut self) -> Step {
+        let last_peer_key = self.page.entries[..self.compared].last().map(|entry| &entry.key);
+        let last_own_key = self.last_own_key.as_ref().filter(|key| Some(*key) != self.page.after.as_ref());
+        if let Some(last_key) = last_peer_key.max(last_own_key) {
+            let covered = Covered::UpTo(last_key.clone());
             self.diffs.push(LeafDiff { covered, ..std::mem::replace(&mut self.diff, LeafDiff::EMPTY) });
         }
         Step::Full
     }
 
+    /// Goes on to the next page. Returns false if there is none.
     fn next_page(&mut self) -> bool {
-        let Some(page) = self.pages.next() else { return false };
-        self.own = page.after.clone();
+        let Some(page) = self.later_pages.next() else { return false };
+        self.last_own_key = page.after.clone();
         self.compared = 0;
         self.page = page;
         true
     }
 
-    fn reply(self) -> ResponderEffect {
+    fn into_response(self) -> ResponderEffect {
         ResponderEffect::Send(TreeResponse { call: self.call, body: TreeResponseBody::Pages(self.diffs) })
     }
 }
@@ -249,30 +259,31 @@ impl LeafDiff {
 }
 
 /// For each node, one bit for each child that differs from this side's.
-fn differing(nodes: &[NodeSums], tree: &Tree) -> Result<Vec<u16>, PeerError> {
+fn differing_children(nodes: &[NodeSums], tree: &Tree) -> Result<Vec<u16>, PeerError> {
     if nodes.len() > NODES_MAX {
         return Err(PeerError::TooMuch);
     }
     let shape = tree.shape();
-    let mask = |node: &NodeSums| {
+    let mut masks = Vec::with_capacity(nodes.len());
+    for node in nodes {
         if node.level >= shape.depth() || node.index >= shape.nodes_at(node.level) {
             return Err(PeerError::OutOfRange);
         }
-        let own = tree.children(node.level, node.index);
-        let bits = own.iter().zip(&node.sums).enumerate().map(|(slot, (own, sum))| u16::from(own != sum) << slot);
-        Ok(bits.sum())
-    };
-    nodes.iter().map(mask).collect()
+        let own_sums = tree.children(node.level, node.index);
+        masks.push((0..FANOUT).map(|child| u16::from(own_sums[child] != node.sums[child]) << child).sum());
+    }
+    Ok(masks)
 }
 
 fn check_pages(settings: &Settings, shape: Shape, pages: &[LeafPage]) -> Result<(), PeerError> {
-    let Some((_, whole)) = pages.split_last() else { return Err(PeerError::Contradiction) };
-    let entries = || pages.iter().flat_map(|page| &page.entries);
-    let bytes: usize = entries().map(|entry| entry.key.len()).sum();
-    if pages.len() > NODES_MAX || entries().count() > ENTRIES_MAX || bytes > KEYS_BYTES_MAX {
+    let Some((last, all_but_last)) = pages.split_last() else { return Err(PeerError::Contradiction) };
+    if pages.len() > NODES_MAX {
         return Err(PeerError::TooMuch);
     }
-    if whole.iter().any(|page| !page.end) || pages.iter().any(|page| !page.end && page.entries.is_empty()) {
+    check_size(pages.iter().flat_map(|page| &page.entries))?;
+
+    // Only the last page may end within its leaf, and then its last entry marks the end of its range.
+    if all_but_last.iter().any(|page| !page.end) || (!last.end && last.entries.is_empty()) {
         return Err(PeerError::Contradiction);
     }
     for page in pages {

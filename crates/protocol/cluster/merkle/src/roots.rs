@@ -52,21 +52,22 @@ impl Roots {
 }
 
 impl RootsResponse {
-    /// The partitions to exchange next; none if the epochs differ. Fails if this cannot be a response to `asked`,
+    /// The partitions to exchange next; none if the epochs differ. Fails if this cannot be a response to `request`,
     /// because it names partitions that were not asked for, twice, or out of order.
-    pub fn differing_of(&self, asked: &Roots) -> Result<&[u16], PeerError> {
-        if self.round != asked.round {
+    pub fn differing_of(&self, request: &Roots) -> Result<&[u16], PeerError> {
+        if self.round != request.round {
             return Err(PeerError::NotAsked);
         }
-        if self.epoch != asked.epoch {
+        if self.epoch != request.epoch {
             return Ok(&[]);
         }
-        let in_order = |list: &[u16]| list.windows(2).all(|pair| pair[0] < pair[1]);
-        let known = |partition: &u16| asked.roots.binary_search_by_key(partition, |&(partition, _)| partition).is_ok();
+        let in_order = |list: &[u16]| list.is_sorted_by(|one, next| one < next);
+        let was_requested =
+            |partition: &u16| request.roots.binary_search_by_key(partition, |&(partition, _)| partition).is_ok();
         if !in_order(&self.differing) || !in_order(&self.refused) {
             return Err(PeerError::Unsorted);
         }
-        if !self.differing.iter().chain(&self.refused).all(known) {
+        if !self.differing.iter().chain(&self.refused).all(was_requested) {
             return Err(PeerError::NotAsked);
         }
         if self.refused.iter().any(|partition| self.differing.binary_search(partition).is_ok()) {

@@ -2,6 +2,8 @@
 
 /// Children of an inner node.
 pub const FANOUT: usize = 16;
+/// How many bits of a key's hash choose a child.
+pub(crate) const BITS_PER_LEVEL: u8 = 4;
 /// The deepest tree: 16^5 leaves, some 10 MB when all are in use.
 pub const DEPTH_MAX: u8 = 5;
 
@@ -47,17 +49,17 @@ impl Shape {
 
     /// How many bits of a key's hash choose its leaf.
     pub const fn leaf_bits(self) -> u32 {
-        4 * self.depth as u32
+        (BITS_PER_LEVEL * self.depth) as u32
     }
 
     /// How many nodes a level has. Level 0 is the root alone, level `depth` has the leaves.
     pub(crate) const fn nodes_at(self, level: u8) -> u32 {
-        1 << (4 * level)
+        1 << (BITS_PER_LEVEL * level)
     }
 
     /// Which of the sixteen children of a node at this level leads to the leaf.
-    pub(crate) const fn slot(self, level: u8, leaf: u32) -> usize {
-        (leaf >> (4 * (self.depth - 1 - level))) as usize % FANOUT
+    pub(crate) const fn child_towards(self, level: u8, leaf: u32) -> usize {
+        (leaf >> (BITS_PER_LEVEL * (self.depth - 1 - level))) as usize % FANOUT
     }
 }
 

@@ -18,7 +18,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use crate::shape::{FANOUT, Shape, entry_sum};
+use crate::shape::{BITS_PER_LEVEL, FANOUT, Shape, entry_sum};
 
 /// What a change of a key did to its leaf. The engine has to write this in the same batch as the key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,6 +31,7 @@ pub struct LeafChange {
     pub after: u64,
 }
 
+/// The sums of the sixteen children of one node.
 type Block = [u64; FANOUT];
 
 /// The sums of a node's children, and where the children's own blocks are.
@@ -39,11 +40,11 @@ struct Inner {
     sums: Block,
     /// Position of the child's block plus one, or 0 while there is nothing below. For the last inner level these are
     /// positions of leaf blocks.
-    below: [u32; FANOUT],
+    child_blocks: [u32; FANOUT],
 }
 
 impl Inner {
-    const EMPTY: Inner = Inner { sums: [0; FANOUT], below: [0; FANOUT] };
+    const EMPTY: Inner = Inner { sums: [0; FANOUT], child_blocks: [0; FANOUT] };
 }
 
 /// The hash tree of one partition at one replica.
@@ -133,10 +134,10 @@ impl Tree {
 
     /// Like [`Tree::leaves`], for a range, which may end beyond the shape.
     pub fn leaves_in(&self, range: Range<u32>) -> impl Iterator<Item = (u32, u64)> + '_ {
-        let last = self.shape.depth() - 1;
+        let parent_level = self.shape.depth() - 1;
         let fanout = FANOUT as u32;
-        let indexes = range.start / fanout..range.end.div_ceil(fanout).min(self.shape.nodes_at(last));
-        let blocks = indexes.map(move |index| (index, self.children(last, index)));
+        let indexes = range.start / fanout..range.end.div_ceil(fanout).min(self.shape.nodes_at(parent_level));
+        let blocks = indexes.map(move |index| (index, self.children(parent_level, index)));
         let leaves = blocks.flat_map(move |(index, sums)| (index * fanout..).zip(sums));
         leaves.filter(move |(leaf, sum)| *sum != 0 && range.contains(leaf))
     }
@@ -145,9 +146,9 @@ impl Tree {
     /// again. The shapes must be the same.
     pub fn differing_leaves<'a>(&'a self, other: &'a Tree) -> impl Iterator<Item = u32> + 'a {
         assert!(self.shape == other.shape, "trees of different shapes have no leaves in common");
-        let last = self.shape.depth() - 1;
-        (0..self.shape.nodes_at(last)).flat_map(move |index| {
-            let pairs = self.children(last, index).into_iter().zip(other.children(last, index));
+        let parent_level = self.shape.depth() - 1;
+        (0..self.shape.nodes_at(parent_level)).flat_map(move |index| {
+            let pairs = self.children(parent_level, index).into_iter().zip(other.children(parent_level, index));
             (index * FANOUT as u32..).zip(pairs).filter(|(_, (one, other))| one != other).map(|(leaf, _)| leaf)
         })
     }
@@ -160,18 +161,25 @@ impl Tree {
     /// The sums of the sixteen children of node `index` of `level`. The node must be in the shape and must not be a
     /// leaf.
     pub(crate) fn children(&self, level: u8, index: u32) -> Block {
-        let last = self.shape.depth() - 1;
-        assert!(level <= last && index < self.shape.nodes_at(level), "node {index} of level {level} in {self:?}");
-        let mut at = 0;
-        for above in (1..=level).rev() {
-            let Some(inner) = self.inner.get(at) else { return [0; FANOUT] };
-            match inner.below[(index >> (4 * (above - 1))) as usize % FANOUT] {
+        let parent_level = self.shape.depth() - 1;
+        assert!(
+            level <= parent_level && index < self.shape.nodes_at(level),
+            "node {index} of level {level} in {self:?}"
+        );
+
+        // The digits of the index are the path from the root. A block that is not allocated has only sums of 0.
+        let mut block = 0;
+        for levels_left in (0..level).rev() {
+            let Some(inner) = self.inner.get(block) else { return [0; FANOUT] };
+            let child = (index >> (BITS_PER_LEVEL * levels_left)) as usize % FANOUT;
+            match inner.child_blocks[child] {
                 0 => return [0; FANOUT],
-                position => at = position as usize - 1,
+                position => block = position as usize - 1,
             }
         }
-        let block = if level == last { self.leaves.get(at) } else { self.inner.get(at).map(|inner| &inner.sums) };
-        block.copied().unwrap_or([0; FANOUT])
+        let sums =
+            if level == parent_level { self.leaves.get(block) } else { self.inner.get(block).map(|inner| &inner.sums) };
+        sums.copied().unwrap_or([0; FANOUT])
     }
 
     /// Adds to a leaf and to all nodes above it. Returns the leaf's new sum.
@@ -179,23 +187,26 @@ impl Tree {
         if difference == 0 {
             return self.leaf(leaf);
         }
-        let last = self.shape.depth() - 1;
+        let parent_level = self.shape.depth() - 1;
         self.root = self.root.wrapping_add(difference);
         if self.inner.is_empty() && self.leaves.is_empty() {
-            self.add_block(last == 0);
+            self.add_block(parent_level == 0);
         }
-        let mut at = 0;
-        for level in 0..last {
-            let slot = self.shape.slot(level, leaf);
-            let inner = &mut self.inner[at];
-            inner.sums[slot] = inner.sums[slot].wrapping_add(difference);
-            if inner.below[slot] == 0 {
-                let position = self.add_block(level + 1 == last);
-                self.inner[at].below[slot] = position;
+
+        // Descends to the leaf's block, and allocates the blocks that are missing on the way.
+        let mut block = 0;
+        for level in 0..parent_level {
+            let child = self.shape.child_towards(level, leaf);
+            let inner = &mut self.inner[block];
+            inner.sums[child] = inner.sums[child].wrapping_add(difference);
+            if inner.child_blocks[child] == 0 {
+                let position = self.add_block(level + 1 == parent_level);
+                self.inner[block].child_blocks[child] = position;
             }
-            at = self.inner[at].below[slot] as usize - 1;
+            block = self.inner[block].child_blocks[child] as usize - 1;
         }
-        let sum = &mut self.leaves[at][self.shape.slot(last, leaf)];
+
+        let sum = &mut self.leaves[block][self.shape.child_towards(parent_level, leaf)];
         *sum = sum.wrapping_add(difference);
         *sum
     }

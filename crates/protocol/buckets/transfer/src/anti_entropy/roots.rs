@@ -1,4 +1,4 @@
-//! The first request between two replicas: are the roots of all partitions that we share the same? (§4.7)
+//! The first request between two replicas, which asks whether the roots of all shared partitions are the same (§4.7).
 //!
 //! The node first sends a digest over all roots, so replicas that agree exchange only a few bytes. If the digest
 //! differs, it sends the roots.
@@ -11,7 +11,7 @@ use crate::encode::{DecodeError, MessageReader, Output};
 /// A request about the roots of shared partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RootsRequest {
-    /// Is this the digest of everything that we share?
+    /// Asks whether the receiver has this digest for everything that the two nodes share.
     Digest {
         /// Tells the response to this request from others.
         round: u32,
@@ -20,7 +20,7 @@ pub enum RootsRequest {
         /// The result of [`digest_of`] for the roots.
         digest: u64,
     },
-    /// Which of these roots differ from yours?
+    /// Asks which of these roots differ from the receiver's.
     Each(Roots),
 }
 
@@ -46,24 +46,25 @@ pub fn digest_of(roots: impl IntoIterator<Item = (u16, u64)>) -> u64 {
     sums.fold(0, u64::wrapping_add)
 }
 
-const ASK_DIGEST: u8 = 10;
-const ASK_EACH: u8 = 11;
-const DIGEST: u8 = 12;
-const EACH: u8 = 13;
+// The kinds of messages. They follow those of `crate::encode`.
+const REQUEST_DIGEST: u8 = 10;
+const REQUEST_EACH: u8 = 11;
+const RESPONSE_DIGEST: u8 = 12;
+const RESPONSE_EACH: u8 = 13;
 
 impl RootsRequest {
-    /// The canonical encoding, which has the form of that of a [`crate::Question`].
+    /// The canonical encoding, which has the same form as that of a [`crate::SyncRequest`].
     pub fn encode(&self) -> Vec<u8> {
         match self {
             RootsRequest::Digest { round, epoch, digest } => {
-                let mut out = Output::begin(ASK_DIGEST);
-                out.number((*round).into());
-                out.number(*epoch);
+                let mut out = Output::begin(REQUEST_DIGEST);
+                out.varint((*round).into());
+                out.varint(*epoch);
                 out.digest(*digest);
                 out.0
             }
             RootsRequest::Each(roots) => {
-                let mut out = Output::begin(ASK_EACH);
+                let mut out = Output::begin(REQUEST_EACH);
                 out.0.extend(Message::Roots(roots.clone()).encode());
                 out.0
             }
@@ -74,13 +75,14 @@ impl RootsRequest {
     pub fn decode(bytes: &Bytes) -> Result<RootsRequest, DecodeError> {
         let (kind, mut reader) = MessageReader::begin(bytes)?;
         match kind {
-            ASK_DIGEST => {
+            REQUEST_DIGEST => {
                 let round = reader.input.narrow()?;
                 let epoch = reader.input.varint()?;
                 let digest = reader.input.u64()?;
-                reader.input.end().map(|()| RootsRequest::Digest { round, epoch, digest })
+                reader.input.end()?;
+                Ok(RootsRequest::Digest { round, epoch, digest })
             }
-            ASK_EACH => match Message::decode(reader.input.rest())? {
+            REQUEST_EACH => match Message::decode(reader.input.rest())? {
                 Message::Roots(roots) => Ok(RootsRequest::Each(roots)),
                 _ => Err(DecodeError::NotCanonical("no roots")),
             },
@@ -90,19 +92,27 @@ impl RootsRequest {
 }
 
 impl RootsReply {
-    /// The canonical encoding, which has the form of that of an [`crate::Answer`].
+    /// The ring's epoch at the answering node.
+    pub(super) fn epoch(&self) -> u64 {
+        match self {
+            RootsReply::Digest { epoch, .. } => *epoch,
+            RootsReply::Each(response) => response.epoch,
+        }
+    }
+
+    /// The canonical encoding, which has the same form as that of a [`crate::SyncResponse`].
     pub fn encode(&self) -> Vec<u8> {
         match self {
             RootsReply::Digest { round, epoch, same } => {
-                let mut out = Output::begin(DIGEST);
-                out.number((*round).into());
-                out.number(*epoch);
+                let mut out = Output::begin(RESPONSE_DIGEST);
+                out.varint((*round).into());
+                out.varint(*epoch);
                 out.u8((*same).into());
                 out.0
             }
             RootsReply::Each(response) => {
-                let mut out = Output::begin(EACH);
-                out.0.extend(Message::RootsAnswer(response.clone()).encode());
+                let mut out = Output::begin(RESPONSE_EACH);
+                out.0.extend(Message::RootsResponse(response.clone()).encode());
                 out.0
             }
         }
@@ -112,14 +122,15 @@ impl RootsReply {
     pub fn decode(bytes: &Bytes) -> Result<RootsReply, DecodeError> {
         let (kind, mut reader) = MessageReader::begin(bytes)?;
         match kind {
-            DIGEST => {
+            RESPONSE_DIGEST => {
                 let round = reader.input.narrow()?;
                 let epoch = reader.input.varint()?;
                 let same = reader.flag()?;
-                reader.input.end().map(|()| RootsReply::Digest { round, epoch, same })
+                reader.input.end()?;
+                Ok(RootsReply::Digest { round, epoch, same })
             }
-            EACH => match Message::decode(reader.input.rest())? {
-                Message::RootsAnswer(response) => Ok(RootsReply::Each(response)),
+            RESPONSE_EACH => match Message::decode(reader.input.rest())? {
+                Message::RootsResponse(response) => Ok(RootsReply::Each(response)),
                 _ => Err(DecodeError::NotCanonical("no answer to roots")),
             },
             _ => Err(DecodeError::NotCanonical("an answer of unknown kind")),

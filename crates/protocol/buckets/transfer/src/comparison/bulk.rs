@@ -9,41 +9,47 @@ use dynamo_merkle::{Key, PeerError};
 
 use super::requester::Requester;
 use super::{ComparisonEffect, ComparisonEffects};
-use crate::message::{Page, Record, SyncRequestBody, fitting};
+use crate::message::{Page, Record, SyncRequestBody, count_fitting};
 
+/// The request for the next page.
 #[derive(Debug)]
 struct PendingRequest {
     io_id: u32,
+    /// The budget that is set aside for the page.
     reserved: u32,
     due: u64,
 }
 
+/// A page that has arrived. Merges may end in any order.
 #[derive(Debug)]
-struct Merging {
+struct MergingPage {
     io_id: u32,
     keys: u32,
     bytes: u64,
+    /// The end of the page's range. None for the last page.
     up_to: Option<Key>,
-    done: bool,
+    is_merged: bool,
 }
 
 /// A bulk copy. It has at most `in_flight` pages in memory.
 #[derive(Debug)]
 pub(super) struct Bulk {
+    /// The next page begins after this key.
     after: Option<Key>,
     pending: Option<PendingRequest>,
     /// In order of keys.
-    merging: VecDeque<Merging>,
+    merging: VecDeque<MergingPage>,
+    /// Whether the last page has arrived.
     end: bool,
     /// All keys up to this one are merged durably.
     merged_up_to: Option<Key>,
     /// Records that could not be read or merged.
-    pub(super) lost: u64,
+    pub(super) failed_keys: u64,
 }
 
 impl Bulk {
     pub(super) fn new(after: Option<Key>) -> Bulk {
-        Bulk { merged_up_to: after.clone(), after, pending: None, merging: VecDeque::new(), end: false, lost: 0 }
+        Bulk { merged_up_to: after.clone(), after, pending: None, merging: VecDeque::new(), end: false, failed_keys: 0 }
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -64,7 +70,8 @@ impl Bulk {
             return false;
         }
         let Some(reserved) = requester.reserve() else { return true };
-        let io_id = requester.ask(SyncRequestBody::Page { after: self.after.clone(), bytes_max: reserved }, effects);
+        let io_id =
+            requester.request(SyncRequestBody::Page { after: self.after.clone(), bytes_max: reserved }, effects);
         self.pending = Some(PendingRequest { io_id, reserved, due: requester.due(now) });
         false
     }
@@ -81,56 +88,60 @@ impl Bulk {
             return Ok(false);
         };
         let Page { records, damaged, go_on } = page;
-        if fitting(records.iter().map(Record::bytes), reserved) < records.len() {
+        if count_fitting(records.iter().map(Record::bytes), reserved) < records.len() {
             return Err(PeerError::TooMuch);
         }
         self.check_order(&records, go_on.as_ref())?;
+
         let bytes = records.iter().map(Record::bytes).sum();
         requester.budget.settle(reserved, bytes);
-        self.lost += u64::from(damaged);
+        self.failed_keys += u64::from(damaged);
         self.end = go_on.is_none();
         self.after.clone_from(&go_on);
-        let found = damaged > 0 || !records.is_empty();
-        let done = records.is_empty();
+
+        let has_records = !records.is_empty();
         let io_id = requester.io_id();
-        self.merging.push_back(Merging { io_id, keys: records.len() as u32, bytes, up_to: go_on, done });
-        if done {
-            self.take_merged();
-        } else {
+        let keys = records.len() as u32;
+        self.merging.push_back(MergingPage { io_id, keys, bytes, up_to: go_on, is_merged: !has_records });
+        if has_records {
             effects.push(ComparisonEffect::Merge { io_id, records });
+        } else {
+            self.retire_merged_pages();
         }
-        Ok(found)
+        Ok(has_records || damaged > 0)
     }
 
     /// A page was merged, except for `refused` of its records.
     pub(super) fn on_merged(&mut self, io_id: u32, refused: u32, requester: &mut Requester) {
-        let of_io_id = |merging: &&mut Merging| merging.io_id == io_id && !merging.done;
-        let Some(merging) = self.merging.iter_mut().find(of_io_id) else { return };
-        merging.done = true;
-        self.lost += u64::from(refused);
-        requester.moved.fetched += u64::from(merging.keys.saturating_sub(refused));
-        requester.moved.fetched_bytes += merging.bytes;
-        self.take_merged();
+        let Some(page) = self.merging.iter_mut().find(|page| page.io_id == io_id && !page.is_merged) else { return };
+        page.is_merged = true;
+        self.failed_keys += u64::from(refused);
+        requester.moved.fetched += u64::from(page.keys.saturating_sub(refused));
+        requester.moved.fetched_bytes += page.bytes;
+        self.retire_merged_pages();
     }
 
-    fn take_merged(&mut self) {
-        while let Some(Merging { up_to, .. }) = self.merging.pop_front_if(|merging| merging.done) {
-            if up_to.is_some() {
-                self.merged_up_to = up_to;
+    /// Moves `merged_up_to` past the merged pages, but past no gap: an interrupted copy goes on from there.
+    fn retire_merged_pages(&mut self) {
+        while let Some(page) = self.merging.pop_front_if(|page| page.is_merged) {
+            if page.up_to.is_some() {
+                self.merged_up_to = page.up_to;
             }
         }
     }
 
     /// Checks that the page begins where it was asked to, and moves on.
-    fn check_order(&self, records: &[Record], go_on: Option<&Key>) -> Result<(), PeerError> {
-        let beyond = |key: &Key| self.after.as_ref().is_none_or(|after| key > after);
-        if !records.is_sorted_by(|one, next| one.key < next.key)
-            || !records.first().is_none_or(|first| beyond(&first.key))
-        {
+    fn check_order(&self, records: &[Record], page_end: Option<&Key>) -> Result<(), PeerError> {
+        let is_after_start = |key: &Key| self.after.as_ref().is_none_or(|after| key > after);
+        let is_sorted = records.is_sorted_by(|one, next| one.key < next.key);
+        if !is_sorted || records.first().is_some_and(|first| !is_after_start(&first.key)) {
             return Err(PeerError::Unsorted);
         }
-        let last = records.last().map(|last| &last.key);
-        let moves_on = |go_on: &Key| beyond(go_on) && last.is_none_or(|last| last <= go_on);
-        if go_on.is_none_or(moves_on) { Ok(()) } else { Err(PeerError::Contradiction) }
+        if let Some(page_end) = page_end
+            && (!is_after_start(page_end) || records.last().is_some_and(|last| last.key > *page_end))
+        {
+            return Err(PeerError::Contradiction);
+        }
+        Ok(())
     }
 }

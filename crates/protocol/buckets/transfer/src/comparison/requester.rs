@@ -5,6 +5,7 @@ use dynamo_merkle::Call;
 use super::{ComparisonEffect, ComparisonEffects, ComparisonSettings, Moved};
 use crate::message::{SyncRequest, SyncRequestBody};
 
+/// Sends the requests of one comparison.
 #[derive(Debug)]
 pub(super) struct Requester {
     /// Names the partition and the comparison. Its step is the last I/O id.
@@ -20,18 +21,19 @@ impl Requester {
         Requester { call, epoch, settings, budget: Budget::default(), moved: Moved::default() }
     }
 
-    pub(super) fn call(&self) -> Call {
-        self.call
+    /// Whether a response with this name belongs to this comparison.
+    pub(super) fn is_own(&self, call: Call) -> bool {
+        call.partition == self.call.partition && call.exchange == self.call.exchange
     }
 
-    /// A new number for each thing that is asked for. It tells late or repeated answers from those that are awaited.
+    /// A new number for each request, read and merge. It tells late or repeated results from those that are awaited.
     pub(super) fn io_id(&mut self) -> u32 {
         self.call.step = self.call.step.wrapping_add(1);
         self.call.step
     }
 
-    /// Asks under a new I/O id.
-    pub(super) fn ask(&mut self, body: SyncRequestBody, effects: &mut ComparisonEffects) -> u32 {
+    /// Sends a request under a new I/O id, and returns that id.
+    pub(super) fn request(&mut self, body: SyncRequestBody, effects: &mut ComparisonEffects) -> u32 {
         let step = self.io_id();
         let call = Call { step, ..self.call };
         self.send(SyncRequest { call, epoch: self.epoch, body }, effects);
@@ -43,7 +45,7 @@ impl Requester {
         effects.push(ComparisonEffect::Request(request));
     }
 
-    /// When the response to a request that is asked now is due.
+    /// When the response to a request that is sent now is due.
     pub(super) fn due(&self, now: u64) -> u64 {
         now.saturating_add(self.settings.reply_timeout_us)
     }
@@ -70,13 +72,16 @@ impl Budget {
         self.left.max(0) as u64
     }
 
-    fn reserve(&mut self, most: u32) -> Option<u32> {
-        let reserved = u32::try_from(self.left.min(most.into())).ok().filter(|bytes| *bytes > 0)?;
+    fn reserve(&mut self, bytes_max: u32) -> Option<u32> {
+        if self.left <= 0 {
+            return None;
+        }
+        let reserved = self.left.min(bytes_max.into()) as u32;
         self.left -= i64::from(reserved);
         Some(reserved)
     }
 
-    /// What was reserved took this many bytes.
+    /// Replaces a reservation by the bytes that were really moved.
     pub(super) fn settle(&mut self, reserved: u32, bytes: u64) {
         self.left = self.left.saturating_add(reserved.into()).saturating_sub_unsigned(bytes);
     }

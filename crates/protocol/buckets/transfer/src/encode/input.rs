@@ -1,24 +1,24 @@
-//! Reads the parts of requests and answers. A count is accepted only if enough bytes follow for that many items.
+//! Reads the parts of requests and responses. A count is accepted only if enough bytes follow for that many items.
 
 use bytes::Bytes;
 use dynamo_byte_reader::Reader;
 use dynamo_merkle::{Call, KEY_BYTES_MAX, Key};
 
-use super::{DecodeError, FORMAT};
+use super::{DecodeError, FORMAT, RECORD_BYTES_MIN};
 use crate::message::{Record, Stored};
 
 /// A message that is being read. The sets of its records share its bytes.
 pub(crate) struct MessageReader<'a> {
-    whole: &'a Bytes,
+    message: &'a Bytes,
     pub input: Reader<'a, DecodeError>,
 }
 
 impl<'a> MessageReader<'a> {
     /// Reads the format and the kind.
-    pub(crate) fn begin(whole: &'a Bytes) -> Result<(u8, Self), DecodeError> {
-        let mut input = Reader::<DecodeError>::new(whole);
+    pub(crate) fn begin(message: &'a Bytes) -> Result<(u8, Self), DecodeError> {
+        let mut input = Reader::<DecodeError>::new(message);
         match input.u8()? {
-            FORMAT => Ok((input.u8()?, Self { whole, input })),
+            FORMAT => Ok((input.u8()?, Self { message, input })),
             0 => Err(DecodeError::NotCanonical("format 0")),
             found => Err(DecodeError::NewerFormat { found }),
         }
@@ -65,11 +65,13 @@ impl<'a> MessageReader<'a> {
 
     fn set(&mut self) -> Result<Bytes, DecodeError> {
         let set = self.input.bytes()?;
-        Ok(self.whole.slice_ref(set))
+        Ok(self.message.slice_ref(set))
     }
 
     pub(super) fn records(&mut self) -> Result<Vec<Record>, DecodeError> {
-        self.list(11, |reader| Ok(Record { key: reader.key()?, set: reader.set()?, digest: reader.input.u64()? }))
+        self.list(RECORD_BYTES_MIN, |reader| {
+            Ok(Record { key: reader.key()?, set: reader.set()?, digest: reader.input.u64()? })
+        })
     }
 
     pub(super) fn stored(&mut self) -> Result<Stored, DecodeError> {

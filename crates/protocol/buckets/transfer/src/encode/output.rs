@@ -1,10 +1,11 @@
-//! Writes the parts of requests and answers.
+//! Writes the parts of requests and responses, in the format that [the parent module](super) describes.
 
 use dynamo_merkle::Call;
 
 use super::FORMAT;
 use crate::message::{Record, Stored};
 
+/// A message that is being written.
 pub(crate) struct Output(pub(crate) Vec<u8>);
 
 impl Output {
@@ -16,12 +17,12 @@ impl Output {
         self.0.push(byte);
     }
 
-    pub(crate) fn number(&mut self, value: u64) {
+    pub(crate) fn varint(&mut self, value: u64) {
         dynamo_byte_reader::put_varint(&mut self.0, value);
     }
 
     pub(super) fn bytes(&mut self, bytes: &[u8]) {
-        self.number(bytes.len() as u64);
+        self.varint(bytes.len() as u64);
         self.0.extend_from_slice(bytes);
     }
 
@@ -30,20 +31,20 @@ impl Output {
     }
 
     pub(super) fn call(&mut self, call: &Call) {
-        self.number(call.partition.into());
-        self.number(call.exchange.into());
-        self.number(call.step.into());
+        self.varint(call.partition.into());
+        self.varint(call.exchange.into());
+        self.varint(call.step.into());
     }
 
-    pub(super) fn named(kind: u8, call: &Call, epoch: u64) -> Output {
+    pub(super) fn begin_request(kind: u8, call: &Call, epoch: u64) -> Output {
         let mut out = Output::begin(kind);
         out.call(call);
-        out.number(epoch);
+        out.varint(epoch);
         out
     }
 
     pub(super) fn records(&mut self, records: &[Record]) {
-        self.number(records.len() as u64);
+        self.varint(records.len() as u64);
         for Record { key, set, digest } in records {
             self.bytes(key);
             self.bytes(set);

@@ -62,7 +62,9 @@ impl Cluster {
         let schedule = |node: usize| {
             let mut schedule = Schedule::new(id(node), SETTINGS, 0, 333_333 * node as u64);
             schedule.set_ring(1, (0..partitions).map(|partition| (partition, all.clone())), 0);
-            all.iter().for_each(|&peer| schedule.set_up(peer, true));
+            for &peer in all.iter() {
+                schedule.set_up(peer, true);
+            }
             schedule
         };
         Cluster {
@@ -82,10 +84,12 @@ impl Cluster {
 
     fn set_up(&mut self, node: usize, up: bool) {
         self.up[node] = up;
-        self.nodes.iter_mut().for_each(|schedule| schedule.set_up(id(node), up));
+        for schedule in &mut self.nodes {
+            schedule.set_up(id(node), up);
+        }
     }
 
-    fn told(
+    fn drive(
         &mut self,
         at: usize,
         input: impl FnOnce(&mut Schedule, u64, &dyn Fn(u16) -> Option<u64>, &mut ScheduleEffects),
@@ -134,7 +138,7 @@ impl Cluster {
             }
             Event::Reply { from, to, reply } => {
                 let reply = RootsReply::decode(&reply.encode().into()).expect("was one");
-                self.told(to, |schedule, now, root_of, effects| {
+                self.drive(to, |schedule, now, root_of, effects| {
                     schedule.on_reply(id(from), reply, now, root_of, effects).expect("an honest peer");
                 });
             }
@@ -147,7 +151,7 @@ impl Cluster {
                     self.roots[by][at] = joined;
                     self.roots[with][at] = joined;
                 }
-                self.told(by, |schedule, now, _, effects| {
+                self.drive(by, |schedule, now, _, effects| {
                     schedule.on_compared(partition, id(with), &ended, now, effects);
                 });
             }
@@ -169,7 +173,7 @@ impl Cluster {
             } else {
                 let due = |schedule: &Schedule| schedule.next_time().is_some_and(|at| at <= next);
                 let at = self.nodes.iter().position(due).expect("one of them");
-                self.told(at, |schedule, now, root_of, effects| schedule.on_time(now, root_of, effects));
+                self.drive(at, |schedule, now, root_of, effects| schedule.on_time(now, root_of, effects));
                 assert!(self.nodes[at].next_time().is_none_or(|at| at > next), "spins");
             }
         }
@@ -186,7 +190,7 @@ proptest! {
 
     #[long]
     #[test]
-    fn after_trouble_all_that_differs_is_compared_and_everybody_knows_what_is_equal(
+    fn after_faults_all_that_differs_is_compared_and_everybody_knows_what_is_equal(
         roots in vec(vec(1u64..4, 5), 3),
         faults in vec(any::<bool>(), 0..40),
         downs in vec((0usize..3, any::<bool>(), 0..3 * SECOND), 0..10),
@@ -204,7 +208,9 @@ proptest! {
             cluster.roots[node][partition] = 10 + at as u64;
             cluster.run(us);
         }
-        (0..3).for_each(|node| cluster.set_up(node, true));
+        for node in 0..3 {
+            cluster.set_up(node, true);
+        }
         // This takes the longest pause and then some rounds with each peer. Comparisons that lost their turn get
         // another one.
         cluster.faults.clear();
@@ -259,7 +265,7 @@ impl Alone {
         Alone { schedule, peer: NodeId(3 - node), roots }
     }
 
-    fn told(
+    fn drive(
         &mut self,
         input: impl FnOnce(&mut Schedule, &dyn Fn(u16) -> Option<u64>, &mut ScheduleEffects),
     ) -> Vec<ScheduleEffect> {
@@ -270,17 +276,17 @@ impl Alone {
     }
 
     fn time(&mut self, now: u64) -> Vec<ScheduleEffect> {
-        self.told(|schedule, root_of, effects| schedule.on_time(now, root_of, effects))
+        self.drive(|schedule, root_of, effects| schedule.on_time(now, root_of, effects))
     }
 
     fn reply(&mut self, reply: RootsReply, now: u64) -> Vec<ScheduleEffect> {
         let peer = self.peer;
-        self.told(|schedule, root_of, effects| schedule.on_reply(peer, reply, now, root_of, effects).expect("honest"))
+        self.drive(|schedule, root_of, effects| schedule.on_reply(peer, reply, now, root_of, effects).expect("honest"))
     }
 
     fn compared(&mut self, partition: u16, ended: Ended, now: u64) -> Vec<ScheduleEffect> {
         let peer = self.peer;
-        self.told(|schedule, _, effects| schedule.on_compared(partition, peer, &ended, now, effects))
+        self.drive(|schedule, _, effects| schedule.on_compared(partition, peer, &ended, now, effects))
     }
 
     /// A round in which these partitions differ. Returns what the schedule does then.
@@ -439,8 +445,8 @@ fn an_answer_that_cannot_be_is_an_error_and_the_peer_is_left_alone_for_a_while()
     alone.reply(RootsReply::Digest { round: 1, epoch: 5, same: false }, 0);
     let bad = RootsReply::Each(RootsResponse { round: 1, epoch: 5, differing: vec![9], refused: vec![] });
     let mut effects = ScheduleEffects::new();
-    let told = alone.schedule.on_reply(NodeId(2), bad, SECOND - 1, |_| Some(7), &mut effects);
-    assert_eq!((told, effects.len()), (Err(PeerError::NotAsked), 0));
+    let result = alone.schedule.on_reply(NodeId(2), bad, SECOND - 1, |_| Some(7), &mut effects);
+    assert_eq!((result, effects.len()), (Err(PeerError::NotAsked), 0));
     assert_eq!(alone.schedule.last_equal(0, NodeId(2)), None);
     assert_eq!(alone.time(SECOND), []);
     assert_eq!(alone.time(2 * SECOND).len(), 1);
@@ -532,7 +538,7 @@ fn a_partition_whose_tree_is_not_there_is_left_out_and_refused() {
 #[test]
 fn a_digest_is_the_same_only_in_the_same_epoch_and_of_the_same_roots() {
     let alone = Alone::new(1, 2);
-    let told = |peer: u128, epoch: u64, roots: &[(u16, u64)]| {
+    let is_same = |peer: u128, epoch: u64, roots: &[(u16, u64)]| {
         let request = RootsRequest::Digest { round: 4, epoch, digest: digest_of(roots.iter().copied()) };
         let root_of = |partition: u16| alone.roots.get(&partition).copied();
         match alone.schedule.answer(NodeId(peer), &request, root_of) {
@@ -540,12 +546,12 @@ fn a_digest_is_the_same_only_in_the_same_epoch_and_of_the_same_roots() {
             other => panic!("{other:?}"),
         }
     };
-    assert!(told(2, 5, &[(0, 7), (1, 7)]));
-    assert!(!told(2, 6, &[(0, 7), (1, 7)]));
-    assert!(!told(2, 5, &[(0, 7)]));
-    assert!(!told(2, 5, &[(0, 7), (1, 8)]));
-    assert!(!told(2, 5, &[(0, 8), (1, 6)]));
-    assert!(!told(3, 5, &[(0, 7), (1, 7)]), "nothing is shared with node 3");
+    assert!(is_same(2, 5, &[(0, 7), (1, 7)]));
+    assert!(!is_same(2, 6, &[(0, 7), (1, 7)]));
+    assert!(!is_same(2, 5, &[(0, 7)]));
+    assert!(!is_same(2, 5, &[(0, 7), (1, 8)]));
+    assert!(!is_same(2, 5, &[(0, 8), (1, 6)]));
+    assert!(!is_same(3, 5, &[(0, 7), (1, 7)]), "nothing is shared with node 3");
 }
 
 /// The bytes are written down, so that the format can't change unnoticed.

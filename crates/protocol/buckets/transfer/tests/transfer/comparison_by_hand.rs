@@ -35,18 +35,20 @@ impl Asking {
 
     fn with(settings: ComparisonSettings, keys: usize, purpose: Purpose, granted: u64) -> Asking {
         let mut store = Store::new(shape(), union);
-        (0..keys).for_each(|number| store.merge(&key(number), &bits(number, 1)));
+        for number in 0..keys {
+            store.merge(&key(number), &bits(number, 1));
+        }
         let comparison = Comparison::new(9, PARTITION, EPOCH, purpose, settings);
         let requests = Vec::new();
         let merges = Vec::new();
         let reads = Vec::new();
         let mut asking = Asking { comparison, store, requests, merges, reads, hungry: false, outcome: None };
-        asking.told(|comparison, _, effects| comparison.grant(granted, 0, effects));
-        asking.told(|comparison, store, effects| comparison.start(&store.tree, 0, effects));
+        asking.drive(|comparison, _, effects| comparison.grant(granted, 0, effects));
+        asking.drive(|comparison, store, effects| comparison.start(&store.tree, 0, effects));
         asking
     }
 
-    fn told(&mut self, input: impl FnOnce(&mut Comparison, &Store, &mut ComparisonEffects)) {
+    fn drive(&mut self, input: impl FnOnce(&mut Comparison, &Store, &mut ComparisonEffects)) {
         let mut effects = ComparisonEffects::new();
         input(&mut self.comparison, &self.store, &mut effects);
         for effect in effects {
@@ -64,25 +66,27 @@ impl Asking {
     fn leaf(&mut self, read: &LeafRead) {
         let of_leaf = self.store.states.iter().filter(|(key, _)| shape().leaf_of(hash(key)) == read.leaf);
         let entries = of_leaf.map(|(key, set)| Entry { key: key.clone(), digest: hash(set) }).collect();
-        self.told(|comparison, _, effects| comparison.on_leaf(read.io_id, Ok((entries, true)), 0, effects));
+        self.drive(|comparison, _, effects| comparison.on_leaf(read.io_id, Ok((entries, true)), 0, effects));
     }
 
     /// Answers the oldest request.
     fn reply(&mut self, reply: SyncResponseBody) {
         let SyncRequest { call, .. } = self.requests.remove(0);
         let response = SyncResponse { call, epoch: EPOCH, sealed: false, whole: true, body: reply };
-        self.told(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
+        self.drive(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
     }
 
     fn merged(&mut self, merged: Result<(), MergeRefusal>) {
         let (io_id, records) = self.merges.remove(0);
-        records.iter().for_each(|record| self.store.merge(&record.key, &record.set));
-        self.told(|comparison, store, effects| comparison.on_merged(io_id, merged, &store.tree, 0, effects));
+        for record in records.iter() {
+            self.store.merge(&record.key, &record.set);
+        }
+        self.drive(|comparison, store, effects| comparison.on_merged(io_id, merged, &store.tree, 0, effects));
     }
 
     fn read(&mut self, states: Result<Vec<Stored>, StoreFailed>) {
         let (io_id, _) = self.reads.remove(0);
-        self.told(|comparison, store, effects| comparison.on_records(io_id, states, &store.tree, 0, effects));
+        self.drive(|comparison, store, effects| comparison.on_records(io_id, states, &store.tree, 0, effects));
     }
 
     /// The peer says that all keys of this node differ or are missing, in each leaf that has keys here.
@@ -162,7 +166,7 @@ fn pages_merged_out_of_order_do_not_move_the_position_over_a_gap() {
     assert_eq!(asking.comparison.bulk_position(), None);
     asking.merged(Ok(()));
     assert_eq!(asking.comparison.bulk_position(), Some(&key(2)));
-    asking.told(|comparison, _, effects| comparison.on_lost(effects));
+    asking.drive(|comparison, _, effects| comparison.on_lost(effects));
     assert_eq!(asking.comparison.bulk_position(), Some(&key(2)), "for the next one");
 }
 
@@ -311,7 +315,7 @@ fn what_this_or_the_other_store_does_not_take_makes_it_partial() {
 }
 
 #[test]
-fn a_store_that_fails_or_a_ring_that_turns_here_ends_it() {
+fn a_store_that_fails_or_an_epoch_switch_here_ends_it() {
     let ended = |refusal: MergeRefusal| {
         let mut asking = Asking::new(1, Purpose::Pull, 10_000);
         asking.all_differ(Some(1));
@@ -330,13 +334,13 @@ fn a_store_that_fails_or_a_ring_that_turns_here_ends_it() {
     assert_eq!(asking.ended(), Some(Ended::Failed));
 
     let mut asking = Asking::new(1, Purpose::Push, 10_000);
-    asking.told(|comparison, _, effects| comparison.on_epoch(EPOCH, effects));
+    asking.drive(|comparison, _, effects| comparison.on_epoch(EPOCH, effects));
     assert_eq!(asking.ended(), None);
-    asking.told(|comparison, _, effects| comparison.on_epoch(EPOCH + 1, effects));
+    asking.drive(|comparison, _, effects| comparison.on_epoch(EPOCH + 1, effects));
     assert_eq!(asking.ended(), Some(Ended::Outdated));
 
     let mut asking = Asking::new(1, Purpose::Push, 10_000);
-    asking.told(|comparison, _, effects| comparison.on_lost(effects));
+    asking.drive(|comparison, _, effects| comparison.on_lost(effects));
     assert_eq!(asking.ended(), Some(Ended::Unreachable));
 }
 
@@ -350,7 +354,7 @@ fn a_refusal_ends_it_and_so_does_an_answer_of_another_epoch() {
     let call = asking.requests[0].call;
     let reply = SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0]));
     let response = SyncResponse { call, epoch: EPOCH + 1, sealed: true, whole: true, body: reply };
-    asking.told(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
+    asking.drive(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
     assert_eq!(asking.ended(), Some(Ended::Refused { epoch: EPOCH + 1, reason: Refused::Epoch }));
 }
 
@@ -366,7 +370,7 @@ fn answers_to_another_comparison_and_answers_that_come_twice_are_ignored() {
             whole: true,
             body: SyncResponseBody::Refused(Refused::Busy),
         };
-        asking.told(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
+        asking.drive(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
     }
     assert_eq!(asking.ended(), None);
     asking.all_differ(Some(1));
@@ -389,7 +393,7 @@ fn it_moves_within_what_was_granted_and_says_once_that_it_is_hungry() {
     assert!(asking.hungry && asking.requests.is_empty());
     asking.hungry = false;
     // 24 bytes are enough for the first unit only. The second one waits.
-    asking.told(|comparison, _, effects| comparison.grant(24, 0, effects));
+    asking.drive(|comparison, _, effects| comparison.grant(24, 0, effects));
     assert!(matches!(asking.requests[..], [SyncRequest { body: SyncRequestBody::Fetch { bytes_max: 24, .. }, .. }]));
     assert!(asking.hungry);
     asking.hungry = false;
@@ -400,12 +404,12 @@ fn it_moves_within_what_was_granted_and_says_once_that_it_is_hungry() {
     asking.reply(SyncResponseBody::Fetched(vec![state(&[7; 10])]));
     assert!(asking.requests.is_empty());
     // 14 bytes too many were used. They are paid off first.
-    asking.told(|comparison, _, effects| comparison.grant(14, 0, effects));
+    asking.drive(|comparison, _, effects| comparison.grant(14, 0, effects));
     assert_eq!(asking.comparison.budget_left(), 0);
     assert!(!asking.hungry, "both slots are taken");
     asking.merged(Ok(()));
     assert!(asking.hungry && asking.requests.is_empty());
-    asking.told(|comparison, _, effects| comparison.grant(20, 0, effects));
+    asking.drive(|comparison, _, effects| comparison.grant(20, 0, effects));
     assert!(matches!(asking.requests[..], [SyncRequest { body: SyncRequestBody::Fetch { bytes_max: 20, .. }, .. }]));
     asking.reply(SyncResponseBody::Fetched(vec![Stored::Absent]));
     // A key alone has a size, too. What was not used is available again.

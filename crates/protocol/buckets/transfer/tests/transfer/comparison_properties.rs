@@ -162,7 +162,7 @@ let mut resume = None;
             for step in 0..cut {
                 world.step(choices[step % choices.len()]);
             }
-            resume = world.comparison.bulk_position().filter(|_| resumes).cloned();
+            resume = if resumes { world.comparison.bulk_position().cloned() } else { None };
             travelled += world.travelled_bytes;
         }
         world.begin(99, purpose, resume, merges_survive);

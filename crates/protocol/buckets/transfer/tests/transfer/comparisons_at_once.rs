@@ -61,7 +61,9 @@ proptest! {
         let before: Vec<_> = stores.iter().map(|store| store.states.clone()).collect();
         let empty = || Store::new(shape, union);
         let mut worlds: Vec<World> = PAIRS.map(|_| World::new(empty(), empty(), settings)).into();
-        worlds.iter_mut().for_each(|world| world.quiet = false);
+        for world in &mut worlds {
+            world.quiet = false;
+        }
         for ended in round(&mut worlds, &mut stores, 1, &choices) {
             prop_assert!(matches!(ended, Ended::Complete { .. }), "{:?}", ended);
         }

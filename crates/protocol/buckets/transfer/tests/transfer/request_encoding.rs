@@ -157,7 +157,7 @@ fn counts_that_cannot_be_true_are_refused() {
 }
 
 #[test]
-fn a_newer_format_is_told_as_such() {
+fn a_newer_format_is_reported_as_such() {
     let bytes = Bytes::from_static(&[FORMAT + 1, 2]);
     assert_eq!(SyncRequest::decode(&bytes), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));
     assert_eq!(SyncResponse::decode(&bytes), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));

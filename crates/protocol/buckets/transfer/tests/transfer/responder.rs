@@ -30,7 +30,9 @@ fn shape() -> Shape {
 
 fn store() -> Store {
     let mut store = Store::new(shape(), union);
-    (0..20).for_each(|number| store.merge(&key(number), &bits(number, 1)));
+    for number in 0..20 {
+        store.merge(&key(number), &bits(number, 1));
+    }
     store
 }
 
@@ -168,7 +170,7 @@ fn requests_that_wait_for_the_store_are_bounded_in_all_and_for_each_peer() {
 #[test]
 fn a_refused_merge_tells_why() {
     let store = store();
-    let told = |merged: Result<(), MergeRefusal>| {
+    let response_after = |merged: Result<(), MergeRefusal>| {
         let mut responder = SyncResponder::new(SETTINGS);
         let mut effects = ResponderEffects::new();
         ask(&mut responder, 1, push(), view(&store.tree));
@@ -176,16 +178,19 @@ fn a_refused_merge_tells_why() {
         let SyncResponse { epoch, body: reply, .. } = reply(&effects).clone();
         (epoch, reply)
     };
-    assert_eq!(told(Ok(())), (EPOCH, SyncResponseBody::Pushed { refused: 0 }));
-    assert_eq!(told(Err(MergeRefusal::Some { keys: 1 })), (EPOCH, SyncResponseBody::Pushed { refused: 1 }));
-    assert_eq!(told(Err(MergeRefusal::Sealed)), (EPOCH, SyncResponseBody::Refused(Refused::Sealed)));
-    assert_eq!(told(Err(MergeRefusal::Outdated { epoch: 9 })), (9, SyncResponseBody::Refused(Refused::Epoch)));
-    assert_eq!(told(Err(MergeRefusal::DiskFull)), (EPOCH, SyncResponseBody::Refused(Refused::DiskFull)));
-    assert_eq!(told(Err(MergeRefusal::Failed)), (EPOCH, SyncResponseBody::Refused(Refused::Failed)));
+    assert_eq!(response_after(Ok(())), (EPOCH, SyncResponseBody::Pushed { refused: 0 }));
+    assert_eq!(response_after(Err(MergeRefusal::Some { keys: 1 })), (EPOCH, SyncResponseBody::Pushed { refused: 1 }));
+    assert_eq!(response_after(Err(MergeRefusal::Sealed)), (EPOCH, SyncResponseBody::Refused(Refused::Sealed)));
+    assert_eq!(
+        response_after(Err(MergeRefusal::Outdated { epoch: 9 })),
+        (9, SyncResponseBody::Refused(Refused::Epoch))
+    );
+    assert_eq!(response_after(Err(MergeRefusal::DiskFull)), (EPOCH, SyncResponseBody::Refused(Refused::DiskFull)));
+    assert_eq!(response_after(Err(MergeRefusal::Failed)), (EPOCH, SyncResponseBody::Refused(Refused::Failed)));
 }
 
 #[test]
-fn a_store_that_cannot_be_read_is_told_as_such() {
+fn a_store_that_cannot_be_read_is_reported_as_such() {
     let store = store();
     let mut responder = SyncResponder::new(SETTINGS);
     for request in [fetch(), pages(), page()] {
@@ -257,19 +262,19 @@ fn a_step_over_a_tree_of_another_shape_is_refused() {
 fn requests_that_cannot_be_are_errors_and_leave_nothing() {
     let store = store();
     let mut responder = SyncResponder::new(SETTINGS);
-    let mut told = |body: SyncRequestBody| {
+    let mut result_of = |body: SyncRequestBody| {
         let mut effects = ResponderEffects::new();
-        let told = responder.on_request(NodeId(1), 8, request(body), view(&store.tree), &mut effects);
+        let result = responder.on_request(NodeId(1), 8, request(body), view(&store.tree), &mut effects);
         assert_eq!((effects.len(), responder.jobs()), (0, 0));
-        told
+        result
     };
     let fetch = |count: usize| SyncRequestBody::Fetch { keys: vec![key(1); count], bytes_max: 1 };
-    assert_eq!(told(fetch(0)), Err(PeerError::TooMuch));
-    assert_eq!(told(fetch(merkle::ENTRIES_MAX + 1)), Err(PeerError::TooMuch));
+    assert_eq!(result_of(fetch(0)), Err(PeerError::TooMuch));
+    assert_eq!(result_of(fetch(merkle::ENTRIES_MAX + 1)), Err(PeerError::TooMuch));
     let tree = |body| SyncRequestBody::Tree { shape: shape(), body };
     let node = NodeSums { level: 3, index: 0, sums: [0; 16] };
-    assert_eq!(told(tree(merkle::TreeRequestBody::Nodes(vec![node]))), Err(PeerError::OutOfRange));
-    assert_eq!(told(tree(merkle::TreeRequestBody::Pages(vec![]))), Err(PeerError::Contradiction));
+    assert_eq!(result_of(tree(merkle::TreeRequestBody::Nodes(vec![node]))), Err(PeerError::OutOfRange));
+    assert_eq!(result_of(tree(merkle::TreeRequestBody::Pages(vec![]))), Err(PeerError::Contradiction));
 }
 
 /// Any request, some of which may well be valid.
@@ -302,7 +307,7 @@ proptest! {
 let mut responder = SyncResponder::new(SETTINGS);
         for body in asks {
             let mut pending = ResponderEffects::new();
-            let told = responder.on_request(NodeId(1), 8, request(body), view(&store.tree), &mut pending);
+            let result = responder.on_request(NodeId(1), 8, request(body), view(&store.tree), &mut pending);
             let mut replies = 0;
             while let Some(effect) = pending.pop() {
                 match effect {
@@ -319,7 +324,7 @@ let mut responder = SyncResponder::new(SETTINGS);
                     ResponderEffect::Merge { io_id, .. } => responder.on_merged(io_id, Ok(()), &mut pending),
                 }
             }
-            prop_assert_eq!((replies, responder.jobs()), (usize::from(told.is_ok()), 0));
+            prop_assert_eq!((replies, responder.jobs()), (usize::from(result.is_ok()), 0));
         }
     }
 }

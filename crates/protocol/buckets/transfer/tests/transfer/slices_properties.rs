@@ -18,7 +18,7 @@ const SETTINGS: SliceSettings = SliceSettings {
     burst_bytes: 20_050,
     weights: [400, 200, 100, 100, 1, 1],
 };
-const PIECE: u64 = 5_000;
+const REQUEST_BYTES: u64 = 5_000;
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -32,7 +32,7 @@ fn class() -> impl Strategy<Value = Class> {
 
 fn ops() -> impl Strategy<Value = Vec<(u64, Op)>> {
     let op = prop_oneof![
-        8 => (class(), 0..=PIECE).prop_map(|(class, bytes)| Op::Take(class, bytes)),
+        8 => (class(), 0..=REQUEST_BYTES).prop_map(|(class, bytes)| Op::Take(class, bytes)),
         1 => (option::of(0..2 * TARGET), option::of(0u32..1_000)).prop_map(|(p99, busy)| Op::Sample(p99, busy)),
     ];
     vec((select(vec![0, 1, 10, 1_000, 30_000, 1_000_000]), op), 1..200)
@@ -44,7 +44,7 @@ fn rate(slices: &Slices, now: u64) -> u64 {
 
 /// A sample at a moment when a class wants more than it may have.
 fn sample(slices: &mut Slices, p99: Option<u64>, busy: Option<u32>, now: u64) {
-    while slices.take(Class::Transfers, PIECE, now) {}
+    while slices.take(Class::Transfers, REQUEST_BYTES, now) {}
     slices.on_sample(p99, busy, now);
 }
 
@@ -69,7 +69,7 @@ let mut taken = 0;
                 Op::Take(class, bytes) if slices.take(class, bytes, now) => {
                     taken += bytes;
                     ahead += i128::from(bytes) * 1_000_000;
-                    let most = i128::from(SETTINGS.burst_bytes + CLASSES as u64 * PIECE + 1) * 1_000_000;
+                    let most = i128::from(SETTINGS.burst_bytes + CLASSES as u64 * REQUEST_BYTES + 1) * 1_000_000;
                     prop_assert!(ahead - least <= most, "{} more than the rate allows", (ahead - least) / 1_000_000);
                 }
                 Op::Take(..) => {}
@@ -147,8 +147,8 @@ let until = settings.window_us + 5_000_000;
                 if !wants || (!greedy && now < next[class as usize]) {
                     continue;
                 }
-                if slices.take(class, PIECE, now) {
-                    taken[class as usize] += PIECE;
+                if slices.take(class, REQUEST_BYTES, now) {
+                    taken[class as usize] += REQUEST_BYTES;
                 } else {
                     next[class as usize] = slices.allowed_at(class, now);
                 }
@@ -161,7 +161,7 @@ let until = settings.window_us + 5_000_000;
             }
             let share = 5 * rate * u64::from(weights[class as usize]) / whole;
             let got = taken[class as usize];
-            prop_assert!(got + 2 * PIECE >= share * 95 / 100, "{:?} got {} of {}", class, got, share);
+            prop_assert!(got + 2 * REQUEST_BYTES >= share * 95 / 100, "{:?} got {} of {}", class, got, share);
         }
     }
 }
@@ -191,7 +191,7 @@ fn one_bad_moment_within_a_window_counts() {
 #[test]
 fn a_class_that_is_told_when_it_may_may_then() {
     let mut slices = Slices::new(SETTINGS, 0);
-    assert!(slices.take(Class::Scrub, 1_000_000, 0), "a piece goes whole, however large");
+    assert!(slices.take(Class::Scrub, 1_000_000, 0), "a request goes whole, however large");
     assert!(!slices.take(Class::Scrub, 1, 10));
     let at = slices.allowed_at(Class::Scrub, 10);
     // 997,500 bytes too many, at 1,000 a second.
@@ -252,7 +252,9 @@ fn with_others_waiting_it_takes_longer_and_is_told_so() {
 #[test]
 fn the_rate_stops_at_its_greatest() {
     let mut slices = Slices::new(SETTINGS, 0);
-    (1..30).for_each(|window| sample(&mut slices, Some(1), None, window * SETTINGS.window_us));
+    for window in 1..30 {
+        sample(&mut slices, Some(1), None, window * SETTINGS.window_us);
+    }
     assert_eq!(rate(&slices, 0), SETTINGS.rate_max_bytes_per_s);
 }
 
@@ -267,7 +269,7 @@ fn a_class_with_a_rate_of_its_own_is_told_its_part_and_counts_like_the_others() 
     let before = slices.state(1_001).classes[Class::Hints as usize].taken_bytes;
     slices.paced(Class::Hints, 1 << 20, 1_002);
     assert_eq!(slices.state(1_002).classes[Class::Hints as usize].taken_bytes, before + (1 << 20));
-    assert!(!slices.take(Class::Hints, 1, 1_003), "what it moved by itself is paid off like a piece");
+    assert!(!slices.take(Class::Hints, 1, 1_003), "what it moved by itself is paid off like a request");
 }
 
 #[test]

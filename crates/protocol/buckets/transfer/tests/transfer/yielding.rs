@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 const MIB: u64 = 1 << 20;
 const SECOND: u64 = 1_000_000;
-const PIECE: u64 = MIB / 8;
+const REQUEST_BYTES: u64 = MIB / 8;
 const SETTINGS: SliceSettings = SliceSettings {
     p99_target_us: 50_000,
     bearable_percent: 125,
@@ -42,8 +42,8 @@ impl Machine {
         let mut moved = 0;
         for _ in 0..100 {
             self.now += SECOND / 100;
-            while work && self.slices.take(Class::Transfers, PIECE, self.now) {
-                moved += PIECE;
+            while work && self.slices.take(Class::Transfers, REQUEST_BYTES, self.now) {
+                moved += REQUEST_BYTES;
             }
         }
         self.moved_since_sample += moved;
@@ -127,7 +127,7 @@ fn work_begins_gently_and_rests_now_and_then() {
     let mut machine = Machine::new(2_000, 10_000 * MIB);
     machine.seconds(20, false);
     let first = machine.second(true);
-    assert!(first <= MIB + SETTINGS.burst_bytes + PIECE, "{first} in the first second");
+    assert!(first <= MIB + SETTINGS.burst_bytes + REQUEST_BYTES, "{first} in the first second");
     let rows: Vec<u64> = (0..200).map(|_| machine.second(true)).collect();
     let rests = rows.windows(2).filter(|pair| pair[1] <= 2 * MIB && pair[0] > 8 * MIB).count();
     assert!((3..=6).contains(&rests), "{rests} rests in 200 s: {rows:?}");

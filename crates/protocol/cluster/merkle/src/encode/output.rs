@@ -1,6 +1,6 @@
-//! Writes the parts of messages.
+//! Writes the parts of messages, in the format that [the parent module](super) describes.
 
-use super::{ASK_NODES, ASK_PAGES, REFUSED, RESPONSE_NODES, RESPONSE_PAGES};
+use super::{REFUSED, REQUEST_NODES, REQUEST_PAGES, RESPONSE_NODES, RESPONSE_PAGES};
 use crate::message::{
     Call, Covered, Entry, LeafDiff, LeafPage, NodeSums, Reason, TreeRequest, TreeRequestBody, TreeResponse,
     TreeResponseBody,
@@ -13,16 +13,20 @@ impl Output {
         self.0.push(byte);
     }
 
-    pub(super) fn number(&mut self, value: u64) {
+    pub(super) fn varint(&mut self, value: u64) {
         dynamo_byte_reader::put_varint(&mut self.0, value);
     }
 
     fn count<T>(&mut self, list: &[T]) {
-        self.number(list.len() as u64);
+        self.varint(list.len() as u64);
     }
 
-    fn word(&mut self, word: u64) {
-        self.0.extend_from_slice(&word.to_be_bytes());
+    fn u64(&mut self, value: u64) {
+        self.0.extend_from_slice(&value.to_be_bytes());
+    }
+
+    fn u16(&mut self, value: u16) {
+        self.0.extend_from_slice(&value.to_be_bytes());
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
@@ -31,63 +35,72 @@ impl Output {
     }
 
     pub(super) fn ascending(&mut self, list: impl ExactSizeIterator<Item = u32>) {
-        self.number(list.len() as u64);
-        let mut next = 0;
+        self.varint(list.len() as u64);
+        let mut lowest = 0;
         for value in list {
-            self.step(&mut next, value);
+            self.delta(&mut lowest, value);
         }
     }
 
-    /// Writes the distance to the next number. For lists that do not ascend this wraps around, and decoding then
-    /// refuses the result.
-    fn step(&mut self, next: &mut u32, value: u32) {
-        self.number(value.wrapping_sub(*next).into());
-        *next = value.wrapping_add(1);
+    /// Writes the next of ascending numbers, as its distance from the `lowest` that it can be. For lists that do not
+    /// ascend this wraps around, and decoding then refuses the result.
+    fn delta(&mut self, lowest: &mut u32, value: u32) {
+        self.varint(value.wrapping_sub(*lowest).into());
+        *lowest = value.wrapping_add(1);
     }
 
     pub(super) fn roots(&mut self, roots: &[(u16, u64)]) {
         self.count(roots);
-        let mut next = 0;
+        let mut lowest = 0;
         for &(partition, root) in roots {
-            self.step(&mut next, partition.into());
-            self.word(root);
+            self.delta(&mut lowest, partition.into());
+            self.u64(root);
         }
     }
 
     fn call(&mut self, kind: u8, call: &Call) {
         self.u8(kind);
-        self.number(call.partition.into());
-        self.number(call.exchange.into());
-        self.number(call.step.into());
+        self.varint(call.partition.into());
+        self.varint(call.exchange.into());
+        self.varint(call.step.into());
     }
 
     pub(super) fn request(&mut self, TreeRequest { call, epoch, shape, body }: &TreeRequest) {
-        self.call(if matches!(body, TreeRequestBody::Nodes(_)) { ASK_NODES } else { ASK_PAGES }, call);
-        self.number(*epoch);
+        let kind = match body {
+            TreeRequestBody::Nodes(_) => REQUEST_NODES,
+            TreeRequestBody::Pages(_) => REQUEST_PAGES,
+        };
+        self.call(kind, call);
+        self.varint(*epoch);
         self.u8(shape.depth());
         match body {
             TreeRequestBody::Nodes(nodes) => {
                 self.count(nodes);
-                nodes.iter().for_each(|node| self.node(node));
+                for node in nodes {
+                    self.node(node);
+                }
             }
             TreeRequestBody::Pages(pages) => {
                 self.count(pages);
-                pages.iter().for_each(|page| self.page(page));
+                for page in pages {
+                    self.page(page);
+                }
             }
         }
     }
 
     fn node(&mut self, NodeSums { level, index, sums }: &NodeSums) {
         self.u8(*level);
-        self.number((*index).into());
-        let used = sums.iter().enumerate().filter(|(_, sum)| **sum != 0);
-        let mask: u16 = used.clone().map(|(slot, _)| 1 << slot).sum();
-        self.0.extend_from_slice(&mask.to_be_bytes());
-        used.for_each(|(_, sum)| self.word(*sum));
+        self.varint((*index).into());
+        let mask: u16 = sums.iter().enumerate().map(|(child, sum)| u16::from(*sum != 0) << child).sum();
+        self.u16(mask);
+        for &sum in sums.iter().filter(|sum| **sum != 0) {
+            self.u64(sum);
+        }
     }
 
     fn page(&mut self, LeafPage { leaf, after, entries, end }: &LeafPage) {
-        self.number((*leaf).into());
+        self.varint((*leaf).into());
         self.bytes(after.as_deref().unwrap_or_default());
         self.entries(entries);
         self.u8((*end).into());
@@ -95,31 +108,35 @@ impl Output {
 
     fn entries(&mut self, entries: &[Entry]) {
         self.count(entries);
-        let mut before: &[u8] = &[];
+        let mut previous_key: &[u8] = &[];
         for Entry { key, digest } in entries {
-            let common = before.iter().zip(key).take_while(|(one, other)| one == other).count();
-            self.number(common as u64);
-            self.bytes(&key[common..]);
-            self.word(*digest);
-            before = key;
+            let prefix_length = previous_key.iter().zip(key).take_while(|(one, other)| one == other).count();
+            self.varint(prefix_length as u64);
+            self.bytes(&key[prefix_length..]);
+            self.u64(*digest);
+            previous_key = key;
         }
     }
 
-    pub(super) fn reply(&mut self, TreeResponse { call, body: response }: &TreeResponse) {
-        match response {
+    pub(super) fn response(&mut self, TreeResponse { call, body }: &TreeResponse) {
+        match body {
             TreeResponseBody::Nodes(masks) => {
                 self.call(RESPONSE_NODES, call);
                 self.count(masks);
-                masks.iter().for_each(|mask| self.0.extend_from_slice(&mask.to_be_bytes()));
+                for &mask in masks {
+                    self.u16(mask);
+                }
             }
             TreeResponseBody::Pages(diffs) => {
                 self.call(RESPONSE_PAGES, call);
                 self.count(diffs);
-                diffs.iter().for_each(|diff| self.diff(diff));
+                for diff in diffs {
+                    self.diff(diff);
+                }
             }
             TreeResponseBody::Refused { epoch, reason } => {
                 self.call(REFUSED, call);
-                self.number(*epoch);
+                self.varint(*epoch);
                 self.u8(match reason {
                     Reason::Epoch => 0,
                     Reason::Shape => 1,
@@ -133,10 +150,10 @@ impl Output {
     fn diff(&mut self, LeafDiff { missing, differing, extra, covered }: &LeafDiff) {
         self.ascending(missing.iter().copied());
         self.count(differing);
-        let mut next = 0;
+        let mut lowest = 0;
         for &(position, digest) in differing {
-            self.step(&mut next, position);
-            self.word(digest);
+            self.delta(&mut lowest, position);
+            self.u64(digest);
         }
         self.entries(extra);
         // No key is empty, so an empty one means that all is covered.

@@ -47,7 +47,7 @@ fn samples() -> Vec<Message> {
     let last = LeafPage { end: false, after: None, ..page() };
     vec![
         Message::Roots(Roots { round: 1, epoch: 400, roots: vec![(0, 5), (1, 6), (300, 7)] }),
-        Message::RootsAnswer(RootsResponse { round: 1, epoch: 400, differing: vec![0, 9], refused: vec![65_535] }),
+        Message::RootsResponse(RootsResponse { round: 1, epoch: 400, differing: vec![0, 9], refused: vec![65_535] }),
         request(TreeRequestBody::Nodes(vec![NodeSums { level: 1, index: 15, sums }])),
         request(TreeRequestBody::Pages(vec![page(), last])),
         reply(TreeResponseBody::Nodes(vec![0, 0x8001])),
@@ -64,7 +64,7 @@ fn is_sorted(message: &Message) -> bool {
     let ascend = |list: &[u16]| list.is_sorted_by(|one, next| one < next);
     match message {
         Message::Roots(roots) => roots.roots.is_sorted_by(|one, next| one.0 < next.0),
-        Message::RootsAnswer(response) => ascend(&response.differing) && ascend(&response.refused),
+        Message::RootsResponse(response) => ascend(&response.differing) && ascend(&response.refused),
         Message::Request(TreeRequest { body: TreeRequestBody::Pages(pages), .. }) => {
             pages.iter().all(|page| entries(&page.entries) && page.after.as_ref().is_none_or(|after| !after.is_empty()))
         }
@@ -145,7 +145,7 @@ fn cut_and_prolonged_encodings_are_refused() {
 }
 
 #[test]
-fn a_newer_format_is_told_as_such() {
+fn a_newer_format_is_reported_as_such() {
     for message in samples() {
         let mut bytes = message.encode();
         bytes[0] = FORMAT + 1;

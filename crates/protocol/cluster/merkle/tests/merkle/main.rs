@@ -2,9 +2,9 @@
 
 mod encoding;
 mod exchange_properties;
-mod roots_and_agreement;
+mod roots;
 mod rubbish;
-mod rubbish_answers;
 mod rubbish_requests;
+mod rubbish_responses;
 mod support;
 mod tree_properties;

@@ -86,7 +86,7 @@ pub fn message() -> impl Strategy<Value = Message> {
     let partitions = || vec(0u16..20, 0..5);
     let response_to_roots =
         (number32(), number(), partitions(), partitions()).prop_map(|(round, epoch, differing, refused)| {
-            Message::RootsAnswer(RootsResponse { round, epoch, differing, refused }) //
+            Message::RootsResponse(RootsResponse { round, epoch, differing, refused }) //
         });
     let reply = (call(), answer()).prop_map(|(call, response)| Message::Reply(TreeResponse { call, body: response }));
     prop_oneof![1 => roots, 1 => response_to_roots, 3 => request().prop_map(Message::Request), 3 => reply]

@@ -134,8 +134,8 @@ fn a_second_request_before_the_reply_is_refused_and_another_exchange_displaces_t
         TreeRequest { call: Call { exchange, ..request.call }, ..request }
     };
     let mut on_request = |responder: &mut Responder, exchange| {
-        let told = responder.on_request(ask(exchange), 1, Some(&store.tree), &mut effects);
-        (told, effects.pop())
+        let result = responder.on_request(ask(exchange), 1, Some(&store.tree), &mut effects);
+        (result, effects.pop())
     };
     let (_, first) = on_request(&mut responder, 3);
     let (_, second) = on_request(&mut responder, 4);
@@ -152,7 +152,7 @@ fn a_second_request_before_the_reply_is_refused_and_another_exchange_displaces_t
     effects.clear();
     responder.on_request(ask(5), 1, Some(&store.tree), &mut effects).expect("it may be so");
     let impatient = responder.on_request(ask(5), 1, Some(&store.tree), &mut effects);
-    assert_eq!((impatient, responder.is_idle()), (Err(PeerError::Impatient), true));
+    assert_eq!((impatient, responder.is_idle()), (Err(PeerError::OverlappingRequest), true));
 }
 #[test]
 fn a_store_that_cannot_be_read_is_a_refusal() {
@@ -196,8 +196,8 @@ proptest! {
             request.epoch = 1;
 request.shape = shape(1);
             let mut effects = ResponderEffects::new();
-            let told = responder.on_request(request, 1, Some(&store.tree), &mut effects);
-            prop_assert_eq!(told.is_err(), effects.is_empty());
+            let result = responder.on_request(request, 1, Some(&store.tree), &mut effects);
+            prop_assert_eq!(result.is_err(), effects.is_empty());
             let mut reads = 0;
             while let Some(ResponderEffect::ReadLeaf(read)) = effects.pop() {
                 let (page, end) = store.page(&read);

@@ -175,7 +175,9 @@ fn a_leaf_that_is_set_changes_all_above_it() {
             set.set_leaf(change.leaf, change.after);
         }
         assert_eq!(set, tree);
-        tree.leaves().for_each(|(leaf, _)| set.set_leaf(leaf, 0));
+        for (leaf, _) in tree.leaves() {
+            set.set_leaf(leaf, 0);
+        }
         assert_eq!(set, Tree::new(shape));
     }
 }

@@ -96,9 +96,10 @@ impl Store {
         let mut page = Page::default();
         let mut beyond = self.states.iter().filter(|(key, _)| after.is_none_or(|after| *key > after));
         for (key, set) in beyond.by_ref().take(if few { 1 } else { 9 }) {
-            match self.damaged.contains(key) {
-                true => page.damaged += 1,
-                false => page.records.push(Record { key: key.clone(), set: set.clone(), digest: hash(set) }),
+            if self.damaged.contains(key) {
+                page.damaged += 1;
+            } else {
+                page.records.push(Record { key: key.clone(), set: set.clone(), digest: hash(set) });
             }
             page.go_on = Some(key.clone());
         }
@@ -110,7 +111,9 @@ impl Store {
 
     fn take(&mut self, records: &[Record]) -> Result<(), MergeRefusal> {
         let (bad, good): (Vec<_>, Vec<_>) = records.iter().partition(|record| self.damaged.contains(&record.key));
-        good.iter().for_each(|record| self.merge(&record.key, &record.set));
+        for record in good.iter() {
+            self.merge(&record.key, &record.set);
+        }
         if bad.is_empty() { Ok(()) } else { Err(MergeRefusal::Some { keys: bad.len() as u32 }) }
     }
 }
@@ -394,7 +397,7 @@ impl World {
         assert_eq!((partition, *epoch), (PARTITION, EPOCH));
         assert!(
             self.waited_for.insert((matches!(body, SyncRequestBody::Tree { .. }), step)),
-            "another name for each question"
+            "another name for each request"
         );
         match body {
             SyncRequestBody::Fetch { keys, bytes_max } => {
@@ -421,7 +424,7 @@ impl World {
     }
 
     fn check_bounds(&self) {
-        assert!(self.waited_for.len() <= self.settings.in_flight, "more questions than are allowed at once");
+        assert!(self.waited_for.len() <= self.settings.in_flight, "more requests than are allowed at once");
         let held = self.events.iter().map(|event| match event {
             Event::Asking(ComparisonEffect::Merge { records, .. }) => records.iter().map(Record::bytes).sum(),
             _ => 0,

@@ -35,7 +35,9 @@ impl Store {
 
     pub fn with(shape: Shape, keys: impl IntoIterator<Item = (Key, u32)>) -> Store {
         let mut store = Store::new(shape);
-        keys.into_iter().for_each(|(key, state)| store.merge(&key, state));
+        for (key, state) in keys {
+            store.merge(&key, state);
+        }
         store
     }
 
@@ -136,8 +138,8 @@ impl Report {
 }
 
 enum Event {
-    Asking(Effect),
-    Answering(ResponderEffect),
+    Initiator(Effect),
+    Responder(ResponderEffect),
     Request(Vec<u8>),
     Reply(Vec<u8>),
     Settled,
@@ -179,15 +181,15 @@ impl Exchange {
         assert!(self.events.len() <= 2, "more under way than one message and what was found");
         match self.events.pop_front() {
             None => return false,
-            Some(Event::Asking(effect)) => self.asking(effect, mine, theirs),
-            Some(Event::Answering(ResponderEffect::Send(reply))) => {
+            Some(Event::Initiator(effect)) => self.asking(effect, mine, theirs),
+            Some(Event::Responder(ResponderEffect::Send(reply))) => {
                 self.check_reply(&reply);
                 let bytes = self.travel(&Message::Reply(reply));
                 self.report.replies += 1;
                 self.report.reply_bytes += bytes.len();
                 self.events.push_back(Event::Reply(bytes));
             }
-            Some(Event::Answering(ResponderEffect::ReadLeaf(read))) => {
+            Some(Event::Responder(ResponderEffect::ReadLeaf(read))) => {
                 self.report.reads += 1;
                 let (page, end) = self.page(theirs, &read);
                 self.answer(|responder, effects| responder.on_leaf_page(read.io_id, page, end, effects));
@@ -267,13 +269,13 @@ impl Exchange {
     fn ask(&mut self, input: impl FnOnce(&mut Initiator, &mut Effects)) {
         let mut effects = Effects::new();
         input(&mut self.initiator, &mut effects);
-        self.events.extend(effects.into_iter().map(Event::Asking));
+        self.events.extend(effects.into_iter().map(Event::Initiator));
     }
 
     fn answer(&mut self, input: impl FnOnce(&mut Responder, &mut ResponderEffects)) {
         let mut effects = ResponderEffects::new();
         input(&mut self.responder, &mut effects);
-        self.events.extend(effects.into_iter().map(Event::Answering));
+        self.events.extend(effects.into_iter().map(Event::Responder));
     }
 
     /// Over the wire and back, with the bound that the settings make.
@@ -322,5 +324,5 @@ pub fn compare_roots(mine: &[Store], theirs: &[Store]) -> Result<(Vec<u16>, usiz
     let response = asked.answer(1, |partition| theirs.get(usize::from(partition)).map(|store| store.tree.root()));
     let differing = response.differing_of(&asked)?.to_vec();
     let there = Message::Roots(asked).encode().len();
-    Ok((differing, there, Message::RootsAnswer(response).encode().len()))
+    Ok((differing, there, Message::RootsResponse(response).encode().len()))
 }

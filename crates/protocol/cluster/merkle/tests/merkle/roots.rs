@@ -1,8 +1,7 @@
-//! Roots of many partitions in one message, and whether all replicas announce the same.
+//! The roots of many partitions in one message.
 
 use crate::support::{Store, compare_roots, key};
-use dynamo_merkle::{Agreement, Barrier, Message, PeerError, Roots, RootsResponse, Shape, Verdict};
-use proptest::{collection, prelude::*};
+use dynamo_merkle::{Message, PeerError, Roots, RootsResponse, Shape};
 
 fn roots(epoch: u64, list: &[(u16, u64)]) -> Roots {
     Roots { round: 3, epoch, roots: list.to_vec() }
@@ -58,49 +57,4 @@ fn as_many_partitions_as_there_can_be_travel_in_one_message() {
     let all: Vec<(u16, u64)> = (0..=u16::MAX).map(|partition| (partition, u64::MAX)).collect();
     let message = Message::Roots(roots(u64::MAX, &all));
     assert_eq!(Message::decode(&message.encode()), Ok(message));
-}
-
-const BARRIER: Barrier = Barrier { epoch: 4, number: 2 };
-
-proptest! {
-    #[test]
-    fn agreement_is_told_when_all_replicas_have_announced_the_same_and_not_before(
-        announced in collection::vec((0u128..5, 0u64..2, prop_oneof![9 => Just(2u64), 1 => Just(1)]), 0..12),
-    ) {
-        let mut agreement = Agreement::new(BARRIER, [1, 2, 3, 2]);
-        let mut sums = [const { Vec::new() }; 5];
-        for &(node, sum, number) in &announced {
-            agreement.announce(node, Barrier { number, ..BARRIER }, sum);
-            if number == BARRIER.number {
-                sums[node as usize].push(sum);
-            }
-            let replicas = || sums[1..=3].iter();
-            let expected = match replicas().flatten().min() {
-                Some(least) if replicas().flatten().any(|sum| sum != least) => Verdict::Differing,
-                Some(&sum) if replicas().all(|sums| !sums.is_empty()) => Verdict::Equal(sum),
-                _ => Verdict::Waiting,
-            };
-            prop_assert_eq!(agreement.verdict(), expected);
-        }
-    }
-}
-
-#[test]
-fn a_replica_that_was_lost_meanwhile_spoils_the_attempt() {
-    let mut agreement = Agreement::new(BARRIER, [1, 2]);
-    agreement.announce(1, BARRIER, 7);
-    agreement.lose(3);
-    assert_eq!((agreement.barrier(), agreement.verdict()), (BARRIER, Verdict::Waiting));
-    agreement.lose(1);
-    agreement.announce(1, BARRIER, 7);
-    agreement.announce(2, BARRIER, 7);
-    assert_eq!(agreement.verdict(), Verdict::Differing);
-}
-
-#[test]
-fn announcements_of_another_epoch_do_not_count_and_no_replicas_never_agree() {
-    let mut agreement = Agreement::new(BARRIER, [1]);
-    agreement.announce(1, Barrier { epoch: 5, ..BARRIER }, 7);
-    assert_eq!(agreement.verdict(), Verdict::Waiting);
-    assert_eq!(Agreement::new(BARRIER, []).verdict(), Verdict::Waiting);
 }

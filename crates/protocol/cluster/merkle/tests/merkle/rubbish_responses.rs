@@ -76,12 +76,12 @@ impl Asking {
 
     fn raw(&mut self, reply: TreeResponse) -> Result<(), PeerError> {
         let mut effects = Effects::new();
-        let told = self.initiator.on_reply(reply, &self.store.tree, 0, &mut effects);
-        if told.is_err() {
+        let result = self.initiator.on_reply(reply, &self.store.tree, 0, &mut effects);
+        if result.is_err() {
             assert!(effects.is_empty() && self.initiator.is_finished());
         }
         self.see(effects);
-        told
+        result
     }
 
     /// Runs until pages are asked for. One request has all leaves here.
@@ -105,7 +105,7 @@ fn entry(key: Key) -> Entry {
 }
 
 /// What the initiator says about a response to the first page, which has some ten keys.
-fn told(diff: impl FnOnce(&LeafPage) -> LeafDiff) -> Result<(), PeerError> {
+fn respond_with(diff: impl FnOnce(&LeafPage) -> LeafDiff) -> Result<(), PeerError> {
     let (mut asking, pages) = Asking::pages(numbered(0..160));
     assert_eq!((pages.len(), pages[0].leaf, pages[0].end), (16, 0, true));
     assert!(pages[0].entries.len() > 4);
@@ -115,8 +115,8 @@ fn told(diff: impl FnOnce(&LeafPage) -> LeafDiff) -> Result<(), PeerError> {
 
 #[test]
 fn answers_about_a_page_that_cannot_be_are_named() {
-    assert_eq!(told(|_| nothing()), Ok(()));
-    assert_eq!(told(|_| LeafDiff { missing: vec![1, 3], differing: vec![(2, 9)], ..nothing() }), Ok(()));
+    assert_eq!(respond_with(|_| nothing()), Ok(()));
+    assert_eq!(respond_with(|_| LeafDiff { missing: vec![1, 3], differing: vec![(2, 9)], ..nothing() }), Ok(()));
     let cases: [(PeerError, LeafDiff); 7] = [
         (PeerError::Unsorted, LeafDiff { missing: vec![3, 1], ..nothing() }),
         (PeerError::Unsorted, LeafDiff { missing: vec![1, 1], ..nothing() }),
@@ -127,7 +127,7 @@ fn answers_about_a_page_that_cannot_be_are_named() {
         (PeerError::ForeignKey, LeafDiff { extra: vec![entry(Key::from([]))], ..nothing() }),
     ];
     for (error, diff) in cases {
-        assert_eq!(told(|_| diff.clone()), Err(error), "{diff:?}");
+        assert_eq!(respond_with(|_| diff.clone()), Err(error), "{diff:?}");
     }
 }
 
@@ -136,17 +136,17 @@ fn keys_that_a_peer_claims_to_have_must_be_possible() {
     let extra = |keys: Vec<Key>| LeafDiff { extra: keys.into_iter().map(entry).collect(), ..nothing() };
     let one = key_of_leaf_0(500);
     let other = key_of_leaf_0(900);
-    assert_eq!(told(|_| extra(vec![one.clone(), other.clone()])), Ok(()));
-    assert_eq!(told(|_| extra(vec![other.clone(), one.clone()])), Err(PeerError::Unsorted));
-    assert_eq!(told(|_| extra(vec![one.clone(), one.clone()])), Err(PeerError::Unsorted));
-    assert_eq!(told(|page| extra(vec![page.entries[2].key.clone()])), Err(PeerError::Contradiction));
+    assert_eq!(respond_with(|_| extra(vec![one.clone(), other.clone()])), Ok(()));
+    assert_eq!(respond_with(|_| extra(vec![other.clone(), one.clone()])), Err(PeerError::Unsorted));
+    assert_eq!(respond_with(|_| extra(vec![one.clone(), one.clone()])), Err(PeerError::Unsorted));
+    assert_eq!(respond_with(|page| extra(vec![page.entries[2].key.clone()])), Err(PeerError::Contradiction));
     let foreign = (0..).map(key).find(|key| shape(1).leaf_of(hash(key)) == 1).expect("one in sixteen");
-    assert_eq!(told(|_| extra(vec![foreign])), Err(PeerError::ForeignKey));
+    assert_eq!(respond_with(|_| extra(vec![foreign])), Err(PeerError::ForeignKey));
     let same = |page: &LeafPage| LeafDiff { differing: vec![(0, page.entries[0].digest)], ..nothing() };
-    assert_eq!(told(same), Err(PeerError::Contradiction));
+    assert_eq!(respond_with(same), Err(PeerError::Contradiction));
     let long = |last: u32| -> Key { [vec![0xff; 65_600], last.to_be_bytes().to_vec()].concat().into() };
     let long = (0..).map(long).find(|key| shape(1).leaf_of(hash(key)) == 0).expect("one in sixteen");
-    assert_eq!(told(|_| extra(vec![long])), Err(PeerError::ForeignKey));
+    assert_eq!(respond_with(|_| extra(vec![long])), Err(PeerError::ForeignKey));
 }
 
 #[test]
@@ -157,24 +157,27 @@ fn more_keys_than_a_message_may_have_are_refused() {
     };
     let many = of_leaf(0..150_000, 0);
     assert!(many.len() > ENTRIES_MAX);
-    assert_eq!(told(|_| LeafDiff { extra: many, ..nothing() }), Err(PeerError::TooMuch));
+    assert_eq!(respond_with(|_| LeafDiff { extra: many, ..nothing() }), Err(PeerError::TooMuch));
     let large = of_leaf(0..400, 60_000);
     assert!(large.len() * 60_000 > KEYS_BYTES_MAX);
-    assert_eq!(told(|_| LeafDiff { extra: large, ..nothing() }), Err(PeerError::TooMuch));
+    assert_eq!(respond_with(|_| LeafDiff { extra: large, ..nothing() }), Err(PeerError::TooMuch));
 }
 
 #[test]
 fn an_answer_covers_what_was_asked_and_moves_on() {
     let up_to = |key: &Key| Covered::UpTo(key.clone());
-    assert_eq!(told(|page| LeafDiff { covered: up_to(&page.entries[1].key), ..nothing() }), Ok(()));
+    assert_eq!(respond_with(|page| LeafDiff { covered: up_to(&page.entries[1].key), ..nothing() }), Ok(()));
     let beyond = |page: &LeafPage| LeafDiff { missing: vec![2], covered: up_to(&page.entries[1].key), ..nothing() };
-    assert_eq!(told(beyond), Err(PeerError::Contradiction));
+    assert_eq!(respond_with(beyond), Err(PeerError::Contradiction));
     let beyond = |page: &LeafPage| LeafDiff { differing: vec![(2, 9)], ..beyond(page) };
-    assert_eq!(told(|page| LeafDiff { missing: vec![], ..beyond(page) }), Err(PeerError::Contradiction));
+    assert_eq!(respond_with(|page| LeafDiff { missing: vec![], ..beyond(page) }), Err(PeerError::Contradiction));
     let beyond = |page: &LeafPage| LeafDiff { extra: vec![entry(key_of_leaf_0(900))], ..beyond(page) };
     let beyond = |page: &LeafPage| LeafDiff { missing: vec![], differing: vec![], ..beyond(page) };
-    assert_eq!(told(beyond), Err(PeerError::Contradiction));
-    assert_eq!(told(|_| LeafDiff { covered: Covered::UpTo(Key::from([])), ..nothing() }), Err(PeerError::ForeignKey));
+    assert_eq!(respond_with(beyond), Err(PeerError::Contradiction));
+    assert_eq!(
+        respond_with(|_| LeafDiff { covered: Covered::UpTo(Key::from([])), ..nothing() }),
+        Err(PeerError::ForeignKey)
+    );
 }
 
 #[test]
@@ -241,8 +244,8 @@ fn a_reply_while_nothing_is_asked_is_an_error() {
     let reply =
         TreeResponse { call: Call { partition: 7, exchange: 3, step: 0 }, body: TreeResponseBody::Nodes(vec![1]) };
     let mut effects = Effects::new();
-    let told = initiator.on_reply(reply, &numbered(0..9).tree, 0, &mut effects);
-    assert_eq!((told, effects.len(), initiator.is_finished()), (Err(PeerError::NotAsked), 0, true));
+    let result = initiator.on_reply(reply, &numbered(0..9).tree, 0, &mut effects);
+    assert_eq!((result, effects.len(), initiator.is_finished()), (Err(PeerError::NotAsked), 0, true));
 }
 
 #[test]
@@ -293,7 +296,7 @@ fn a_silent_peer_is_left() {
 }
 
 #[test]
-fn a_ring_that_turns_here_ends_it() {
+fn an_epoch_switch_here_ends_it() {
     let mut asking = Asking::new(numbered(0..9), Settings::new(hash));
     let mut effects = Effects::new();
     asking.initiator.on_epoch(1, &mut effects);
@@ -313,7 +316,7 @@ fn lie(page: &LeafPage, choices: &[Index], last: bool) -> LeafDiff {
             _ => {}
         }
     }
-    let range_end = page.entries.last().filter(|_| !page.end).map(|entry| &entry.key);
+    let range_end = if page.end { None } else { page.entries.last().map(|entry| &entry.key) };
     let inside = |key: &Key| {
         let free = page.entries.binary_search_by(|entry| entry.key.cmp(key)).is_err();
         let within = page.after.as_ref().is_none_or(|after| key > after) && range_end.is_none_or(|end| key < end);
@@ -351,8 +354,8 @@ proptest! {
                     TreeResponseBody::Pages((0..count).map(|at| lie(&pages[at], &choices, at + 1 == count)).collect())
                 }
             };
-            let told = asking.reply(response.clone());
-            prop_assert_eq!(told, Ok(()), "{:?}", response);
+            let result = asking.reply(response.clone());
+            prop_assert_eq!(result, Ok(()), "{:?}", response);
             replies += 1;
         }
         prop_assert_eq!(asking.ending, Some(Ending::Complete));

@@ -33,14 +33,17 @@ impl SiblingSet {
     /// The sum of what the shares have above their baselines.
     pub(crate) fn sum_of_shares(&self) -> i128 {
         let baselines = self.newest_baselines();
-        let counted = self.siblings.iter().filter_map(|sibling| {
-            let Payload::Share(total) = sibling.payload else { return None };
-            let deleted = baselines.get(&sibling.dot.actor).map_or(0, |baseline| baseline.total);
-            Some(i128::from(total.wrapping_sub(deleted)))
-        });
-        counted.sum()
+        let mut sum = 0;
+        for sibling in &self.siblings {
+            if let Payload::Share(total) = sibling.payload {
+                let deleted = baselines.get(&sibling.dot.actor).map_or(0, |baseline| baseline.total);
+                sum += i128::from(total.wrapping_sub(deleted));
+            }
+        }
+        sum
     }
 
+    /// For each actor, the baseline of its latest share. Concurrent deletions leave several.
     pub(crate) fn newest_baselines(&self) -> BTreeMap<Actor, Baseline> {
         let mut newest = BTreeMap::new();
         for sibling in &self.siblings {
@@ -55,7 +58,7 @@ impl SiblingSet {
 
     /// Returns those of a deletion's baselines that are newer than this state's, and drops the ones that they replace.
     /// An equal one replaces nothing: two replicas could each drop the one that the other keeps.
-    pub(crate) fn make_way_for(&mut self, baselines: &[Baseline]) -> Vec<Baseline> {
+    pub(crate) fn drop_baselines_older_than(&mut self, baselines: &[Baseline]) -> Vec<Baseline> {
         let known = self.newest_baselines();
         let is_newer =
             |new: &&Baseline| known.get(&new.share.actor).is_none_or(|old| old.share.counter < new.share.counter);

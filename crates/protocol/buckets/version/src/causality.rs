@@ -10,6 +10,9 @@ use smallvec::SmallVec;
 
 use crate::dot::{Actor, Dot};
 
+/// Up to this many actors, a linear search is cheaper than a binary one. Most keys have no more.
+const LINEAR_SEARCH_MAX: usize = 8;
+
 /// A set of dots: all writes that happened before, or all that were seen (§4.4).
 ///
 /// It is always in normal form: sorted, with no detached dot that the vector covers or that directly follows it. So
@@ -30,7 +33,7 @@ use crate::dot::{Actor, Dot};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Hash)]
 pub struct Causality {
     pub(crate) vector: SmallVec<[(Actor, u64); 4]>,
-    pub(crate) cloud: SmallVec<[Dot; 1]>,
+    pub(crate) detached: SmallVec<[Dot; 1]>,
 }
 
 impl Causality {
@@ -48,34 +51,34 @@ impl Causality {
 
     /// Whether it covers no write.
     pub fn is_empty(&self) -> bool {
-        self.vector.is_empty() && self.cloud.is_empty()
+        self.vector.is_empty() && self.detached.is_empty()
     }
 
     /// Whether it covers this write.
     #[inline]
     pub fn covers(&self, dot: &Dot) -> bool {
-        dot.counter <= self.counter(&dot.actor) || self.cloud.binary_search(dot).is_ok()
+        dot.counter <= self.counter(&dot.actor) || self.detached.binary_search(dot).is_ok()
     }
 
     /// The number up to which all of the actor's writes are covered, or 0 for none. Detached dots do not count.
     #[inline]
     pub fn counter(&self, actor: &Actor) -> u64 {
-        self.index_of(actor).map_or(0, |at| self.vector[at].1)
+        self.index_of(actor).map_or(0, |index| self.vector[index].1)
     }
 
-    /// Most keys have a few actors, for which a plain search is cheaper.
+    /// The actor's index in the vector.
     #[inline(always)]
     pub(crate) fn index_of(&self, actor: &Actor) -> Option<usize> {
         match &self.vector[..] {
-            few if few.len() <= 8 => few.iter().position(|(known, _)| known == actor),
+            few if few.len() <= LINEAR_SEARCH_MAX => few.iter().position(|(known, _)| known == actor),
             _ => self.position(actor).ok(),
         }
     }
 
     /// The highest number among the actor's covered writes, detached dots included, or 0 for none.
     pub fn highest(&self, actor: &Actor) -> u64 {
-        let detached = self.cloud.iter().filter(|dot| dot.actor == *actor).map(|dot| dot.counter).max();
-        self.counter(actor).max(detached.unwrap_or(0))
+        let highest_detached = self.detached.iter().filter(|dot| dot.actor == *actor).map(|dot| dot.counter).max();
+        self.counter(actor).max(highest_detached.unwrap_or(0))
     }
 
     /// The entries of the version vector, sorted by actor. Each says up to which number, at least 1, all writes of the
@@ -86,7 +89,7 @@ impl Causality {
 
     /// The detached dots, sorted. The vector covers none of them.
     pub fn dots(&self) -> &[Dot] {
-        &self.cloud
+        &self.detached
     }
 
     /// Covers this write too.
@@ -101,8 +104,8 @@ impl Causality {
         if follows(&dot, self.counter(&dot.actor)) {
             self.raise(dot.actor, dot.counter);
             self.absorb_contiguous();
-        } else if let Err(at) = self.cloud.binary_search(&dot) {
-            self.cloud.insert(at, dot);
+        } else if let Err(index) = self.detached.binary_search(&dot) {
+            self.detached.insert(index, dot);
         }
     }
 
@@ -116,11 +119,11 @@ impl Causality {
                 grew = true;
             }
         }
-        for dot in &other.cloud {
+        for dot in &other.detached {
             if !self.covers(dot)
-                && let Err(at) = self.cloud.binary_search(dot)
+                && let Err(index) = self.detached.binary_search(dot)
             {
-                self.cloud.insert(at, *dot);
+                self.detached.insert(index, *dot);
                 grew = true;
             }
         }
@@ -132,56 +135,59 @@ impl Causality {
 
     /// Removes all writes of the actors that `keep` rejects. Returns whether there were any.
     pub(crate) fn retain(&mut self, keep: impl Fn(&Actor) -> bool) -> bool {
-        let before = (self.vector.len(), self.cloud.len());
+        let before = (self.vector.len(), self.detached.len());
         self.vector.retain(|(actor, _)| keep(actor));
-        self.cloud.retain(|dot| keep(&dot.actor));
-        before != (self.vector.len(), self.cloud.len())
+        self.detached.retain(|dot| keep(&dot.actor));
+        before != (self.vector.len(), self.detached.len())
     }
 
     fn position(&self, actor: &Actor) -> Result<usize, usize> {
         self.vector.binary_search_by(|(known, _)| known.cmp(actor))
     }
 
+    /// Sets an actor's entry in the vector. The caller has checked that it grows.
     fn raise(&mut self, actor: Actor, counter: u64) {
         match self.position(&actor) {
-            Ok(at) => self.vector[at].1 = counter,
-            Err(at) => self.vector.insert(at, (actor, counter)),
+            Ok(index) => self.vector[index].1 = counter,
+            Err(index) => self.vector.insert(index, (actor, counter)),
         }
     }
 
     /// Restores the normal form after the vector grew. Dots that the vector covers now, or that directly follow it, go
     /// into it.
     fn absorb_contiguous(&mut self) {
-        if self.cloud.is_empty() {
+        if self.detached.is_empty() {
             return;
         }
         // The dots are sorted by actor, then by counter. So one pass sees each actor's dots in the order in which they
         // can follow.
-        let cloud = std::mem::take(&mut self.cloud);
-        for dot in cloud {
+        for dot in std::mem::take(&mut self.detached) {
             let counter = self.counter(&dot.actor);
             if follows(&dot, counter) {
                 self.raise(dot.actor, dot.counter);
             } else if dot.counter > counter {
-                self.cloud.push(dot);
+                self.detached.push(dot);
             }
         }
     }
 
+    /// Whether it covers every write that `other` covers.
     pub(crate) fn covers_all(&self, other: &Causality) -> bool {
-        // Only outside of normal form could our vector and cloud cover an entry together, so the vector alone decides.
+        // In normal form no detached dot continues the vector, so our vector alone decides about the other's entries.
         other.vector.iter().all(|(actor, counter)| self.counter(actor) >= *counter)
-            && other.cloud.iter().all(|dot| self.covers(dot))
+            && other.detached.iter().all(|dot| self.covers(dot))
     }
 
+    /// Whether it is in normal form. The decoder checks that.
     pub(crate) fn is_normal(&self) -> bool {
-        let sorted = self.vector.windows(2).all(|pair| pair[0].0 < pair[1].0) && self.cloud.is_sorted_by(|a, b| a < b);
-        sorted
+        let is_detached = |dot: &Dot| {
+            let counter = self.counter(&dot.actor);
+            dot.counter > counter && !follows(dot, counter)
+        };
+        self.vector.windows(2).all(|pair| pair[0].0 < pair[1].0)
+            && self.detached.is_sorted_by(|one, next| one < next)
             && self.vector.iter().all(|(_, counter)| *counter > 0)
-            && self.cloud.iter().all(|dot| {
-                let counter = self.counter(&dot.actor);
-                dot.counter > counter && !follows(dot, counter)
-            })
+            && self.detached.iter().all(is_detached)
     }
 }
 

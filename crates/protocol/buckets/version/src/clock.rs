@@ -7,7 +7,7 @@
 ///
 /// let first = Timestamp::after(1_000, Timestamp::default());
 /// assert_eq!(first.wall_ms(), 1_000);
-/// // Another node's clock is behind; what it writes over the first is stamped later all the same.
+/// // Another node's clock is behind. What it writes over the first still gets a later timestamp.
 /// let second = Timestamp::after(900, first);
 /// assert!(second > first);
 /// ```
@@ -27,7 +27,7 @@ impl Timestamp {
     }
 
     /// Milliseconds since the Unix epoch, less than 2^48. They may run ahead of the clock, by one for each 65,536
-    /// versions that were stamped within one millisecond.
+    /// versions that were written within one millisecond.
     pub fn wall_ms(self) -> u64 {
         self.0 >> LOGICAL_BITS
     }

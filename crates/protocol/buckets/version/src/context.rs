@@ -1,13 +1,14 @@
 //! The context that a client carries from a get to its next put (§4.4). It is opaque and versioned, and the node checks
 //! it when it comes back.
 //!
-//! Format: `format u8 | cluster (4) | key (8) | causality | timestamp (8) | code (16)`. The code is SipHash-2-4-128 of
-//! everything before it, keyed with the cluster's secret. So a context that was changed, or that belongs to another
-//! key, causes an error instead of lost data.
+//! Format: `format u8 | cluster tag (4) | key tag (8) | causality | timestamp (8) | MAC (16)`. The tags are hashes of
+//! the cluster's name, and of bucket and key. The MAC is SipHash-2-4-128 of everything before it, keyed with the
+//! cluster's secret. So a context that was changed, or that belongs to another key, causes an error instead of lost
+//! data.
 //!
 //! A counter's context has format 2, with `count | (dot | total (8))*` behind the timestamp: the shares that were read.
 
-use std::{fmt, hash::Hasher};
+use std::{fmt, hash::Hasher, ops::Range};
 
 use dynamo_byte_reader::put_varint;
 use siphasher::sip128::{Hasher128, SipHasher24};
@@ -23,17 +24,20 @@ use crate::{
 /// The newest format of a context. It is the first byte.
 pub const CONTEXT_FORMAT: u8 = 2;
 /// This format has no shares.
-const PLAIN: u8 = 1;
+const FORMAT_PLAIN: u8 = 1;
 /// The longest context, in bytes: some 30,000 actors. A longer one is refused unread.
 pub const CONTEXT_BYTES_MAX: usize = 1 << 20;
 
-const HEAD: usize = 1 + 4 + 8;
-const CODE: usize = 16;
+// Where the tags are in a context.
+const CLUSTER_TAG: Range<usize> = 1..5;
+const KEY_TAG: Range<usize> = 5..13;
+const HEADER_BYTES: usize = KEY_TAG.end;
+const MAC_BYTES: usize = 16;
 
 /// Why a context was refused. Nothing was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContextError {
-    /// Its code does not match its bytes.
+    /// Its MAC does not match its bytes.
     Damaged,
     /// It belongs to another key or bucket.
     OtherKey,
@@ -97,14 +101,15 @@ pub struct Context {
 #[derive(Clone)]
 pub struct ContextCodec {
     secret: [u8; 16],
-    cluster: [u8; 4],
+    cluster_tag: [u8; 4],
 }
 
 impl ContextCodec {
     /// `secret` is shared by the cluster's nodes. Anyone who has it can make contexts. `cluster` is the cluster's name.
     pub fn new(secret: &[u8; 16], cluster: &str) -> Self {
-        let name = SipHasher24::new_with_keys(0, 0).hash_of(&[cluster.as_bytes()]);
-        Self { secret: *secret, cluster: (name as u32).to_be_bytes() }
+        // The tag does not depend on the secret, so it also tells clusters with different secrets apart.
+        let name_hash = hash(SipHasher24::new_with_keys(0, 0), &[cluster.as_bytes()]);
+        Self { secret: *secret, cluster_tag: (name_hash as u32).to_be_bytes() }
     }
 
     /// Makes the context of a client that has seen `causality` of a key, whose latest version has the timestamp
@@ -126,18 +131,20 @@ impl ContextCodec {
         latest: Timestamp,
         baselines: Option<&[Baseline]>,
     ) -> Vec<u8> {
-        let mut out = Vec::with_capacity(HEAD + causality.encoded_len() + 8 + CODE);
-        out.push(if baselines.is_some() { CONTEXT_FORMAT } else { PLAIN });
-        out.extend_from_slice(&self.cluster);
-        out.extend_from_slice(&self.key(bucket, key));
+        let mut out = Vec::with_capacity(HEADER_BYTES + causality.encoded_len() + size_of::<Timestamp>() + MAC_BYTES);
+        out.push(if baselines.is_some() { CONTEXT_FORMAT } else { FORMAT_PLAIN });
+        out.extend_from_slice(&self.cluster_tag);
+        out.extend_from_slice(&self.key_tag(bucket, key));
         causality.encode_into(&mut out);
         out.extend_from_slice(&latest.0.to_be_bytes());
         if let Some(baselines) = baselines {
             put_varint(&mut out, baselines.len() as u64);
-            baselines.iter().for_each(|baseline| baseline.encode_into(causality, &mut out));
+            for baseline in baselines {
+                baseline.encode_into(causality, &mut out);
+            }
         }
-        let code = self.code(&out);
-        out.extend_from_slice(&code.to_be_bytes());
+        let mac = self.mac(&out);
+        out.extend_from_slice(&mac.to_be_bytes());
         out
     }
 
@@ -153,7 +160,7 @@ impl ContextCodec {
     /// As [`ContextCodec::open`], with the shares of a counter.
     ///
     /// # Errors
-    /// The same.
+    /// As [`ContextCodec::open`].
     pub fn open_whole(&self, bucket: &str, key: &[u8], context: &[u8]) -> Result<Context, ContextError> {
         let bytes = context.len();
         if bytes > CONTEXT_BYTES_MAX {
@@ -163,45 +170,33 @@ impl ContextCodec {
             Some(&found) if found > CONTEXT_FORMAT => {
                 return Err(ContextError::NewerFormat { found, known: CONTEXT_FORMAT });
             }
-            Some(PLAIN..=CONTEXT_FORMAT) if bytes >= HEAD + CODE => {}
+            Some(FORMAT_PLAIN..=CONTEXT_FORMAT) if bytes >= HEADER_BYTES + MAC_BYTES => {}
             _ => return Err(ContextError::Damaged),
         }
-        let (sealed, code) = context.split_at(bytes - CODE);
-        // Compared as one number, so that the time it takes does not tell how many bytes of a guess were right.
-        if self.code(sealed) != u128::from_be_bytes(code.try_into().expect("cut to CODE bytes")) {
-            // Another cluster has another secret, so its code never matches. The name tells its contexts from damaged
-            // ones of ours.
-            let ours = sealed[1..5] == self.cluster;
-            return Err(if ours { ContextError::Damaged } else { ContextError::OtherCluster });
-        }
-        if sealed[1..5] != self.cluster {
+
+        let (sealed, mac) = context.split_at(bytes - MAC_BYTES);
+        // Another cluster has another secret, so its MAC never matches. The tag tells its contexts from damaged ones.
+        if sealed[CLUSTER_TAG] != self.cluster_tag {
             return Err(ContextError::OtherCluster);
         }
-        if sealed[5..HEAD] != self.key(bucket, key) {
+        // Compared as one number, so that the time it takes does not tell how many bytes of a guess were right.
+        if self.mac(sealed) != u128::from_be_bytes(mac.try_into().expect("split off with this length")) {
+            return Err(ContextError::Damaged);
+        }
+        if sealed[KEY_TAG] != self.key_tag(bucket, key) {
             return Err(ContextError::OtherKey);
         }
-        let mut rest = Input::new(&sealed[HEAD..]);
-        let damaged = |_: DecodeError| ContextError::Damaged;
-        let causality = Causality::decode_from(&mut rest).map_err(damaged)?;
-        let latest = rest.u64().map_err(damaged)?;
-        let mut baselines = None;
-        if sealed[0] == CONTEXT_FORMAT {
-            let count = rest.count(1).map_err(damaged)?;
-            let each = (0..count).map(|_| Baseline::decode_from(&causality, &mut rest));
-            baselines = Some(each.collect::<Result<_, _>>().map_err(damaged)?);
-        }
-        rest.end().map_err(damaged)?;
-        Ok(Context { seen: causality, latest: Timestamp(latest), baselines })
+        decode_body(sealed[0], &sealed[HEADER_BYTES..]).map_err(|_| ContextError::Damaged)
     }
 
-    fn key(&self, bucket: &str, key: &[u8]) -> [u8; 8] {
+    fn key_tag(&self, bucket: &str, key: &[u8]) -> [u8; 8] {
         // The length keeps the bucket's name from running into the key.
         let length = (bucket.len() as u64).to_be_bytes();
-        (SipHasher24::new_with_key(&self.secret).hash_of(&[&length, bucket.as_bytes(), key]) as u64).to_be_bytes()
+        (hash(SipHasher24::new_with_key(&self.secret), &[&length, bucket.as_bytes(), key]) as u64).to_be_bytes()
     }
 
-    fn code(&self, sealed: &[u8]) -> u128 {
-        SipHasher24::new_with_key(&self.secret).hash_of(&[sealed])
+    fn mac(&self, sealed: &[u8]) -> u128 {
+        hash(SipHasher24::new_with_key(&self.secret), &[sealed])
     }
 }
 
@@ -211,17 +206,25 @@ impl fmt::Debug for ContextCodec {
     }
 }
 
-trait HashOf {
-    fn hash_of(self, parts: &[&[u8]]) -> u128;
+/// Decodes what is between the header and the MAC.
+fn decode_body(format: u8, body: &[u8]) -> Result<Context, DecodeError> {
+    let mut input = Input::new(body);
+    let seen = Causality::decode_from(&mut input)?;
+    let latest = Timestamp(input.u64()?);
+    let mut baselines = None;
+    if format == CONTEXT_FORMAT {
+        let count = input.count(1)?;
+        baselines = Some((0..count).map(|_| Baseline::decode_from(&seen, &mut input)).collect::<Result<_, _>>()?);
+    }
+    input.end()?;
+    Ok(Context { seen, latest, baselines })
 }
 
-impl HashOf for SipHasher24 {
-    fn hash_of(mut self, parts: &[&[u8]]) -> u128 {
-        for part in parts {
-            self.write(part);
-        }
-        self.finish128().as_u128()
+fn hash(mut hasher: SipHasher24, parts: &[&[u8]]) -> u128 {
+    for part in parts {
+        hasher.write(part);
     }
+    hasher.finish128().as_u128()
 }
 
 /// Contexts as text, for command lines and JSON: base64url without padding.

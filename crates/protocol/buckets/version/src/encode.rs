@@ -37,22 +37,27 @@ use crate::{
 /// The newest format of a sibling set. It is the first byte.
 pub const FORMAT: u8 = 3;
 /// This format has no baselines.
-const TYPED: u8 = 2;
+const FORMAT_TYPED: u8 = 2;
 /// This format has only values and tombstones.
-const PLAIN: u8 = 1;
+const FORMAT_PLAIN: u8 = 1;
 
+// The kinds of payloads.
 const TOMBSTONE: u8 = 0;
 const VALUE: u8 = 1;
 const ENTRY: u8 = 2;
 const SHARE: u8 = 3;
 const REMOVAL: u8 = 4;
 const BASELINE: u8 = 5;
+
 /// The fewest bytes of an actor with its counter, of a sibling, and of a dot. They limit what a count may claim.
 const ENTRY_BYTES_MIN: usize = 19;
 const SIBLING_BYTES_MIN: usize = 11;
 const DOT_BYTES_MIN: usize = 2;
+/// The usual size of a sibling without its value, and of an actor with its counter. They only size buffers.
+const SIBLING_BYTES_ESTIMATE: usize = 48;
+const ACTOR_BYTES_ESTIMATE: usize = 32;
 
-/// Why bytes are no encoded state. Nothing was changed.
+/// Why bytes can't be decoded as a state. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DecodeError {
     /// They end too early.
@@ -107,16 +112,18 @@ impl SiblingSet {
     /// assert_eq!(SiblingSet::decode(Bytes::new()), Err(DecodeError::Truncated));
     /// ```
     pub fn encode(&self) -> Bytes {
-        let values: usize = self.siblings.iter().map(|sibling| 48 + sibling.payload.len()).sum();
-        let mut out = Vec::with_capacity(8 + self.causality.encoded_len() + values);
+        let sibling_bytes: usize =
+            self.siblings.iter().map(|sibling| SIBLING_BYTES_ESTIMATE + sibling.payload.len()).sum();
+        let mut out = Vec::with_capacity(8 + self.causality.encoded_len() + sibling_bytes);
         self.encode_into(&mut out);
         Bytes::from(out)
     }
 
     /// Appends the canonical encoding.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
+        // A set has the oldest format that can hold it. Each payload that needs a newer one raises this byte.
         let format_at = out.len();
-        out.push(PLAIN);
+        out.push(FORMAT_PLAIN);
         self.causality.encode_into(out);
         put_varint(out, self.siblings.len() as u64);
         for Sibling { dot, timestamp, payload } in &self.siblings {
@@ -129,17 +136,17 @@ impl SiblingSet {
                     put_bytes(out, value);
                 }
                 Payload::Entry(Entry(packed)) => {
-                    out[format_at] = out[format_at].max(TYPED);
+                    out[format_at] = out[format_at].max(FORMAT_TYPED);
                     out.push(ENTRY);
                     put_bytes(out, packed);
                 }
                 Payload::Share(total) => {
-                    out[format_at] = out[format_at].max(TYPED);
+                    out[format_at] = out[format_at].max(FORMAT_TYPED);
                     out.push(SHARE);
                     out.extend_from_slice(&total.to_be_bytes());
                 }
                 Payload::Removal(removal) => {
-                    out[format_at] = out[format_at].max(TYPED);
+                    out[format_at] = out[format_at].max(FORMAT_TYPED);
                     out.push(REMOVAL);
                     removal.encode_into(out);
                 }
@@ -159,31 +166,35 @@ impl SiblingSet {
     pub fn decode(encoded: Bytes) -> Result<Self, DecodeError> {
         let mut input = Input::new(&encoded);
         match input.u8()? {
-            PLAIN..=FORMAT => {}
+            FORMAT_PLAIN..=FORMAT => {}
             0 => return Err(DecodeError::NotCanonical("format 0")),
             found => return Err(DecodeError::NewerFormat { found }),
         }
+
         // Filled in place, because a set is some hundred bytes to move.
         let mut set = SiblingSet::new();
         set.causality.fill_from(&mut input)?;
         let count = input.count(SIBLING_BYTES_MIN)?;
         if count > 1 {
+            // The room for one more saves a reallocation when the caller adds a sibling.
             set.siblings.reserve_exact(count + 1);
         }
         for _ in 0..count {
-            let sibling = set.get_sibling(&mut input, &encoded)?;
+            let sibling = set.read_sibling(&mut input, &encoded)?;
             if set.siblings.last().is_some_and(|last| last.dot >= sibling.dot) {
                 return Err(DecodeError::NotCanonical("siblings out of order"));
             }
             set.siblings.push(sibling);
         }
         input.end()?;
+
         if count == 0 && !set.causality.is_empty() {
             // No write leaves such a state. If it were accepted, a key with acknowledged writes would seem never
             // written.
             return Err(DecodeError::NotCanonical("a written key without a version"));
         }
-        if encoded[0] > PLAIN && set.siblings.iter().all(|sibling| sibling.payload.format() < encoded[0]) {
+        // Otherwise one set would have several encodings, and several digests.
+        if encoded[0] > FORMAT_PLAIN && set.siblings.iter().all(|sibling| sibling.payload.format() < encoded[0]) {
             return Err(DecodeError::NotCanonical("a newer format than it needs"));
         }
         Ok(set)
@@ -195,9 +206,10 @@ impl SiblingSet {
         xxh3_64(encoded).max(1)
     }
 
+    /// Reads the next sibling from `input`, which is a part of `encoded`. The first byte of that is the format.
     #[inline]
-    fn get_sibling(&self, input: &mut Input<'_>, encoded: &Bytes) -> Result<Sibling, DecodeError> {
-        let dot = self.causality.get_dot(input)?;
+    fn read_sibling(&self, input: &mut Input<'_>, encoded: &Bytes) -> Result<Sibling, DecodeError> {
+        let dot = self.causality.read_dot(input)?;
         if !self.causality.covers(&dot) {
             return Err(DecodeError::NotCanonical("a sibling that its causality does not cover"));
         }
@@ -205,13 +217,14 @@ impl SiblingSet {
         let payload = match input.u8()? {
             TOMBSTONE => Payload::Tombstone,
             VALUE => Payload::Value(encoded.slice_ref(input.bytes()?)),
-            ENTRY if encoded[0] >= TYPED => {
+            ENTRY if encoded[0] >= FORMAT_TYPED => {
                 let packed = input.bytes()?;
+                // Checks the length of the name, on which `Entry` relies later.
                 Input::new(packed).bytes()?;
                 Payload::Entry(Entry(encoded.slice_ref(packed)))
             }
-            SHARE if encoded[0] >= TYPED => Payload::Share(input.u64()?.cast_signed()),
-            REMOVAL if encoded[0] >= TYPED => Payload::Removal(Removal::decode_from(input, encoded)?),
+            SHARE if encoded[0] >= FORMAT_TYPED => Payload::Share(input.u64()?.cast_signed()),
+            REMOVAL if encoded[0] >= FORMAT_TYPED => Payload::Removal(Removal::decode_from(input, encoded)?),
             BASELINE if encoded[0] == FORMAT => {
                 Payload::Baseline(Box::new(Baseline::decode_from(&self.causality, input)?))
             }
@@ -226,7 +239,9 @@ impl Removal {
     fn encode_into(&self, out: &mut Vec<u8>) {
         self.seen.encode_into(out);
         put_varint(out, self.names.len() as u64);
-        self.names.iter().for_each(|name| put_bytes(out, name));
+        for name in &self.names {
+            put_bytes(out, name);
+        }
     }
 
     #[cold]
@@ -251,7 +266,7 @@ impl Baseline {
     }
 
     pub(crate) fn decode_from(causality: &Causality, input: &mut Input<'_>) -> Result<Self, DecodeError> {
-        Ok(Self { share: causality.get_dot(input)?, total: input.u64()?.cast_signed() })
+        Ok(Self { share: causality.read_dot(input)?, total: input.u64()?.cast_signed() })
     }
 }
 
@@ -259,8 +274,8 @@ impl Payload {
     /// The oldest format that has it.
     fn format(&self) -> u8 {
         match self {
-            Payload::Value(_) | Payload::Tombstone => PLAIN,
-            Payload::Entry(_) | Payload::Share(_) | Payload::Removal(_) => TYPED,
+            Payload::Value(_) | Payload::Tombstone => FORMAT_PLAIN,
+            Payload::Entry(_) | Payload::Share(_) | Payload::Removal(_) => FORMAT_TYPED,
             Payload::Baseline(_) => FORMAT,
         }
     }
@@ -280,8 +295,9 @@ impl Payload {
 }
 
 impl Causality {
+    /// About how long the encoding is.
     pub(crate) fn encoded_len(&self) -> usize {
-        4 + (self.vector.len() + self.cloud.len()) * 32
+        4 + (self.vector.len() + self.detached.len()) * ACTOR_BYTES_ESTIMATE
     }
 
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
@@ -290,8 +306,8 @@ impl Causality {
             put_actor(out, actor);
             put_varint(out, *counter);
         }
-        put_varint(out, self.cloud.len() as u64);
-        for dot in &self.cloud {
+        put_varint(out, self.detached.len() as u64);
+        for dot in &self.detached {
             self.put_dot(out, dot);
         }
     }
@@ -312,16 +328,19 @@ impl Causality {
         if !self.is_normal() {
             return Err(DecodeError::NotCanonical("a version vector out of order"));
         }
-        let detached = input.count(DOT_BYTES_MIN)?;
-        if detached == 0 {
+
+        let detached_count = input.count(DOT_BYTES_MIN)?;
+        if detached_count == 0 {
             return Ok(());
         }
-        let mut cloud = smallvec::SmallVec::new();
-        for _ in 0..detached {
-            cloud.push(self.get_dot(input)?);
+        for _ in 0..detached_count {
+            let dot = self.read_dot(input)?;
+            self.detached.push(dot);
         }
-        self.cloud = cloud;
-        if self.is_normal() { Ok(()) } else { Err(DecodeError::NotCanonical("detached dots out of order")) }
+        if !self.is_normal() {
+            return Err(DecodeError::NotCanonical("detached dots out of order"));
+        }
+        Ok(())
     }
 
     /// Writes the actor's index in the vector plus one, or `0` and the actor. Then writes the counter.
@@ -337,7 +356,7 @@ impl Causality {
     }
 
     #[inline]
-    fn get_dot(&self, input: &mut Input<'_>) -> Result<Dot, DecodeError> {
+    fn read_dot(&self, input: &mut Input<'_>) -> Result<Dot, DecodeError> {
         let actor = match input.varint()? {
             0 => {
                 let actor = read_actor(input)?;
@@ -348,8 +367,8 @@ impl Causality {
             }
             index => {
                 let index = usize::try_from(index - 1).unwrap_or(usize::MAX);
-                let entry = self.vector.get(index).ok_or(DecodeError::NotCanonical("a dot of no actor"))?;
-                entry.0
+                let (actor, _) = self.vector.get(index).ok_or(DecodeError::NotCanonical("a dot of no actor"))?;
+                *actor
             }
         };
         Ok(Dot { actor, counter: read_counter(input)? })

@@ -18,13 +18,14 @@
 //! use bytes::Bytes;
 //! use dynamo_version::{Causality, Minter, Mode, Payload, SiblingSet, mint};
 //!
-//! let node = |node| Minter { node, incarnation: 1, epoch_floor: 1 };
-//! let put = |at: &mut SiblingSet, by: Minter, context: &Causality, value: &'static str| {
-//!     let (dot, _epoch) = mint(at, context, &by, None, || 1);
-//!     let stamp = at.stamp(1_700_000_000_000, at.max_timestamp());
-//!     at.write(context, dot, stamp, Payload::Value(Bytes::from(value)), Mode::Siblings);
+//! let node = |node| Minter { node, incarnation: 1, epoch_watermark: 1 };
+//! let put = |set: &mut SiblingSet, minter: Minter, context: &Causality, value: &'static str| {
+//!     let (dot, _epoch) = mint(set, context, &minter, None, || 1);
+//!     let timestamp = set.stamp(1_700_000_000_000, set.max_timestamp());
+//!     set.write(context, dot, timestamp, Payload::Value(Bytes::from(value)), Mode::Siblings);
 //! };
-//! let (mut one, mut other) = (SiblingSet::new(), SiblingSet::new());
+//! let mut one = SiblingSet::new();
+//! let mut other = SiblingSet::new();
 //! put(&mut one, node(1), &Causality::new(), "milk");
 //! put(&mut other, node(2), &Causality::new(), "bread");
 //!

@@ -35,8 +35,9 @@ pub struct Minter {
 /// use bytes::Bytes;
 /// use dynamo_version::{Causality, Minter, Mode, Payload, SiblingSet, Timestamp, mint};
 ///
-/// let me = Minter { node: 7, incarnation: 1, epoch_floor: 40 };
-/// let (mut set, nothing) = (SiblingSet::new(), Causality::new());
+/// let me = Minter { node: 7, incarnation: 1, epoch_watermark: 40 };
+/// let mut set = SiblingSet::new();
+/// let nothing = Causality::new();
 /// let (dot, epoch) = mint(&set, &nothing, &me, None, || 41);
 /// assert_eq!((dot.counter, epoch), (1, 41));
 /// set.write(&nothing, dot, Timestamp(1), Payload::Value(Bytes::from("v")), Mode::Siblings);
@@ -44,7 +45,7 @@ pub struct Minter {
 /// let (dot, epoch) = mint(&set, &nothing, &me, Some(41), || unreachable!());
 /// assert_eq!((dot.counter, epoch), (2, 41));
 /// // After a crash the watermark has risen above that memory.
-/// let (dot, epoch) = mint(&set, &nothing, &Minter { epoch_floor: 60, ..me }, Some(41), || 60);
+/// let (dot, epoch) = mint(&set, &nothing, &Minter { epoch_watermark: 60, ..me }, Some(41), || 60);
 /// assert_eq!((dot.counter, epoch), (1, 60));
 /// ```
 pub fn mint(
@@ -54,9 +55,11 @@ pub fn mint(
     own_epoch: Option<u64>,
     fresh: impl FnOnce() -> u64,
 ) -> (Dot, u64) {
-    let actor = |key_epoch| Actor { node: me.node, incarnation: me.incarnation, key_epoch };
-    if let Some(epoch) = own_epoch.filter(|epoch| *epoch >= me.epoch_watermark) {
-        let actor = actor(epoch);
+    let actor_in = |key_epoch| Actor { node: me.node, incarnation: me.incarnation, key_epoch };
+    if let Some(epoch) = own_epoch
+        && epoch >= me.epoch_watermark
+    {
+        let actor = actor_in(epoch);
         let counter = set.causality().counter(&actor);
         // If the context or a detached dot knows more of this actor than the record does, the memory has a gap.
         let unbroken = set.causality().highest(&actor) == counter && context.highest(&actor) <= counter;
@@ -64,8 +67,9 @@ pub fn mint(
             return (Dot { actor, counter: counter + 1 }, epoch);
         }
     }
+
     let epoch = fresh();
-    let actor = actor(epoch);
+    let actor = actor_in(epoch);
     // No node knows a new epoch, unless this disk was rolled back unnoticed. Then at least no counter known here is
     // reused.
     let known = set.causality().highest(&actor).max(context.highest(&actor));

@@ -2,6 +2,8 @@
 //!
 //! [`SiblingSet::merge`] joins the states of two replicas. [`SiblingSet::write`] applies a client's put or delete.
 
+use std::cmp::Ordering;
+
 use bytes::Bytes;
 use smallvec::SmallVec;
 
@@ -28,7 +30,7 @@ pub enum Mode {
 pub enum Payload {
     /// A value of any bytes. It may be empty.
     Value(Bytes),
-    /// A delete. It is kept so that replicas that have not heard of it can be told.
+    /// A delete. It is kept so that it can reach the replicas that have missed it.
     Tombstone,
     /// A member of a set, an entry of a map, or the base of a counter.
     Entry(Entry),
@@ -162,9 +164,12 @@ impl SiblingSet {
             self.resolve(mode);
             return !self.is_empty();
         }
+
+        // A sibling stays if both sides have it, or if the other side has not seen it.
         let before = self.siblings.len();
-        let mut theirs = &other.siblings[..];
-        self.siblings.retain(|sibling| skips_past(&mut theirs, &sibling.dot) || !other.causality.covers(&sibling.dot));
+        let mut unvisited = &other.siblings[..];
+        self.siblings
+            .retain(|sibling| advance_to(&mut unvisited, &sibling.dot) || !other.causality.covers(&sibling.dot));
         let dropped = self.siblings.len() != before;
         for sibling in &other.siblings {
             // What is covered is here already, or was superseded.
@@ -172,6 +177,7 @@ impl SiblingSet {
                 self.insert(sibling.clone());
             }
         }
+
         let grew = self.causality.join(&other.causality);
         let resolved = self.resolve(mode);
         dropped || grew || resolved
@@ -192,14 +198,14 @@ impl SiblingSet {
         // A pruned actor would go on as a new one, and each would leave a baseline.
         let baselines = self.newest_baselines();
         let siblings = &self.siblings;
-        let is_left =
+        let is_in_use =
             |actor: &Actor| baselines.contains_key(actor) || siblings.iter().any(|sibling| sibling.dot.actor == *actor);
-        self.causality.retain(|actor| !retired(actor) || is_left(actor)) || drops_removals
+        let drops_actors = self.causality.retain(|actor| !retired(actor) || is_in_use(actor));
+        drops_actors || drops_removals
     }
 
     /// How this state relates to another.
     pub fn relation(&self, other: &SiblingSet) -> Relation {
-        use std::cmp::Ordering;
         match self.causality.partial_cmp(&other.causality) {
             Some(Ordering::Equal) if self.siblings == other.siblings => Relation::Equal,
             Some(Ordering::Greater) => Relation::Newer,
@@ -208,9 +214,10 @@ impl SiblingSet {
         }
     }
 
+    /// Adds a sibling, unless the set has its dot already.
     pub(crate) fn insert(&mut self, sibling: Sibling) {
-        if let Err(at) = self.siblings.binary_search_by(|known| known.dot.cmp(&sibling.dot)) {
-            self.siblings.insert(at, sibling);
+        if let Err(index) = self.siblings.binary_search_by(|known| known.dot.cmp(&sibling.dot)) {
+            self.siblings.insert(index, sibling);
         }
     }
 
@@ -225,17 +232,18 @@ impl SiblingSet {
         if mode == Mode::Siblings || self.siblings.len() < 2 {
             return removed;
         }
+
         let winner = self.siblings.iter().enumerate().max_by_key(|(_, sibling)| (sibling.timestamp, sibling.dot));
-        let winner = winner.map(|(at, _)| at).expect("at least two");
+        let (winner, _) = winner.expect("there are at least two siblings");
         self.siblings.swap(0, winner);
         self.siblings.truncate(1);
         true
     }
 }
 
-/// Skips the sorted siblings up to and with this dot. Returns whether they had it.
+/// Moves the start of the sorted `siblings` past this dot. Returns whether they had it.
 #[inline]
-fn skips_past(siblings: &mut &[Sibling], dot: &Dot) -> bool {
+fn advance_to(siblings: &mut &[Sibling], dot: &Dot) -> bool {
     while let [first, rest @ ..] = *siblings {
         if first.dot == *dot {
             *siblings = rest;

@@ -15,7 +15,7 @@ use crate::{Baseline, Causality, Dot, Payload, Sibling, SiblingSet, Timestamp, e
 pub struct Entry(pub(crate) Bytes);
 
 impl Entry {
-    /// Copies both.
+    /// An entry with copies of the name and the value.
     pub fn new(name: &[u8], value: &[u8]) -> Self {
         let mut packed = Vec::with_capacity(1 + name.len() + value.len());
         put_bytes(&mut packed, name);
@@ -23,6 +23,12 @@ impl Entry {
         Self(packed.into())
     }
 
+    #[inline]
+    fn name(&self) -> &[u8] {
+        self.parts().0
+    }
+
+    /// The name and the value.
     #[inline]
     fn parts(&self) -> (&[u8], &[u8]) {
         let mut input = Input::new(&self.0);
@@ -40,23 +46,24 @@ pub struct Removal {
 }
 
 impl Removal {
-    fn has(&self, name: &[u8]) -> bool {
+    fn has_name(&self, name: &[u8]) -> bool {
         self.names.is_empty() || self.names.binary_search_by(|known| known[..].cmp(name)).is_ok()
     }
 
-    fn takes(&self, sibling: &Sibling) -> bool {
+    /// Whether the sibling is named, and the client has read it.
+    fn removes(&self, sibling: &Sibling) -> bool {
         let is_named = match &sibling.payload {
-            Payload::Entry(entry) => self.has(entry.parts().0),
+            Payload::Entry(entry) => self.has_name(entry.name()),
             Payload::Share(_) | Payload::Value(_) => self.names.is_empty(),
             Payload::Removal(_) | Payload::Tombstone | Payload::Baseline(_) => false,
         };
         is_named && self.seen.covers(&sibling.dot)
     }
 
-    /// Whether this one takes all that the other one could.
+    /// Whether this one removes all that the other one could.
     fn includes(&self, other: &Self) -> bool {
-        let has_names = !other.names.is_empty() && other.names.iter().all(|name| self.has(name));
-        (self.names.is_empty() || has_names) && self.seen.covers_all(&other.seen)
+        let has_all_names = !other.names.is_empty() && other.names.iter().all(|name| self.has_name(name));
+        (self.names.is_empty() || has_all_names) && self.seen.covers_all(&other.seen)
     }
 }
 
@@ -150,17 +157,19 @@ impl std::error::Error for UpdateError {}
 impl SiblingSet {
     /// The names with their newest values, sorted.
     pub fn entries(&self) -> Vec<(&[u8], &[u8])> {
-        let mut all = Vec::from_iter(self.siblings.iter().filter_map(|sibling| match &sibling.payload {
+        let mut versions = Vec::from_iter(self.siblings.iter().filter_map(|sibling| match &sibling.payload {
             Payload::Entry(entry) => Some((entry.parts(), sibling)),
             _ => None,
         }));
-        all.sort_unstable_by_key(|((name, _), sibling)| (*name, Reverse((sibling.timestamp, &sibling.dot))));
-        all.dedup_by_key(|((name, _), _)| *name);
-        all.into_iter().map(|(parts, _)| parts).collect()
+        // The newest version of each name comes first, and is the one that `dedup` keeps.
+        versions.sort_unstable_by_key(|((name, _), sibling)| (*name, Reverse((sibling.timestamp, &sibling.dot))));
+        versions.dedup_by_key(|((name, _), _)| *name);
+        versions.into_iter().map(|(name_and_value, _)| name_and_value).collect()
     }
 
     /// The newest base plus all shares above their baselines. Concurrent adds can take it beyond 64 bits.
     pub fn counter(&self) -> i128 {
+        // A counter has at most one entry, whose value is the base in decimal digits.
         let base = self.entries().first().and_then(|(_, digits)| str::from_utf8(digits).ok()?.parse().ok());
         self.sum_of_shares().saturating_add(base.unwrap_or(0))
     }
@@ -184,41 +193,52 @@ impl SiblingSet {
         limit: Size,
         mut mint: impl FnMut(&Self) -> Dot,
     ) -> Result<(Self, Dot), UpdateError> {
-        // The exact size needs a sort, which most updates are spared.
-        let mut at_most = Size::of(self.siblings.iter().map(|sibling| sibling.payload.len()));
-        at_most.entries += update.puts.len();
-        at_most.bytes += update.bytes();
-        let before = at_most.exceeds(limit).then(|| self.size());
+        // The exact size needs a sort. Most updates are far enough below the limit to do without it.
+        let mut upper_bound = Size::of(self.siblings.iter().map(|sibling| sibling.payload.len()));
+        upper_bound.entries += update.puts.len();
+        upper_bound.bytes += update.bytes();
+        let size_before = if upper_bound.exceeds(limit) { Some(self.size()) } else { None };
 
+        // A put replaces the entries of its name, and every update replaces the tombstone of an earlier one.
         self.siblings.retain(|sibling| match &sibling.payload {
-            Payload::Entry(entry) => !update.puts.contains_key(entry.parts().0),
+            Payload::Entry(entry) => !update.puts.contains_key(entry.name()),
             payload => !matches!(payload, Payload::Tombstone),
         });
         if let Some(pending) = self.remove(update, limit)? {
             self.add(mint(&self), timestamp, Payload::Removal(Box::new(pending)));
         }
         if update.clears {
-            for baseline in self.make_way_for(&update.baselines) {
+            for baseline in self.drop_baselines_older_than(&update.baselines) {
                 self.add(mint(&self), timestamp, Payload::Baseline(Box::new(baseline)));
             }
         }
-        let mut last = None;
+
+        let mut last_dot = None;
         for (name, value) in &update.puts {
-            last = Some(self.add(mint(&self), timestamp, Payload::Entry(Entry::new(name, value))));
+            last_dot = Some(self.add(mint(&self), timestamp, Payload::Entry(Entry::new(name, value))));
         }
         if let Some(amount) = update.increment {
-            last = Some(self.increment(mint(&self), timestamp, amount)?);
+            last_dot = Some(self.increment(mint(&self), timestamp, amount)?);
         }
         // The newest update of a key always leaves a sibling, whatever a merge drops.
-        let last = last.unwrap_or_else(|| self.add(mint(&self), timestamp, Payload::Tombstone));
+        let last_dot = last_dot.unwrap_or_else(|| self.add(mint(&self), timestamp, Payload::Tombstone));
 
-        match before.map(|before| (before, self.size())) {
-            Some((old, new)) if new.entries > limit.entries.max(old.entries) => {
-                Err(UpdateError::TooManyEntries(limit.entries))
-            }
-            Some((old, new)) if new.bytes > limit.bytes.max(old.bytes) => Err(UpdateError::TooManyBytes(limit.bytes)),
-            _ => Ok((self, last)),
+        if let Some(size_before) = size_before {
+            self.check_growth(size_before, limit)?;
         }
+        Ok((self, last_dot))
+    }
+
+    /// Refuses a size beyond the limit only if it has grown. Merges can take a key beyond its limit.
+    fn check_growth(&self, before: Size, limit: Size) -> Result<(), UpdateError> {
+        let size = self.size();
+        if size.entries > limit.entries.max(before.entries) {
+            return Err(UpdateError::TooManyEntries(limit.entries));
+        }
+        if size.bytes > limit.bytes.max(before.bytes) {
+            return Err(UpdateError::TooManyBytes(limit.bytes));
+        }
+        Ok(())
     }
 
     /// Drops what the update removes or replaces. Returns its removal if that has to wait for other writes.
@@ -229,39 +249,53 @@ impl SiblingSet {
             seen.join(&Causality::up_to(baseline.share));
         }
         let is_pending = !self.causality.covers_all(&seen);
+
+        // A removal without names removes everything.
         let mut names = Vec::new();
         if !update.clears {
-            names.extend(update.removes.iter().chain(update.puts.keys().filter(|_| is_pending)).cloned());
+            names.extend(update.removes.iter().cloned());
+            if is_pending {
+                // A put also replaces the entries of its name that the client has read and this record lacks.
+                names.extend(update.puts.keys().cloned());
+            }
             if names.is_empty() {
                 return Ok(None);
             }
             names.sort_unstable();
             names.dedup();
         }
+
         let removal = Removal { names, seen };
         self.siblings.retain(|sibling| match &sibling.payload {
             Payload::Removal(older) => !removal.includes(older),
-            _ => !removal.takes(sibling),
+            _ => !removal.removes(sibling),
         });
-        let waiting = || Size::of(self.removals().map(|older| older.names.iter().map(Bytes::len).sum()));
-        if is_pending && waiting().exceeds(limit) {
+        if !is_pending {
+            return Ok(None);
+        }
+
+        let older_removals = Size::of(self.removals().map(|older| older.names.iter().map(Bytes::len).sum()));
+        if older_removals.exceeds(limit) {
             return Err(UpdateError::TooManyRemovals);
         }
-        Ok(is_pending.then_some(removal))
+        Ok(Some(removal))
     }
 
     /// Replaces only the share of the very same actor. This record may be behind on that of any other one.
     fn increment(&mut self, dot: Dot, timestamp: Timestamp, amount: i64) -> Result<Dot, UpdateError> {
         let old = self.counter();
         let new = old.saturating_add(amount.into());
+        // A counter that merges have taken beyond 64 bits may still move towards zero.
         if i64::try_from(new).is_err() && new.unsigned_abs() > old.unsigned_abs() {
             return Err(UpdateError::Overflow);
         }
-        let own = self.siblings.iter().position(|sibling| sibling.dot.actor == dot.actor && share(sibling).is_some());
+
         // After a deletion the share goes on from its baseline, so that a deletion which arrives later fits it too.
         let deleted = self.newest_baselines().get(&dot.actor).map_or(0, |baseline| baseline.total);
-        let before = own.and_then(|at| share(&self.siblings.remove(at))).unwrap_or(deleted);
-        let counted = before.wrapping_sub(deleted).checked_add(amount).ok_or(UpdateError::Overflow)?;
+        let is_own_share = |sibling: &Sibling| sibling.dot.actor == dot.actor && share(sibling).is_some();
+        let own_share = self.siblings.iter().position(is_own_share).map(|index| self.siblings.remove(index));
+        let old_total = own_share.as_ref().and_then(share).unwrap_or(deleted);
+        let counted = old_total.wrapping_sub(deleted).checked_add(amount).ok_or(UpdateError::Overflow)?;
         Ok(self.add(dot, timestamp, Payload::Share(deleted.wrapping_add(counted))))
     }
 
@@ -283,14 +317,14 @@ impl SiblingSet {
         })
     }
 
-    /// Drops what pending removals take, and the removals that wait for nothing more. Returns whether it dropped any.
+    /// Applies the pending removals, and drops those that wait for nothing more. Returns whether it dropped a sibling.
     #[cold]
     pub(crate) fn apply_removals(&mut self) -> bool {
         let removals = Vec::from_iter(self.removals().cloned());
         let before = self.siblings.len();
         self.siblings.retain(|sibling| match &sibling.payload {
             Payload::Removal(removal) => !self.causality.covers_all(&removal.seen),
-            _ => !removals.iter().any(|removal| removal.takes(sibling)),
+            _ => !removals.iter().any(|removal| removal.removes(sibling)),
         });
         self.siblings.len() != before
     }

@@ -52,7 +52,8 @@ proptest! {
 
     #[test]
     fn join_is_the_union_and_says_whether_it_grew(one in dots(), other in dots()) {
-        let (left, right): (Causality, Causality) = (one.iter().copied().collect(), other.iter().copied().collect());
+        let left: Causality = one.iter().copied().collect();
+        let right: Causality = other.iter().copied().collect();
         let mut joined = left.clone();
         let grew = joined.join(&right);
         prop_assert_eq!(grew, joined != left);

@@ -96,7 +96,7 @@ fn cut_and_prolonged_encodings_are_refused() {
 }
 
 #[test]
-fn a_newer_format_is_told_as_such() {
+fn a_newer_format_is_reported_as_such() {
     let mut bytes = sample().encode().to_vec();
     bytes[0] = FORMAT + 1;
     assert_eq!(SiblingSet::decode(Bytes::from(bytes)), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));

@@ -88,10 +88,10 @@ fn a_small_record_costs_little_more_than_its_value() {
     assert_eq!(set.encode().len(), 100 + 36);
 }
 
-/// Why the fixture is refused after one piece of its hexadecimal digits was replaced.
-fn refusal_of(piece: &str, by: &str) -> &'static str {
-    assert_eq!(STATE.matches(piece).count(), 1, "the piece to replace stands once in the fixture");
-    match SiblingSet::decode(bytes_of(&STATE.replace(piece, by))) {
+/// Why the fixture is refused after one part of its hexadecimal digits was replaced.
+fn refusal_of(part: &str, by: &str) -> &'static str {
+    assert_eq!(STATE.matches(part).count(), 1, "the part to replace stands once in the fixture");
+    match SiblingSet::decode(bytes_of(&STATE.replace(part, by))) {
         Err(DecodeError::NotCanonical(why)) => why,
         other => panic!("refused for its form, not {other:?}"),
     }

@@ -57,7 +57,7 @@ fn a_concurrent_delete_that_is_later_wins_over_a_value() {
 }
 
 #[test]
-fn without_rising_stamps_replicas_would_end_apart() {
+fn without_rising_timestamps_replicas_would_end_apart() {
     // The third version supersedes the second with an earlier timestamp, which `stamp` forbids. Merged in one order,
     // the first version beats the third. In the other order it had already lost against the second.
     let first = written(&SiblingSet::new(), 1, Timestamp(50));

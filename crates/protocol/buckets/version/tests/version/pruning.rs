@@ -36,7 +36,7 @@ fn an_actor_goes_with_its_detached_dots_unless_a_version_of_it_is_left() {
 }
 
 #[test]
-fn another_life_of_the_same_node_is_another_actor() {
+fn another_incarnation_of_the_same_node_is_another_actor() {
     let mut set = SiblingSet::new();
     write(&mut set, &Causality::new(), dot(1, 1), "old");
     let second = Dot { actor: Actor { incarnation: 2, ..dot(1, 1).actor }, counter: 1 };

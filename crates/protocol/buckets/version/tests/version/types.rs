@@ -119,7 +119,7 @@ fn the_faults_of_riak_do_not_occur() {
     for (case, steps, names) in cases {
         let world = World::after(steps).then(Round(0));
         assert_eq!(
-            String::from_iter(world.replicas[0].set.entries().iter().map(|its| char::from(its.0[0]))),
+            String::from_iter(world.replicas[0].set.entries().iter().map(|(name, _)| char::from(name[0]))),
             names,
             "{case}"
         );

@@ -38,7 +38,7 @@ pub struct Replica {
     pub set: SiblingSet,
     own_epoch: Option<u64>,
     /// A bit for each update that has reached it.
-    heard: u128,
+    seen_updates: u128,
 }
 
 #[derive(Clone)]
@@ -74,7 +74,7 @@ impl World {
         let mut bytes = Vec::new();
         for replica in self.replicas.iter().chain((self.updates() < updates).then_some(&self.context)) {
             replica.set.encode_into(&mut bytes);
-            bytes.extend([replica.heard as u8, replica.own_epoch.unwrap_or(0) as u8, self.made.len() as u8]);
+            bytes.extend([replica.seen_updates as u8, replica.own_epoch.unwrap_or(0) as u8, self.made.len() as u8]);
         }
         SiblingSet::digest(&bytes)
     }
@@ -110,7 +110,7 @@ impl World {
             }
             Change::Increment(amount) => update.increment = Some(amount),
         }
-        let Replica { set, mut own_epoch, heard } = self.replicas[at].clone();
+        let Replica { set, mut own_epoch, seen_updates } = self.replicas[at].clone();
         // The clocks differ by more than a few updates take.
         let timestamp = set.stamp((number + 5 * at) as u64, context.set.max_timestamp());
         let next_dot = |set: &SiblingSet| {
@@ -121,18 +121,18 @@ impl World {
         };
         let (set, dot) = set.updated(&update, timestamp, NO_LIMIT, next_dot).unwrap();
         let increment = update.increment.unwrap_or(0);
-        let read = self.made.iter().enumerate().filter(|(number, _)| context.heard >> number & 1 == 1);
+        let read = self.made.iter().enumerate().filter(|(number, _)| context.seen_updates >> number & 1 == 1);
         let deletes = read.filter(|(_, earlier)| earlier.change == Change::Clear);
         let inherited = deletes.fold(0, |all, (_, delete)| all | delete.read | delete.inherited);
         self.made.push(Made {
             change,
-            read: context.heard,
+            read: context.seen_updates,
             inherited,
-            arrived: heard,
+            arrived: seen_updates,
             rank: (timestamp, dot),
             increment,
         });
-        self.replicas[at] = Replica { set, own_epoch, heard: heard | 1 << number };
+        self.replicas[at] = Replica { set, own_epoch, seen_updates: seen_updates | 1 << number };
         self.check(at);
     }
 
@@ -140,14 +140,16 @@ impl World {
         let mut other = self.replicas[from].clone();
         let before = self.replicas[to].set.clone();
         let changed = self.replicas[to].set.merge(&other.set, Mode::Siblings);
-        self.replicas[to].heard |= other.heard;
+        self.replicas[to].seen_updates |= other.seen_updates;
         other.set.merge(&before, Mode::Siblings);
         assert_eq!((&other.set, changed), (&self.replicas[to].set, other.set != before));
         self.check(to);
     }
 
     fn round(&mut self, replicas: usize) {
-        [(0, 1), (1, 2), (2, 0), (0, 1)].into_iter().for_each(|(from, to)| self.merge(from, to));
+        for (from, to) in [(0, 1), (1, 2), (2, 0), (0, 1)] {
+            self.merge(from, to);
+        }
         assert!(self.replicas.iter().all(|replica| replica.set == self.replicas[0].set));
         self.copy = Replica::default();
         for at in 0..replicas {
@@ -163,8 +165,8 @@ impl World {
     }
 
     /// The updates from which nothing has taken this name, or else their increment.
-    fn standing(&self, heard: u128, name: Option<char>) -> impl Iterator<Item = (usize, &Made)> {
-        let known = move || self.made.iter().enumerate().filter(move |(number, _)| heard >> number & 1 == 1);
+    fn standing(&self, seen_updates: u128, name: Option<char>) -> impl Iterator<Item = (usize, &Made)> {
+        let known = move || self.made.iter().enumerate().filter(move |(number, _)| seen_updates >> number & 1 == 1);
         let has = move |names: &str| name.is_some_and(|name| names.contains(name));
         let taken_by = move |later: &Made| match later.change {
             Change::Put(names) | Change::PutWithContext(names) if has(names) => later.read | later.arrived,
@@ -181,12 +183,12 @@ impl World {
     }
 
     fn check(&self, at: usize) {
-        let Replica { set, heard, .. } = &self.replicas[at];
-        let newest = |name| Some((name, self.standing(*heard, Some(name)).max_by_key(|(_, one)| one.rank)?.0));
+        let Replica { set, seen_updates, .. } = &self.replicas[at];
+        let newest = |name| Some((name, self.standing(*seen_updates, Some(name)).max_by_key(|(_, one)| one.rank)?.0));
         let shown = set.entries().into_iter().map(|(name, value)| (name[0].into(), usize::from(value[0] - 128)));
         let entries = BTreeMap::from_iter("abc".chars().filter_map(newest));
         assert_eq!(BTreeMap::from_iter(shown), entries);
-        let increments = Vec::from_iter(self.standing(*heard, None).map(|(_, one)| i128::from(one.increment)));
+        let increments = Vec::from_iter(self.standing(*seen_updates, None).map(|(_, one)| i128::from(one.increment)));
         assert_eq!(set.counter(), increments.iter().sum());
         assert_eq!(set.is_deleted() || set.is_empty(), entries.is_empty() && increments.is_empty());
         assert_eq!(SiblingSet::decode(set.encode()).as_ref(), Ok(set));

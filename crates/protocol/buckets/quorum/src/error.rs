@@ -29,6 +29,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// Each refusal, with the words that follow its count in a message.
     const ALL: [(Refusal, &'static str); 10] = [
         (Refusal::Unreachable, "unreachable"),
         (Refusal::DiskFull, "with a full disk"),
@@ -45,7 +46,7 @@ impl Refusal {
 
 /// How many refusals of each kind a request met, at most 255 of each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Refusals([u8; 10]);
+pub struct Refusals([u8; Refusal::ALL.len()]);
 
 impl Refusals {
     pub(crate) fn add(&mut self, refusal: Refusal) {
@@ -102,55 +103,77 @@ pub struct NotEnough {
     pub refusals: Refusals,
 }
 
-impl fmt::Display for NotEnough {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { needed, acked, replicas, replicas_alive, .. } = *self;
+impl NotEnough {
+    fn write_shortfall(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { needed, acked, .. } = *self;
         let kind = if self.strict { "home replicas" } else { "replicas" };
         match self.operation {
             Operation::Read if acked >= needed => write!(
                 f,
                 "the read got answers of {acked} {kind}, but a home that is alive did not give its own in time"
-            )?,
-            Operation::Read => write!(f, "the read needs answers of {needed} {kind} and got {acked}")?,
+            ),
+            Operation::Read => write!(f, "the read needs answers of {needed} {kind} and got {acked}"),
             Operation::Write if self.lacks_durable => {
-                write!(f, "the write reached {acked} {kind} but none could make it durable, and one has to")?
+                write!(f, "the write reached {acked} {kind} but none could make it durable, and one has to")
             }
-            Operation::Write => write!(f, "the write needs {needed} {kind} and {acked} acknowledged it")?,
+            Operation::Write => write!(f, "the write needs {needed} {kind} and {acked} acknowledged it"),
         }
-        write!(f, " ({replicas_alive} of the key's {replicas} homes were alive")?;
+    }
+
+    fn write_causes(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " ({} of the key's {} homes were alive", self.replicas_alive, self.replicas)?;
         for (refusal, words) in Refusal::ALL {
-            match self.refusals.count(refusal) {
-                0 => {}
-                count => write!(f, ", {count} {words}")?,
+            let count = self.refusals.count(refusal);
+            if count > 0 {
+                write!(f, ", {count} {words}")?;
             }
         }
-        f.write_str(if self.timed_out { ", time was up)" } else { ")" })?;
-        match (self.operation, self.begun, self.holding) {
-            (Operation::Read, ..) => f.write_str("; nothing was changed"),
-            (Operation::Write, false, _) => f.write_str("; nothing was written"),
-            (Operation::Write, true, 0) => {
-                f.write_str("; no replica is known to have it, but it may become visible later")
-            }
-            (Operation::Write, true, 1) => f.write_str("; 1 replica has it, so it may become visible later"),
-            (Operation::Write, true, held) => write!(f, "; {held} replicas have it, so it may become visible later"),
-        }?;
-        f.write_str(if needed > replicas {
-            "; ask for fewer replicas, or add nodes"
-        } else if self.refusals.count(Refusal::Sealed) > 0 {
-            "; fetch the ring and retry"
-        } else if self.refusals.count(Refusal::Refilling) > 0 {
-            "; retry when the homes that are being filled have everything again, or ask for fewer replicas"
-        } else if self.refusals.count(Refusal::DiskFull) > 0 {
-            "; make room on the full disks, or grow them, and retry: their nodes take writes again by themselves"
-        } else if self.refusals.count(Refusal::DiskFailing) > 0 {
-            "; the logs of the nodes whose disks fail say why; they take writes again by themselves when that has ended"
-        } else if self.timed_out && replicas_alive == replicas && self.refusals.count(Refusal::Unreachable) == 0 {
-            "; the nodes may be overloaded, so retry later"
+        f.write_str(if self.timed_out { ", time was up)" } else { ")" })
+    }
+
+    fn write_fate_of_data(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.operation == Operation::Read {
+            return f.write_str("; nothing was changed");
+        }
+        if !self.begun {
+            return f.write_str("; nothing was written");
+        }
+        match self.holding {
+            0 => f.write_str("; no replica is known to have it, but it may become visible later"),
+            1 => f.write_str("; 1 replica has it, so it may become visible later"),
+            holding => write!(f, "; {holding} replicas have it, so it may become visible later"),
+        }
+    }
+
+    /// What to do about the most specific cause.
+    fn advice(&self) -> &'static str {
+        let met = |refusal| self.refusals.count(refusal) > 0;
+        if self.needed > self.replicas {
+            "ask for fewer replicas, or add nodes"
+        } else if met(Refusal::Sealed) {
+            "fetch the ring and retry"
+        } else if met(Refusal::Refilling) {
+            "retry when the homes that are being filled have everything again, or ask for fewer replicas"
+        } else if met(Refusal::DiskFull) {
+            "make room on the full disks, or grow them, and retry: their nodes take writes again by themselves"
+        } else if met(Refusal::DiskFailing) {
+            "the logs of the nodes whose disks fail say why; they take writes again by themselves when that has ended"
+        } else if self.timed_out && self.replicas_alive == self.replicas && !met(Refusal::Unreachable) {
+            "the nodes may be overloaded, so retry later"
         } else if self.strict {
-            "; retry when more home replicas are up, or use a sloppy quorum"
+            "retry when more home replicas are up, or use a sloppy quorum"
         } else {
-            "; retry when more nodes are up"
-        })
+            "retry when more nodes are up"
+        }
+    }
+}
+
+impl fmt::Display for NotEnough {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_shortfall(f)?;
+        self.write_causes(f)?;
+        self.write_fate_of_data(f)?;
+        write!(f, "; {}", self.advice())
     }
 }
 

@@ -33,3 +33,8 @@ pub use get::{Found, Get, GetEffect, GetEffects, GetResult};
 pub use put::{Put, PutEffect, PutEffects};
 pub use resend::Resend;
 pub use settings::{Durability, GetSettings, PutSettings};
+
+/// A time that never comes: nothing is waited for.
+const NEVER: u64 = u64::MAX;
+/// A request takes no further fallbacks from the walk once it has this many nodes.
+const NODES_MAX: usize = 64;

@@ -30,17 +30,12 @@ impl Resend {
     /// refused after the next such switch. So a set may be sent again within its epoch, and across one switch that
     /// changed replicas.
     pub fn of(made: (u64, &[NodeId]), now: (u64, &[NodeId]), me: NodeId) -> Resend {
-        let sorted = |replicas: &[NodeId]| {
-            let mut replica_nodes: SmallVec<[NodeId; 4]> = replicas.into();
-            replica_nodes.sort();
-            replica_nodes
-        };
-        let (epoch, before) = made;
-        let (present, after) = now;
-        let moved = sorted(before) != sorted(after);
-        if present == epoch || (present == epoch + 1 && moved) {
+        let (made_epoch, old_replicas) = made;
+        let (epoch, new_replicas) = now;
+        let replicas_changed = sorted(old_replicas) != sorted(new_replicas);
+        if epoch == made_epoch || (epoch == made_epoch + 1 && replicas_changed) {
             Resend::AsMade
-        } else if after.contains(&me) && before.contains(&me) {
+        } else if old_replicas.contains(&me) && new_replicas.contains(&me) {
             Resend::FromRecord
         } else {
             Resend::Nothing
@@ -52,4 +47,10 @@ impl Resend {
         let set = SiblingSet::decode(set.clone());
         set.is_ok_and(|set| dot.is_none_or(|dot| set.causality().covers(&dot)))
     }
+}
+
+fn sorted(replicas: &[NodeId]) -> SmallVec<[NodeId; 4]> {
+    let mut sorted: SmallVec<[NodeId; 4]> = replicas.into();
+    sorted.sort();
+    sorted
 }

@@ -35,14 +35,14 @@ pub struct PutSettings {
 /// What a read asks for (§4.5).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct GetSettings {
-    /// R: distinct nodes whose answers are joined before the client gets one. 0 counts as 1. An R above the number of
+    /// R: distinct nodes whose responses are joined before the client gets one. 0 counts as 1. An R above the number of
     /// replicas cannot be met.
     pub r: u8,
     /// Whether fallbacks replace absent replicas (§4.6). If not, only replicas are asked.
     pub sloppy: bool,
     /// How the bucket merges.
     pub mode: Mode,
-    /// The time after which one more replica is asked if answers are late, in microseconds from
+    /// The time after which one more replica is asked if responses are late, in microseconds from
     /// [`Get::start`](crate::Get::start) on (§4.5: a request waits for the slowest of R). `u64::MAX` means never.
     pub hedge_after_us: u64,
     /// How long a node may be silent before the next one is asked in its place, in microseconds.

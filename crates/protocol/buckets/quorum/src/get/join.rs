@@ -6,31 +6,32 @@ use smallvec::SmallVec;
 
 use super::{Found, NEVER_WRITTEN};
 
+/// The join of the states that a read has received.
 #[derive(Debug, Default)]
 pub(super) struct Join {
     /// The join of all states that came in, encoded.
-    held: Option<Found>,
+    joined: Option<Found>,
     /// The same, decoded. None until states differed.
-    set: Option<Box<SiblingSet>>,
+    decoded: Option<Box<SiblingSet>>,
     /// Digests of the states in the join, and of the join itself.
-    known: SmallVec<[u64; 4]>,
+    digests: SmallVec<[u64; 4]>,
 }
 
 /// What happened to a state.
-pub(super) enum Taken {
+pub(super) enum JoinOutcome {
     /// It is in the join.
     Joined,
     /// It is the join now. The state held until then, with this digest, had been taken without decoding it, and turned
     /// out to be no sibling set.
-    InPlaceOf(u64),
+    Replaced(u64),
     /// It is no sibling set.
     Damaged,
 }
 
 impl Join {
     /// The join. None until a state came in.
-    pub fn held(&self) -> Option<&Found> {
-        self.held.as_ref()
+    pub fn joined(&self) -> Option<&Found> {
+        self.joined.as_ref()
     }
 
     /// Whether the join has the state that a node answered with this digest.
@@ -40,43 +41,46 @@ impl Join {
 
     #[expect(clippy::manual_contains, reason = "`contains` is made for long slices, and costs more for one or two")]
     fn knows(&self, digest: u64) -> bool {
-        self.known.iter().any(|known| *known == digest)
+        self.digests.iter().any(|known| *known == digest)
     }
 
-    pub fn take(&mut self, new: Found, mode: Mode) -> Taken {
+    /// Adds a state to the join.
+    pub fn add(&mut self, new: Found, mode: Mode) -> JoinOutcome {
         if self.knows(new.digest) {
-            return Taken::Joined;
+            return JoinOutcome::Joined;
         }
-        let Some(held) = &self.held else {
+        let Some(joined) = &self.joined else {
             self.keep(new);
-            return Taken::Joined;
+            return JoinOutcome::Joined;
         };
-        let Ok(other) = SiblingSet::decode(new.encoded.clone()) else { return Taken::Damaged };
-        let mut set = match self.set.take() {
-            Some(set) => set,
-            None => match SiblingSet::decode(held.encoded.clone()) {
-                Ok(set) => Box::new(set),
+
+        let Ok(other) = SiblingSet::decode(new.encoded.clone()) else { return JoinOutcome::Damaged };
+        let mut decoded = match self.decoded.take() {
+            Some(decoded) => decoded,
+            None => match SiblingSet::decode(joined.encoded.clone()) {
+                Ok(decoded) => Box::new(decoded),
                 Err(_) => {
-                    let damaged = held.digest;
-                    self.known.clear();
+                    let damaged = joined.digest;
+                    self.digests.clear();
                     self.keep(new);
-                    return Taken::InPlaceOf(damaged);
+                    return JoinOutcome::Replaced(damaged);
                 }
             },
         };
-        set.merge(&other, mode);
-        self.known.push(new.digest);
-        let encoded = set.encode();
+
+        decoded.merge(&other, mode);
+        self.digests.push(new.digest);
+        let encoded = decoded.encode();
         let digest = SiblingSet::digest(&encoded);
-        self.set = Some(set);
+        self.decoded = Some(decoded);
         self.keep(Found { encoded, digest });
-        Taken::Joined
+        JoinOutcome::Joined
     }
 
     fn keep(&mut self, found: Found) {
         if !self.knows(found.digest) {
-            self.known.push(found.digest);
+            self.digests.push(found.digest);
         }
-        self.held = Some(found);
+        self.joined = Some(found);
     }
 }

@@ -3,16 +3,16 @@
 //! The machine asks one node for the whole state and the others for its digest. While the digests agree, nothing is
 //! decoded or merged, and the client gets the state as it came. A node whose digest differs is asked again for the
 //! whole state. After answering the client, the machine waits for the nodes that have not answered yet. At the end it
-//! names the replicas whose answers differ from the final merge.
+//! names the replicas whose responses differ from the final merge.
 //!
 //! The machine does not decode the state for the client and does not resolve siblings. The caller does that.
 //!
 //! This file handles what comes in, and picks the next node to ask. `peers` says which nodes may be asked and which
-//! answers can be expected, `join` keeps the responses, and `verdict` makes the client's response and the repairs.
+//! responses can be expected, `join` merges the responses, and `outcome` makes the client's response and the repairs.
 
 mod join;
+mod outcome;
 mod peers;
-mod verdict;
 
 use bytes::Bytes;
 use dynamo_ring::NodeId;
@@ -20,10 +20,10 @@ use dynamo_version::SiblingSet;
 use smallvec::SmallVec;
 
 use self::{
-    join::{Join, Taken},
+    join::{Join, JoinOutcome},
     peers::{Peer, Phase},
 };
-use crate::{Candidate, GetSettings, NotEnough, Refusal, Refusals};
+use crate::{Candidate, GetSettings, NEVER, NotEnough, Refusal, Refusals};
 
 /// A state of a key as it is stored and sent.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -40,7 +40,7 @@ pub struct GetResult {
     /// The join of the responses. None if no response knows the key. If all responses are alike, it is passed on as it
     /// came, and was not decoded.
     pub found: Option<Found>,
-    /// Distinct nodes whose answers are in it, at least R.
+    /// Distinct nodes whose responses are in it, at least R.
     pub responses: u8,
     /// Whether these responses differed, so that some replica needs a repair (§5).
     pub diverged: bool,
@@ -75,8 +75,6 @@ pub enum GetEffect {
 /// Effects in the order in which to carry them out. Up to 8 are kept without an allocation.
 pub type GetEffects = SmallVec<[GetEffect; 8]>;
 
-/// A time that never comes: nothing is waited for.
-const NEVER: u64 = u64::MAX;
 /// The digest of a key that was never written.
 const NEVER_WRITTEN: u64 = 0;
 
@@ -93,7 +91,8 @@ const NEVER_WRITTEN: u64 = 0;
 /// let mut set = SiblingSet::new();
 /// let dot = Dot { actor: Actor { node: 1, incarnation: 1, key_epoch: 1 }, counter: 1 };
 /// set.write(&Causality::new(), dot, Timestamp(1), Payload::Value(Bytes::from("milk")), Mode::Siblings);
-/// let (encoded, digest) = (set.encode(), SiblingSet::digest(&set.encode()));
+/// let encoded = set.encode();
+/// let digest = SiblingSet::digest(&encoded);
 ///
 /// let replica = |node| Candidate { node: NodeId(node), replica: true, state: NodeState::Up, latency_us: 0 };
 /// let settings = GetSettings {
@@ -107,18 +106,18 @@ const NEVER_WRITTEN: u64 = 0;
 /// let mut get = Get::new(NodeId(1), &[replica(1), replica(2), replica(3)], settings, 0)?;
 /// let mut effects = GetEffects::new();
 /// get.start(0, &mut effects);
-/// let ask = |to, digest| GetEffect::Ask { to: NodeId(to), digest };
-/// assert_eq!(effects[..], [ask(1, false), ask(2, true)]);
+/// let request = |to, digest| GetEffect::Request { to: NodeId(to), digest };
+/// assert_eq!(effects[..], [request(1, false), request(2, true)]);
 ///
-/// // Node 1 has the key. Node 2 has never heard of it: it hears of it after the client has its response.
+/// // Node 1 has the key. Node 2 lacks it, and is repaired after the client has its response.
 /// effects.clear();
 /// get.on_state(NodeId(1), Some((encoded, digest)), 300, &mut effects);
 /// get.on_digest(NodeId(2), 0, 400, &mut effects);
-/// let [GetEffect::Answer(answer), GetEffect::Repair { to: NodeId(2), .. }, GetEffect::Finished] = &effects[..] else {
+/// let [GetEffect::Response(result), GetEffect::Repair { to, .. }, GetEffect::Finished] = &effects[..] else {
 ///     panic!("{effects:?}")
 /// };
-/// assert_eq!((answer.answers, answer.diverged), (2, true));
-/// assert_eq!(SiblingSet::decode(answer.found.clone().expect("node 1 has it").encoded), Ok(set));
+/// assert_eq!((result.responses, result.diverged, *to), (2, true, NodeId(2)));
+/// assert_eq!(SiblingSet::decode(result.found.clone().expect("node 1 has it").encoded), Ok(set));
 /// # Ok::<(), dynamo_quorum::NotEnough>(())
 /// ```
 #[derive(Debug)]
@@ -129,17 +128,20 @@ pub struct Get {
     /// How many of the first peers may be asked as a hedge: the usable replicas, and the fallbacks that replace absent
     /// ones. A replica that is merely slow is not replaced by a fallback that knows nothing of the key.
     hedgeable: u8,
+    /// How many replicas the key has, and how many of them were not down when the read began.
     replicas: u8,
     replicas_alive: u8,
     r: u8,
     settings: GetSettings,
     deadline: u64,
+    /// When to ask one more node, because responses are late.
     hedge_at: u64,
     refusals: Refusals,
     join: Join,
     /// Whether a whole state, or "never written" instead of one, has come in.
-    full_response: bool,
+    has_whole_state: bool,
     started: bool,
+    /// Whether the client has its response.
     answered: bool,
     finished: bool,
 }
@@ -167,12 +169,12 @@ impl Get {
             hedge_at: NEVER,
             refusals: Refusals::default(),
             join: Join::default(),
-            full_response: false,
+            has_whole_state: false,
             started: false,
             answered: false,
             finished: false,
         };
-        get.enlist(me, candidates);
+        get.select_peers(me, candidates);
         if get.r > get.replicas || get.peers.len() < usize::from(get.r) {
             return Err(get.not_enough(false));
         }
@@ -190,42 +192,42 @@ impl Get {
 
     /// A node's whole state with its digest, or None if the key was never written there. It may also come from a node
     /// that was asked for its digest. A state that does not match its digest counts as a refusal
-    /// ([`Refusal::Corrupt`]). Answers that were not asked for are ignored, here and in the other methods.
+    /// ([`Refusal::Corrupt`]). Responses that were not asked for are ignored, here and in the other methods.
     pub fn on_state(&mut self, from: NodeId, state: Option<(Bytes, u64)>, now: u64, effects: &mut GetEffects) {
-        let Some(index) = self.waiting(from) else { return };
+        let Some(index) = self.index_if_awaited(from) else { return };
         let digest = match state {
             None => NEVER_WRITTEN,
             Some((encoded, digest)) => {
                 if SiblingSet::digest(&encoded) != digest {
                     return self.on_refusal(from, Refusal::Corrupt, now, effects);
                 }
-                match self.join.take(Found { encoded, digest }, self.settings.mode) {
-                    Taken::Joined => {}
-                    Taken::InPlaceOf(damaged) => self.forget_responses(damaged),
-                    Taken::Damaged => return self.on_refusal(from, Refusal::Corrupt, now, effects),
+                match self.join.add(Found { encoded, digest }, self.settings.mode) {
+                    JoinOutcome::Joined => {}
+                    JoinOutcome::Replaced(damaged) => self.reject_responses(damaged),
+                    JoinOutcome::Damaged => return self.on_refusal(from, Refusal::Corrupt, now, effects),
                 }
                 digest
             }
         };
-        self.full_response = true;
-        self.response_of(index, digest);
+        self.has_whole_state = true;
+        self.record_response(index, digest);
         self.advance(now, effects);
     }
 
     /// A node's digest, or 0 if the key was never written there.
     pub fn on_digest(&mut self, from: NodeId, digest: u64, now: u64, effects: &mut GetEffects) {
-        let Some(index) = self.waiting(from) else { return };
-        if self.peers[index].full && digest != NEVER_WRITTEN {
+        let Some(index) = self.index_if_awaited(from) else { return };
+        if self.peers[index].whole_state && digest != NEVER_WRITTEN {
             // This is not what the node was asked for. Asking once more could go on for ever.
             return self.on_refusal(from, Refusal::Invalid, now, effects);
         }
-        self.response_of(index, digest);
+        self.record_response(index, digest);
         self.advance(now, effects);
     }
 
     /// A node refused, or its response will never come. A damaged record is a refusal, too, never "not found".
     pub fn on_refusal(&mut self, from: NodeId, refusal: Refusal, now: u64, effects: &mut GetEffects) {
-        let Some(index) = self.waiting(from) else { return };
+        let Some(index) = self.index_if_awaited(from) else { return };
         self.refusals.add(refusal);
         self.peers[index].phase = Phase::Refused;
         self.peers[index].due = NEVER;
@@ -241,6 +243,8 @@ impl Get {
         if now >= self.deadline {
             return self.expire(effects);
         }
+
+        // The read stops counting on a silent node, but still takes its response.
         for peer in &mut self.peers {
             if peer.due <= now {
                 peer.due = NEVER;
@@ -251,12 +255,18 @@ impl Get {
         }
         if self.hedge_at <= now && !self.answered {
             self.hedge_at = NEVER;
-            let next = self.next_idle();
-            if let Some(index) = next.filter(|&index| index < usize::from(self.hedgeable)) {
-                self.ask(index, !self.full_response, now, effects);
-            }
+            self.hedge(now, effects);
         }
         self.advance(now, effects);
+    }
+
+    /// Asks one node more than R needs, so that a slow replica does not delay the client.
+    fn hedge(&mut self, now: u64, effects: &mut GetEffects) {
+        if let Some(index) = self.next_idle()
+            && index < usize::from(self.hedgeable)
+        {
+            self.request(index, !self.has_whole_state, now, effects);
+        }
     }
 
     /// When to call [`Get::on_time`] next, in microseconds. None once the machine has finished.
@@ -275,7 +285,7 @@ impl Get {
         self.finished
     }
 
-    fn response_of(&mut self, index: usize, digest: u64) {
+    fn record_response(&mut self, index: usize, digest: u64) {
         let peer = &mut self.peers[index];
         peer.phase = Phase::Answered;
         peer.digest = Some(digest);
@@ -283,7 +293,7 @@ impl Get {
     }
 
     /// All nodes that answered with this digest have a damaged record.
-    fn forget_responses(&mut self, damaged: u64) {
+    fn reject_responses(&mut self, damaged: u64) {
         for peer in &mut self.peers {
             if peer.digest == Some(damaged) && peer.phase == Phase::Answered {
                 peer.phase = Phase::Refused;
@@ -298,47 +308,51 @@ impl Get {
         if self.finished {
             return;
         }
-        if now >= self.deadline && !self.enough() {
+        if now >= self.deadline && !self.can_respond() {
             return self.expire(effects);
         }
-        self.chase_differences(now, effects);
+
+        self.fetch_differing_states(now, effects);
         if !self.answered {
-            while self.promising() < usize::from(self.r) {
+            while self.count_expected() < usize::from(self.r) {
                 let Some(index) = self.next_idle() else { break };
-                let full = !self.full_response && !self.full_awaited();
-                self.ask(index, full, now, effects);
+                // One whole state is enough, as long as the digests agree with it.
+                let whole_state = !self.has_whole_state && !self.awaits_whole_state();
+                self.request(index, whole_state, now, effects);
             }
-            if self.enough() {
-                self.answer(effects);
-            } else if self.hopeful() < usize::from(self.r) {
+            if self.can_respond() {
+                self.respond(effects);
+            } else if self.count_possible() < usize::from(self.r) {
                 return self.fail(false, effects);
             }
         }
+
         if self.answered && self.peers.iter().all(|peer| peer.phase != Phase::Waiting) {
-            self.conclude(effects);
+            self.repair_and_finish(effects);
         }
     }
 
     /// Asks for the whole state behind each digest whose state no node has sent yet.
-    fn chase_differences(&mut self, now: u64, effects: &mut GetEffects) {
-        // The full answer that is awaited may be the state behind these digests.
-        if !self.full_response && self.full_awaited() {
+    fn fetch_differing_states(&mut self, now: u64, effects: &mut GetEffects) {
+        // The whole state that is awaited may be the one behind these digests.
+        if !self.has_whole_state && self.awaits_whole_state() {
             return;
         }
         for index in 0..self.peers.len() {
             let peer = self.peers[index];
-            if peer.phase == Phase::Answered && !self.resolved(&peer) && !peer.full && !self.chased(peer.digest) {
-                self.ask(index, true, now, effects);
+            let has_only_digest = peer.phase == Phase::Answered && !self.is_joined(&peer) && !peer.whole_state;
+            if has_only_digest && !self.is_fetching(peer.digest) {
+                self.request(index, true, now, effects);
             }
         }
     }
 
-    fn ask(&mut self, index: usize, full: bool, now: u64, effects: &mut GetEffects) {
+    fn request(&mut self, index: usize, whole_state: bool, now: u64, effects: &mut GetEffects) {
         let due = now.saturating_add(self.settings.replica_timeout_us);
         let peer = &mut self.peers[index];
         peer.phase = Phase::Waiting;
         peer.due = due;
-        peer.full = full;
-        effects.push(GetEffect::Request { to: peer.node, digest: !full });
+        peer.whole_state = whole_state;
+        effects.push(GetEffect::Request { to: peer.node, digest: !whole_state });
     }
 }

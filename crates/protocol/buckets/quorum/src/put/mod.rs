@@ -1,5 +1,5 @@
-//! A write (§4.5, 4.6): the client hears once W distinct nodes have it, and the machine goes on until every replica is
-//! settled.
+//! A write (§4.5, 4.6): the client is acknowledged once W distinct nodes have it, and the machine goes on until every
+//! replica is settled.
 //!
 //! Each replica has a *slot*. A slot is settled if the replica has the write, if a fallback holds a hint for the
 //! replica, or if the coordinator itself notes what the replica misses ([`PutEffect::KeepHint`]). If a replica is down,
@@ -8,23 +8,23 @@
 //!
 //! The machine does not carry the written state. The driver has it and sends it.
 //!
-//! This file handles what comes in. `enlist` selects the nodes that take part, `slots` replaces missing replicas,
-//! `durable` picks the node for the one durable copy, and `verdict` decides what the client hears.
+//! This file handles what comes in. `select` picks the *targets*, which are the nodes that may get the write. `slots`
+//! replaces missing replicas, `durable` picks the node for the one durable copy, and `outcome` answers the client.
 
 mod durable;
-mod enlist;
-mod replica;
+mod outcome;
+mod select;
 mod slots;
-mod verdict;
+mod target;
 
 use dynamo_ring::NodeId;
 use smallvec::SmallVec;
 
 use self::{
-    replica::{NEVER, Phase, Replica, Stable},
-    verdict::Verdict,
+    outcome::Outcome,
+    target::{Phase, SyncState, Target},
 };
-use crate::{Candidate, Durability, NotEnough, PutSettings, Refusal, Refusals};
+use crate::{Candidate, Durability, NEVER, NotEnough, PutSettings, Refusal, Refusals};
 
 /// What the driver has to do for a [`Put`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -105,18 +105,19 @@ pub type PutEffects = SmallVec<[PutEffect; 8]>;
 pub struct Put {
     /// The replicas in walk order, then the coordinator if it writes a copy and is no replica, then the usable
     /// fallbacks in walk order. Each node once.
-    replicas: SmallVec<[Replica; 16]>,
+    targets: SmallVec<[Target; 16]>,
     deadline: u64,
     replica_timeout: u64,
     refusals: Refusals,
-    /// One bit for each slot.
+    /// One bit for each slot that is settled.
     settled: u32,
-    replica_nodes: u8,
+    /// How many of the first targets are replicas, and how many of these could take writes when the write began.
+    replica_count: u8,
     replicas_alive: u8,
     w: u8,
     sloppy: bool,
     durability: Durability,
-    verdict: Verdict,
+    outcome: Outcome,
     started: bool,
     finished: bool,
     /// Index of the coordinator, if the driver writes the coordinator's own copy.
@@ -128,7 +129,7 @@ pub struct Put {
 impl Put {
     /// The nodes that were asked, and have not replied.
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
-        self.replicas.iter().filter(|replica| replica.phase == Phase::InFlight).map(|replica| replica.node)
+        self.targets.iter().filter(|target| target.phase == Phase::InFlight).map(|target| target.node)
     }
 
     /// Prepares a write by coordinator `me` over the ring's walk. With `local` the driver writes the coordinator's own
@@ -150,7 +151,7 @@ impl Put {
         local: bool,
         now: u64,
     ) -> Result<Put, NotEnough> {
-        Put::prepared(me, candidates, settings, local, (now, None))
+        Put::prepare(me, candidates, settings, local, None, now)
     }
 
     /// Prepares another attempt at a write that has its version, after the ring's epoch switched during an earlier
@@ -170,38 +171,40 @@ impl Put {
         holding: u8,
         now: u64,
     ) -> Result<Put, NotEnough> {
-        Put::prepared(me, candidates, settings, false, (now, Some(holding)))
+        Put::prepare(me, candidates, settings, false, Some(holding), now)
     }
 
-    fn prepared(
+    fn prepare(
         me: NodeId,
         candidates: &[Candidate],
         settings: PutSettings,
         local: bool,
-        (now, held_before): (u64, Option<u8>),
+        held_before: Option<u8>,
+        now: u64,
     ) -> Result<Put, NotEnough> {
         let mut put = Put {
-            replicas: SmallVec::new(),
+            targets: SmallVec::new(),
             deadline: now.saturating_add(settings.deadline_us),
             replica_timeout: settings.replica_timeout_us,
             refusals: Refusals::default(),
             settled: 0,
-            replica_nodes: 0,
+            replica_count: 0,
             replicas_alive: 0,
             w: settings.w.max(1),
             sloppy: settings.sloppy,
             durability: settings.durability,
-            verdict: Verdict::Open,
+            outcome: Outcome::Open,
             started: false,
             finished: false,
             local: None,
             held_before,
         };
-        put.enlist_replicas(me, candidates, local);
-        put.enlist_fallbacks(me, candidates, local);
-        let fallbacks = put.replicas.len() - usize::from(put.replica_nodes);
+        put.select_replicas(me, candidates, local);
+        put.select_fallbacks(me, candidates, local);
+
+        let fallbacks = put.targets.len() - usize::from(put.replica_count);
         let reachable = usize::from(put.replicas_alive) + if put.sloppy { fallbacks } else { 0 };
-        if put.w > put.replica_nodes || reachable < usize::from(put.w) {
+        if put.w > put.replica_count || reachable < usize::from(put.w) {
             return Err(put.not_enough(false));
         }
         if put.durability == Durability::OneDurable {
@@ -222,7 +225,7 @@ impl Put {
         match self.durability {
             Durability::AllDurable => true,
             Durability::OneDurable => {
-                self.local.is_some_and(|index| self.replicas[usize::from(index)].stable == Stable::Asked)
+                self.local.is_some_and(|index| self.targets[usize::from(index)].sync == SyncState::Requested)
             }
             Durability::Buffered => false,
         }
@@ -234,22 +237,25 @@ impl Put {
             return;
         }
         self.started = true;
-        for index in 0..usize::from(self.replica_nodes) {
-            if self.replicas[index].phase == Phase::Idle {
-                let sync = self.replicas[index].stable == Stable::Asked;
+        for index in 0..usize::from(self.replica_count) {
+            if self.targets[index].phase == Phase::Idle {
+                let sync = self.targets[index].sync == SyncState::Requested;
                 self.send(index, sync, now, effects);
             }
         }
+
+        // The driver has begun the coordinator's own write already. Its timeout runs from now, like the others.
         if let Some(index) = self.local {
             let due = now.saturating_add(self.replica_timeout);
-            let replica = &mut self.replicas[usize::from(index)];
-            if replica.phase == Phase::InFlight {
-                replica.due = due;
+            let target = &mut self.targets[usize::from(index)];
+            if target.phase == Phase::InFlight {
+                target.due = due;
             }
         }
-        for slot in 0..self.replica_nodes {
-            if matches!(self.replicas[usize::from(slot)].phase, Phase::Absent | Phase::Refused) {
-                self.replace(slot, now, effects);
+
+        for slot in 0..self.replica_count {
+            if matches!(self.targets[usize::from(slot)].phase, Phase::Absent | Phase::Refused) {
+                self.reassign_slot(slot, now, effects);
             }
         }
         self.decide(now, effects);
@@ -259,26 +265,26 @@ impl Put {
     /// and those of nodes that were never asked do no harm. Under [`Durability::AllDurable`] an acknowledgement that is
     /// not durable counts as a refusal.
     pub fn on_ack(&mut self, from: NodeId, durable: bool, now: u64, effects: &mut PutEffects) {
-        let Some(index) = self.asked(from) else { return };
-        let replica = &mut self.replicas[index];
-        let first = replica.phase != Phase::Acked;
+        let Some(index) = self.index_if_sent(from) else { return };
         if !durable && self.durability == Durability::AllDurable {
             // This is less than was asked for, so it does not count. The node runs with other settings.
-            self.refused(index, now, effects);
+            self.handle_refusal(index, now, effects);
             return self.decide(now, effects);
         }
+
+        let target = &mut self.targets[index];
         if durable {
-            replica.stable = Stable::Yes;
-            replica.due = NEVER;
+            target.sync = SyncState::Done;
+            target.due = NEVER;
         }
-        if first {
-            replica.phase = Phase::Acked;
-            replica.due = NEVER;
-            if !durable && replica.stable == Stable::Asked {
-                replica.stable = Stable::Failed;
+        if target.phase != Phase::Acked {
+            target.phase = Phase::Acked;
+            target.due = NEVER;
+            if !durable && target.sync == SyncState::Requested {
+                target.sync = SyncState::Failed;
             }
-            if !replica.spare {
-                self.settled |= 1 << replica.slot;
+            if !target.spare {
+                self.settled |= 1 << target.slot;
             }
         }
         self.seek_durable(now, effects);
@@ -287,9 +293,9 @@ impl Put {
 
     /// A node did not take the write, or its response will never come. A node that acknowledged before still counts.
     pub fn on_refusal(&mut self, from: NodeId, refusal: Refusal, now: u64, effects: &mut PutEffects) {
-        let Some(index) = self.asked(from) else { return };
+        let Some(index) = self.index_if_sent(from) else { return };
         self.refusals.add(refusal);
-        self.refused(index, now, effects);
+        self.handle_refusal(index, now, effects);
         self.seek_durable(now, effects);
         self.decide(now, effects);
     }
@@ -301,9 +307,9 @@ impl Put {
             return;
         }
         if now < self.deadline {
-            for index in 0..self.replicas.len() {
-                if self.replicas[index].due <= now {
-                    self.silent(index, now, effects);
+            for index in 0..self.targets.len() {
+                if self.targets[index].due <= now {
+                    self.handle_timeout(index, now, effects);
                 }
             }
             self.seek_durable(now, effects);
@@ -316,7 +322,7 @@ impl Put {
         if self.finished {
             return None;
         }
-        self.replicas.iter().map(|replica| replica.due).chain([self.deadline]).min()
+        self.targets.iter().map(|target| target.due).chain([self.deadline]).min()
     }
 
     /// Whether [`PutEffect::Finished`] was pushed.
@@ -324,34 +330,40 @@ impl Put {
         self.finished
     }
 
+    /// Sends the write to a target. `sync` asks it for the one durable copy of `OneDurable`.
     fn send(&mut self, index: usize, sync: bool, now: u64, effects: &mut PutEffects) {
         let hint_for = self.hint_for(index);
         let due = now.saturating_add(self.replica_timeout);
-        let replica = &mut self.replicas[index];
-        replica.due = due;
+        let target = &mut self.targets[index];
+        target.due = due;
         if sync {
-            replica.stable = Stable::Asked;
+            target.sync = SyncState::Requested;
         }
-        if replica.phase == Phase::Idle {
-            replica.phase = Phase::InFlight;
+        if target.phase == Phase::Idle {
+            target.phase = Phase::InFlight;
         }
         let sync = sync || self.durability == Durability::AllDurable;
-        effects.push(PutEffect::Send { to: replica.node, hint_for, sync });
+        effects.push(PutEffect::Send { to: target.node, hint_for, sync });
     }
 
     /// The index of a node that was asked. An acknowledgement after a refusal counts, because the node says that it has
     /// the write.
-    fn asked(&self, from: NodeId) -> Option<usize> {
+    fn index_if_sent(&self, from: NodeId) -> Option<usize> {
         let index = self.position(from)?;
-        let asked = !matches!(self.replicas[index].phase, Phase::Absent | Phase::Idle);
-        (asked && !self.finished).then_some(index)
+        let was_sent = !matches!(self.targets[index].phase, Phase::Absent | Phase::Idle);
+        (was_sent && !self.finished).then_some(index)
     }
 
     fn position(&self, node: NodeId) -> Option<usize> {
-        self.replicas.iter().position(|replica| replica.node == node)
+        self.targets.iter().position(|target| target.node == node)
     }
 
-    fn replicas(&self) -> &[Replica] {
-        &self.replicas[..usize::from(self.replica_nodes)]
+    fn replicas(&self) -> &[Target] {
+        &self.targets[..usize::from(self.replica_count)]
+    }
+
+    /// The index of the first fallback that was not asked yet.
+    fn next_idle_fallback(&self) -> Option<usize> {
+        (usize::from(self.replica_count)..self.targets.len()).find(|&index| self.targets[index].phase == Phase::Idle)
     }
 }

@@ -38,7 +38,7 @@ fn the_fastest_are_asked_first_and_a_hedge_never_leaves_the_replicas() {
     all.start(0, &mut effects);
     effects.clear();
     all.on_time(40, &mut effects);
-    assert!(effects.is_empty(), "a slow home is not traded for a fallback: {effects:?}");
+    assert!(effects.is_empty(), "a slow replica is not traded for a fallback: {effects:?}");
 }
 
 #[test]
@@ -167,10 +167,13 @@ fn a_replica_that_is_being_filled_is_passed_over_and_without_enough_others_the_r
     get.start(0, &mut effects);
     assert_eq!(taken(&mut effects), [ask(0, false), ask(1, true)]);
     get.on_refusal(NodeId(1), Refusal::Refilling, 1, &mut effects);
-    assert_eq!(taken(&mut effects), [ask(2, true)], "the next home, and no fallback");
+    assert_eq!(taken(&mut effects), [ask(2, true)], "the next replica, and no fallback");
     get.on_refusal(NodeId(2), Refusal::Refilling, 2, &mut effects);
     let [GetEffect::Fail(reason), GetEffect::Finished] = &taken(&mut effects)[..] else { panic!("it goes on") };
     assert_eq!((reason.refusals.count(Refusal::Refilling), reason.timed_out), (2, false));
-    let said = reason.to_string();
-    assert!(said.contains("2 being filled") && said.contains("when the homes that are being filled"), "{said}");
+    let message = reason.to_string();
+    assert!(
+        message.contains("2 being filled") && message.contains("when the homes that are being filled"),
+        "{message}"
+    );
 }

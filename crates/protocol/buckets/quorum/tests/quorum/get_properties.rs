@@ -153,7 +153,7 @@ impl Observer {
         let stale =
             self.responses.iter().filter(|(node, state)| replica(node) && differs(state)).map(|(node, _)| *node);
         if self.response.is_some() && self.join != SiblingSet::new() {
-            assert_eq!(self.repaired, stale.collect(), "exactly the stale homes");
+            assert_eq!(self.repaired, stale.collect(), "exactly the stale replicas");
         } else {
             assert!(self.repaired.is_empty());
         }
@@ -265,7 +265,8 @@ let mut effects = GetEffects::new();
     ) {
         let Ok(mut get) = Get::new(NodeId(0), &candidates, settings, 0) else { return Ok(()) };
         let alive = |candidate: &&Candidate| {
-            candidate.state != NodeState::Down && (candidate.replica || settings.sloppy) && live[candidate.node.0 as usize]
+            let may_be_asked = candidate.state != NodeState::Down && (candidate.replica || settings.sloppy);
+            may_be_asked && live[candidate.node.0 as usize]
         };
         let enough = candidates.iter().filter(alive).count() >= usize::from(settings.r);
         let mut observer = observer(candidates, settings, &held);

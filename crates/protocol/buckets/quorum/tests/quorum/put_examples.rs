@@ -71,7 +71,7 @@ fn a_coordinator_that_is_no_replica_stands_for_one_only_when_one_is_absent() {
     effects.clear();
     put.on_ack(me, true, 1, &mut effects);
     put.on_ack(NodeId(0), true, 1, &mut effects);
-    assert!(effects.is_empty(), "one home and a spare copy are not two of the key's three: {effects:?}");
+    assert!(effects.is_empty(), "one replica and a spare copy are not two of the key's three: {effects:?}");
     put.on_refusal(NodeId(2), Refusal::Unreachable, 2, &mut effects);
     assert_eq!(taken(&mut effects), [Acknowledge { acks: 2, hinted: 1 }], "now it stands for the third");
 

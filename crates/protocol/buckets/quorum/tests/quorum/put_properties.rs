@@ -30,9 +30,10 @@ struct Case {
 
 impl Case {
     fn put(&self, now: u64) -> Result<Put, NotEnough> {
-        match self.again {
-            true => Put::again(self.me, &self.candidates, self.settings, 1, now),
-            false => Put::new(self.me, &self.candidates, self.settings, self.local, now),
+        if self.again {
+            Put::again(self.me, &self.candidates, self.settings, 1, now)
+        } else {
+            Put::new(self.me, &self.candidates, self.settings, self.local, now)
         }
     }
 }
@@ -154,7 +155,7 @@ impl Observer {
         let candidate = self.case.candidates.iter().find(|candidate| candidate.node == to);
         let own = self.case.local && to == self.case.me;
         assert!(own || candidate.is_some_and(|candidate| candidate.state == NodeState::Up), "sent to {to:?}");
-        assert_eq!(hint_for.is_none(), self.replica(to), "homes get the write, fallbacks get hints");
+        assert_eq!(hint_for.is_none(), self.replica(to), "replicas get the write, fallbacks get hints");
         assert!(hint_for.is_none_or(|replica| self.replica(replica)));
         let own_copy = if own { vec![(self.local_hint, false)] } else { Vec::new() };
         let sends = self.sends.entry(to).or_insert(own_copy);
@@ -163,7 +164,7 @@ impl Observer {
         assert!(first || resend, "{to:?} was sent the write before: {sends:?}");
         if resend {
             assert!(!sends[0].1 && self.acked.contains_key(&to), "only who has it unsynced is asked to sync it");
-            assert_eq!(sends[0].0, hint_for, "for the same home");
+            assert_eq!(sends[0].0, hint_for, "for the same replica");
         }
         if self.case.settings.durability == Durability::AllDurable {
             assert!(sync);

@@ -78,10 +78,14 @@ proptest! {
         before in steps(), after in steps(), value in any::<u8>(), blind in any::<bool>(),
     ) {
         let mut replicas = Replicas::default();
-        before.iter().for_each(|step| replicas.take(step));
+        for step in before.iter() {
+            replicas.take(step);
+        }
         let dot = replicas.write(0, blind, Some(value));
         let made = replicas.sets[0].encode();
-        after.iter().for_each(|step| replicas.take(step));
+        for step in after.iter() {
+            replicas.take(step);
+        }
         let minted = replicas.minted.len();
 
         // As it was made: the bytes are those of the write, and a node that has the write gains nothing from them.
@@ -110,7 +114,7 @@ proptest! {
 
     /// Tombstones are collected only after an epoch switch that keeps all replicas.
     #[test]
-    fn a_set_never_crosses_a_turn_behind_which_something_can_have_been_collected(
+    fn a_set_never_crosses_an_epoch_switch_behind_which_something_can_have_been_collected(
         turns in prop::collection::vec(prop::collection::btree_set(0..5_u128, 1..=3), 0..5),
         first in prop::collection::btree_set(0..5_u128, 1..=3),
         me in 0..6_u128, turned_about in any::<bool>(),
@@ -134,14 +138,14 @@ proptest! {
 }
 
 #[test]
-fn a_set_crosses_one_turn_that_changed_replicas_and_no_other() {
+fn a_set_crosses_one_epoch_switch_that_changed_replicas_and_no_other() {
     let ids = |ids: &[u128]| ids.iter().map(|id| NodeId(*id)).collect::<Vec<_>>();
     let before = ids(&[1, 2, 3]);
     let after = ids(&[4, 1, 2]);
     let of = |epoch, replicas: &[NodeId], me| Resend::of((7, &before), (epoch, replicas), NodeId(me));
     for me in [1, 3, 77] {
         assert_eq!(of(7, &before, me), Resend::AsMade, "still sealed");
-        assert_eq!(of(8, &after, me), Resend::AsMade, "the homes have changed");
+        assert_eq!(of(8, &after, me), Resend::AsMade, "the replicas have changed");
     }
     // The owners are the same once more. A node that was no replica in both epochs can't know what happened to the
     // write.

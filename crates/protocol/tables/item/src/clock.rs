@@ -27,12 +27,12 @@ impl WallClock {
         Self { us, late_us: us, is_confirmed: true, is_agreed: true }
     }
 
-    /// Whether a change that gets this time now is dated rightly.
+    /// Whether this time is trustworthy for a change that happens now: the clocks agree, and it is not ahead of them.
     pub fn vouches_for(self, time_us: u64) -> bool {
         self.is_agreed && time_us <= self.us.saturating_add(AGREE_US)
     }
 
-    /// Whether a stored time is certainly in the future, and too far to wait for.
+    /// Whether this clock is far behind a stored time. That time is certainly in the future, and too far to wait for.
     pub fn is_far_behind(self, time_us: u64) -> bool {
         self.is_confirmed && self.is_agreed && time_us > self.late_us.saturating_add(AHEAD_US)
     }

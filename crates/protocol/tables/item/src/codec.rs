@@ -8,6 +8,11 @@ use bytes::Buf;
 pub use bytes::Bytes;
 use dynamo_ring::NodeId;
 
+/// The first capacity of an encoding's buffer. Most messages fit into it.
+const BUFFER_BYTES: usize = 128;
+/// The room that is reserved behind a value, for the few fields that follow it.
+const TRAILING_FIELDS_BYTES: usize = 64;
+
 /// A type with an encoding. [`struct_codec`](crate::struct_codec) and [`enum_codec`](crate::enum_codec) implement it.
 pub trait Codec: Sized {
     /// Appends the encoding.
@@ -18,14 +23,15 @@ pub trait Codec: Sized {
 
     /// The encoding.
     fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(128);
+        let mut out = Vec::with_capacity(BUFFER_BYTES);
         self.put(&mut out);
         out.into()
     }
 
     /// Reads exactly one value.
     fn decode(mut input: Bytes) -> Option<Self> {
-        Self::take(&mut input).filter(|_| input.is_empty())
+        let value = Self::take(&mut input)?;
+        input.is_empty().then_some(value)
     }
 }
 
@@ -40,20 +46,23 @@ macro_rules! struct_codec {
                 $($crate::codec::Codec::put(&self.$field, out);)*
                 $(
                     $($crate::codec::Codec::put(&self.$later, out);)*
-                    $(self.$last.iter().for_each(|last| $crate::codec::Codec::put(last, out));)?
+                    $(if let Some(last) = &self.$last {
+                        $crate::codec::Codec::put(last, out);
+                    })?
                 )?
             }
 
             fn take(input: &mut $crate::codec::Bytes) -> Option<Self> {
                 Some(Self {
                     $($field: $crate::codec::Codec::take(input)?,)*
-                    $($($later: match input.is_empty() {
-                        true => Default::default(),
-                        false => $crate::codec::Codec::take(input)?,
-                    },)* $($last: match input.is_empty() {
-                        true => None,
-                        false => Some($crate::codec::Codec::take(input)?),
-                    },)?)?
+                    $(
+                        $($later: if input.is_empty() {
+                            Default::default()
+                        } else {
+                            $crate::codec::Codec::take(input)?
+                        },)*
+                        $($last: if input.is_empty() { None } else { Some($crate::codec::Codec::take(input)?) },)?
+                    )?
                 })
             }
         }
@@ -89,7 +98,7 @@ macro_rules! enum_codec {
     };
 }
 
-macro_rules! numbers {
+macro_rules! number_codec {
     ($($number:ty),*) => {$(
         impl Codec for $number {
             #[inline]
@@ -107,7 +116,7 @@ macro_rules! numbers {
     )*};
 }
 
-numbers!(u8, u16, u32, u64, u128, i64);
+number_codec!(u8, u16, u32, u64, u128, i64);
 struct_codec!(NodeId { 0 });
 
 impl Codec for bool {
@@ -116,21 +125,28 @@ impl Codec for bool {
     }
 
     fn take(input: &mut Bytes) -> Option<Self> {
-        u8::take(input).filter(|byte| *byte <= 1).map(|byte| byte == 1)
+        match u8::take(input)? {
+            0 => Some(false),
+            1 => Some(true),
+            _ => None,
+        }
     }
 }
 
 impl Codec for Bytes {
     fn put(&self, out: &mut Vec<u8>) {
-        // With room for the few fields that follow a large value, which would otherwise be copied again.
-        out.reserve(self.len() + 64);
+        // Without the extra room, the next field would grow the buffer, and copy a large value again.
+        out.reserve(self.len() + TRAILING_FIELDS_BYTES);
         (self.len() as u32).put(out);
         out.extend_from_slice(self);
     }
 
     fn take(input: &mut Bytes) -> Option<Self> {
         let length = u32::take(input)? as usize;
-        (length <= input.len()).then(|| input.split_to(length))
+        if length > input.len() {
+            return None;
+        }
+        Some(input.split_to(length))
     }
 }
 
@@ -148,7 +164,9 @@ impl Codec for String {
 impl<T: Codec> Codec for Vec<T> {
     fn put(&self, out: &mut Vec<u8>) {
         (self.len() as u32).put(out);
-        self.iter().for_each(|value| value.put(out));
+        for value in self {
+            value.put(out);
+        }
     }
 
     fn take(input: &mut Bytes) -> Option<Self> {
@@ -169,7 +187,9 @@ impl<T: Codec> Codec for Box<T> {
 impl<T: Codec> Codec for Option<T> {
     fn put(&self, out: &mut Vec<u8>) {
         self.is_some().put(out);
-        self.iter().for_each(|value| value.put(out));
+        if let Some(value) = self {
+            value.put(out);
+        }
     }
 
     fn take(input: &mut Bytes) -> Option<Self> {

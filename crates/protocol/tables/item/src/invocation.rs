@@ -11,15 +11,15 @@ pub struct Invocation {
     pub is_retry: bool,
     /// The second in which the client has signed it, by the client's own clock.
     pub signed_s: u32,
-    /// A coordinator of release 0.5 puts the time here that the attempt has waited. Later ones put the longest time, so
-    /// that a leader of that release takes any retry for one that has overtaken the attempt.
+    /// A coordinator of release 0.5 sends the time that the attempt has waited. Later releases send `u64::MAX`, so that
+    /// a leader of release 0.5 takes any retry for one that has overtaken the attempt.
     pub waited_us: u64,
 }
 
 struct_codec!(Invocation { id, is_retry, signed_s, waited_us });
 
 impl Invocation {
-    /// No other write may have this id.
+    /// An attempt of a write whose `id` no other write has.
     pub fn new(id: u128, is_retry: bool, signed_s: u32) -> Self {
         Self { id, is_retry, signed_s, waited_us: u64::MAX }
     }

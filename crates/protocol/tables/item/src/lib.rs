@@ -9,6 +9,7 @@
 pub mod clock;
 pub mod codec;
 pub mod cursor;
+mod draft;
 mod error;
 mod invocation;
 pub mod log;
@@ -18,19 +19,20 @@ pub mod random_seek;
 mod record;
 pub mod region;
 mod request;
+mod response;
 pub mod stream;
 mod table_id;
 pub mod transaction;
 mod write;
 
 pub use clock::WallClock;
+pub use draft::{Draft, IfDamaged};
 pub use error::Error;
 pub use invocation::Invocation;
 pub use log_position::{Ballot, Leadership, LogPosition};
 pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutation};
 pub use record::{IndexKey, Item};
-pub use request::{
-    Action, Count, Key, PAGE_BYTES_MAX, PageSize, PartitionRun, Query, Read, Request, Response, partition_of,
-};
+pub use request::{Action, Key, PAGE_BYTES_MAX, PageSize, PartitionRun, Query, Read, Request, partition_of};
+pub use response::{Count, Response};
 pub use table_id::{Reader, TableId};
-pub use write::{Draft, IfDamaged, write};
+pub use write::write;

@@ -11,7 +11,7 @@ pub struct Ballot {
     pub number: u64,
 }
 
-/// A place in a partition's history. The log position of an item's last write is its version.
+/// A point in a partition's history. The log position of an item's last write is its version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition {
     /// The leader's ballot.
@@ -38,7 +38,7 @@ impl Ballot {
         Ballot { epoch: epoch + 1, number: 0 }
     }
 
-    /// The place after this many writes of the ballot's leader.
+    /// The log position after this many writes of the ballot's leader.
     pub fn at(self, sequence: u64) -> LogPosition {
         LogPosition { ballot: self, sequence }
     }

@@ -64,7 +64,7 @@ pub struct Evaluated {
 /// What happens to an item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
-    /// It stays as it is, and the mutation is content with that.
+    /// It stays as it is, and the mutation has succeeded.
     Keep,
     /// It stays as it is, because a condition does not hold or the change is impossible. This cancels a transaction.
     Refuse,
@@ -72,7 +72,7 @@ pub enum Decision {
     Put {
         /// The value.
         value: Bytes,
-        /// Its places in local indexes.
+        /// Its keys in local indexes.
         index_keys: Vec<IndexKey>,
     },
     /// It is deleted.
@@ -110,11 +110,10 @@ impl Decision {
     /// The bytes of the new value. Fails if an index key is too long.
     pub(crate) fn checked_bytes(&self) -> Result<usize, Error> {
         let Decision::Put { value, index_keys } = self else { return Ok(0) };
-        if index_keys.iter().all(|key| key.order.len() <= Key::BYTES_MAX) {
-            Ok(value.len())
-        } else {
-            Err(Error::Invalid)
+        if index_keys.iter().any(|key| key.order.len() > Key::BYTES_MAX) {
+            return Err(Error::Invalid);
         }
+        Ok(value.len())
     }
 }
 
@@ -128,6 +127,7 @@ impl Condition {
     }
 }
 
+/// The counter's new value. `None` if the item is no counter, or if the sum would overflow.
 fn add(item: Option<&Item>, amount: i64) -> Option<Bytes> {
     let counter: i64 = match item {
         Some(item) => std::str::from_utf8(&item.value).ok()?.trim().parse().ok()?,

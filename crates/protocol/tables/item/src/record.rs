@@ -19,9 +19,13 @@ use bytes::Bytes;
 
 use crate::{Error, LogPosition, codec::Codec, struct_codec};
 
+// The tags of parts.
 const VALUE: u8 = 1;
 const INDEX_KEY: u8 = 2;
 const WRITE_TIMESTAMP: u8 = 3;
+
+/// About what a record takes beside its value. It only sizes a buffer.
+const OVERHEAD_BYTES_ESTIMATE: usize = 96;
 /// Between nodes, the write timestamp travels as a last key in the index with this number, which no table has.
 const WRITE_TIMESTAMP_INDEX: u8 = u8::MAX;
 
@@ -32,13 +36,13 @@ pub struct Item {
     pub version: LogPosition,
     /// Its value.
     pub value: Bytes,
-    /// Where it stands in its table's local indexes.
+    /// Its keys in its table's local indexes.
     pub index_keys: Vec<IndexKey>,
     /// Its [write timestamp](crate::region). 0 if its table had no regions when it was written.
     pub write_timestamp_us: u64,
 }
 
-/// An item's place in a local index, which is a second order of the items of one partition key.
+/// An item's key in a local index, which is a second order of the items of one partition key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IndexKey {
     /// The index's number.
@@ -49,21 +53,30 @@ pub struct IndexKey {
 
 struct_codec!(IndexKey { index, order });
 
+/// The encoding in responses. The disk has [`Item::to_record`].
 impl Codec for Item {
     fn put(&self, out: &mut Vec<u8>) {
-        let write_timestamp = (self.write_timestamp_us > 0)
-            .then(|| IndexKey { index: WRITE_TIMESTAMP_INDEX, order: self.write_timestamp_us.encode() });
         self.version.put(out);
         self.value.put(out);
-        (self.index_keys.len() as u32 + u32::from(write_timestamp.is_some())).put(out);
-        self.index_keys.iter().chain(&write_timestamp).for_each(|key| key.put(out));
+
+        let has_write_timestamp = self.write_timestamp_us > 0;
+        (self.index_keys.len() as u32 + u32::from(has_write_timestamp)).put(out);
+        for key in &self.index_keys {
+            key.put(out);
+        }
+        if has_write_timestamp {
+            IndexKey { index: WRITE_TIMESTAMP_INDEX, order: self.write_timestamp_us.encode() }.put(out);
+        }
     }
 
     fn take(input: &mut Bytes) -> Option<Self> {
-        let ((version, value), mut index_keys): (_, Vec<IndexKey>) = Codec::take(input)?;
-        let write_timestamp_us = index_keys
-            .pop_if(|key| key.index == WRITE_TIMESTAMP_INDEX)
-            .map_or(Some(0), |key| u64::decode(key.order))?;
+        let version = LogPosition::take(input)?;
+        let value = <Bytes as Codec>::take(input)?;
+        let mut index_keys = Vec::<IndexKey>::take(input)?;
+        let write_timestamp_us = match index_keys.pop_if(|key| key.index == WRITE_TIMESTAMP_INDEX) {
+            Some(key) => u64::decode(key.order)?,
+            None => 0,
+        };
         Some(Item { version, value, index_keys, write_timestamp_us })
     }
 }
@@ -76,17 +89,18 @@ impl Item {
 
     /// The item's record.
     pub fn to_record(&self) -> Bytes {
-        let mut out = Vec::with_capacity(self.value.len() + 96);
+        let mut out = Vec::with_capacity(self.value.len() + OVERHEAD_BYTES_ESTIMATE);
         self.version.put(&mut out);
         out.push(VALUE);
         self.value.put(&mut out);
         for IndexKey { index, order } in &self.index_keys {
-            (INDEX_KEY, order.len() as u32 + 1).put(&mut out);
+            put_part_header(&mut out, INDEX_KEY, 1 + order.len());
             out.push(*index);
             out.extend_from_slice(order);
         }
         if self.write_timestamp_us > 0 {
-            ((WRITE_TIMESTAMP, 8u32), self.write_timestamp_us).put(&mut out);
+            put_part_header(&mut out, WRITE_TIMESTAMP, size_of::<u64>());
+            self.write_timestamp_us.put(&mut out);
         }
         out.into()
     }
@@ -101,7 +115,7 @@ impl Item {
         let mut index_keys = Vec::new();
         let mut write_timestamp_us = 0;
         while !record.is_empty() {
-            match Codec::take(&mut record) {
+            match take_part(&mut record) {
                 Some((VALUE, part)) => value = Some(part),
                 Some((INDEX_KEY, part)) => index_keys.extend(IndexKey::from_part(part)),
                 Some((WRITE_TIMESTAMP, part)) => write_timestamp_us = u64::decode(part).ok_or(Error::NewerFormat)?,
@@ -115,12 +129,25 @@ impl Item {
 impl IndexKey {
     /// The index keys in a record, whatever other parts it has.
     pub fn in_record(mut record: Bytes) -> impl Iterator<Item = IndexKey> {
-        let position = LogPosition::take(&mut record);
-        let parts = std::iter::from_fn(move || position.and_then(|_| <(u8, Bytes)>::take(&mut record)));
+        // Bytes without a log position have no parts.
+        if LogPosition::take(&mut record).is_none() {
+            record.clear();
+        }
+        let parts = std::iter::from_fn(move || take_part(&mut record));
         parts.filter(|(tag, _)| *tag == INDEX_KEY).filter_map(|(_, part)| IndexKey::from_part(part))
     }
 
     fn from_part(mut part: Bytes) -> Option<IndexKey> {
         Some(IndexKey { index: u8::take(&mut part)?, order: part })
     }
+}
+
+fn put_part_header(out: &mut Vec<u8>, tag: u8, length: usize) {
+    out.push(tag);
+    (length as u32).put(out);
+}
+
+/// Takes the next part of a record, and returns its tag and its bytes.
+fn take_part(record: &mut Bytes) -> Option<(u8, Bytes)> {
+    Codec::take(record)
 }

@@ -1,22 +1,21 @@
-//! Requests to one partition of a table, and their responses.
+//! Requests to one partition of a table: their kinds, their limits, and what a node needs to know to schedule them.
 
 use std::ops::Range;
 
 use bytes::Bytes;
 use dynamo_ring::{PartitionCount, Position};
 
+#[cfg(doc)]
+use crate::Response;
 use crate::{
-    Condition, Invocation, IsDeletion, Item, LogPosition, Mutation, Reader, TableId,
+    Condition, Invocation, IsDeletion, Mutation, Reader, TableId,
     codec::Codec,
     enum_codec,
-    log::{
-        LogAction, LogState, Shipment,
-        archive::{Resolve, Resolved},
-    },
-    region::{RegionStep, Rounded, Version},
-    stream::{ShardAction, ShardState},
+    log::{LogAction, Shipment, archive::Resolve},
+    region::{RegionStep, Version},
+    stream::ShardAction,
     struct_codec,
-    transaction::{Decided, Finding, Intent, Locked, Step},
+    transaction::{Intent, Step},
 };
 
 /// A page ends at this size, whatever its request allows.
@@ -39,6 +38,14 @@ impl Key {
     pub fn bytes(&self) -> usize {
         self.partition_key.len() + self.sort_key.len()
     }
+
+    fn is_valid(&self) -> bool {
+        is_valid_partition_key(&self.partition_key) && self.sort_key.len() <= Key::BYTES_MAX
+    }
+}
+
+fn is_valid_partition_key(key: &[u8]) -> bool {
+    (1..=Key::BYTES_MAX).contains(&key.len())
 }
 
 /// The partition of a partition key. It is the same as in a bucket, so a client's routing by the ring finds the leader.
@@ -155,6 +162,9 @@ impl PartitionRun {
 pub struct Read(Action);
 
 impl Read {
+    /// The highest tag among the actions that it may hold, which is that of [`Action::Count`].
+    const TAG_MAX: u8 = 5;
+
     /// `None` for other actions.
     pub fn new(action: Action) -> Option<Read> {
         matches!(action, Action::Get(_) | Action::Query(_) | Action::Scan { .. } | Action::Count)
@@ -174,7 +184,9 @@ impl Codec for Read {
 
     fn take(input: &mut Bytes) -> Option<Self> {
         // The tag is checked first, so that no input can nest these without end.
-        input.first().filter(|tag| **tag <= 5)?;
+        if *input.first()? > Self::TAG_MAX {
+            return None;
+        }
         Read::new(Action::take(input)?)
     }
 }
@@ -206,94 +218,11 @@ pub struct PageSize {
     pub bytes: u32,
 }
 
-/// The size of a table in one partition.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Count {
-    /// Its items.
-    pub items: u64,
-    /// The stored bytes of their keys and records.
-    pub bytes: u64,
-}
-
-/// The response to a request. Each [`Action`] names its kind.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Response {
-    /// The item, if it exists.
-    Item(Option<Item>),
-    /// The mutation was evaluated, and its result is durable on a majority.
-    Written {
-        /// False after [`Decision::Keep`](crate::Decision::Keep), for example because a condition failed.
-        applied: bool,
-        /// The item's version afterwards, if it exists.
-        version: Option<LogPosition>,
-        /// See [`Evaluated::response`](crate::Evaluated::response).
-        response: Bytes,
-    },
-    /// Items in order.
-    Page {
-        /// At least one, unless the range has ended.
-        items: Vec<(Key, Item)>,
-        /// Whether the range has no more items.
-        end: bool,
-    },
-    /// Sizes by table.
-    Counts(Vec<(TableId, Count)>),
-    /// Items were deleted.
-    Purged {
-        /// Whether the table has more items in the partition.
-        left: bool,
-    },
-    /// As `applied` in [`Response::Written`], for each mutation.
-    WrittenMany(Vec<bool>),
-    /// The log after the write.
-    Log(Box<LogState>),
-    /// The partition has all shipments, except those for deleted indexes.
-    Delivered,
-    /// A write or a consistent read has met locks, and has done nothing. [`Action::WriteMany`] skips locked items.
-    Blocked {
-        /// The locks.
-        locks: Vec<Locked>,
-        /// Whether the read's range has no others.
-        is_all: bool,
-    },
-    /// The response to [`Step::Lock`].
-    Locked {
-        /// The locks' number, if all findings are fine.
-        number: Option<LogPosition>,
-        /// One for each item.
-        findings: Vec<Finding>,
-        /// The locks' [time](crate::transaction::Lock::time_us).
-        time_us: u64,
-    },
-    /// The transaction's decision. `None` if it has none, and the attempt is too old for one.
-    Decided(Option<Box<Decided>>),
-    /// The response to [`Step::Unlock`].
-    Unlocked {
-        /// How many items the write has dealt with.
-        passed: u32,
-        /// How many of these still had their lock.
-        ended: u32,
-    },
-    /// The response to [`Step::Forget`] and [`RegionStep::Forget`].
-    Forgotten,
-    /// The shard after the write, if it exists.
-    Shard(Option<Box<ShardState>>),
-    /// The logs after the write.
-    Resolved(Box<Resolved>),
-    /// The response to [`RegionStep::Round`].
-    Rounded(Box<Rounded>),
-    /// The partition has so many of the first versions, or newer ones.
-    Received(u32),
-    /// In these partitions a read would have found no item. They are in ascending order. Others may be empty too.
-    Empty(Vec<u16>),
-}
-
 struct_codec!(Key { partition_key, sort_key });
 struct_codec!(Request { partition, table, consistent, action });
 struct_codec!(Query { partition_key, index, from, until, backward, size });
 struct_codec!(PageSize { items, bytes });
 struct_codec!(PartitionRun { first, count });
-struct_codec!(Count { items, bytes });
 enum_codec!(Action {
     1 => Get(key),
     2 => Write { key, mutation },
@@ -313,51 +242,39 @@ enum_codec!(Action {
     16 => WriteOnce { key, mutation, invocation },
     17 => FindEmpty(run),
 });
-enum_codec!(Response {
-    1 => Item(item),
-    2 => Written { applied, version, response },
-    3 => Page { items, end },
-    4 => Counts(counts),
-    5 => Purged { left },
-    6 => WrittenMany(applied),
-    7 => Log(state),
-    8 => Delivered,
-    9 => Blocked { locks, is_all },
-    10 => Locked { number, findings, time_us },
-    11 => Decided(decided),
-    12 => Unlocked { passed, ended },
-    13 => Forgotten,
-    14 => Shard(state),
-    15 => Resolved(resolved),
-    16 => Rounded(rounded),
-    17 => Received(taken),
-    18 => Empty(partitions),
-});
 
 impl Action {
     /// The items that it names for a change.
     pub fn mutations(&self) -> impl Iterator<Item = (&Key, &Mutation)> {
-        let (one, many) = match self {
-            Action::Write { key, mutation } | Action::WriteOnce { key, mutation, .. } => {
-                (Some((key, mutation)), &[][..])
-            }
-            Action::WriteMany(writes) => (None, &writes[..]),
-            _ => (None, &[][..]),
+        let single = match self {
+            Action::Write { key, mutation } | Action::WriteOnce { key, mutation, .. } => Some((key, mutation)),
+            _ => None,
         };
-        one.into_iter().chain(many.iter().map(|(key, mutation)| (key, mutation)))
+        let batch: &[(Key, Mutation)] = if let Action::WriteMany(writes) = self { writes } else { &[] };
+        single.into_iter().chain(batch.iter().map(|(key, mutation)| (key, mutation)))
     }
 
-    /// Calls `found` with the items that a write to this table will read, as far as the action names them.
-    pub fn reads(&self, table: TableId, mut found: impl FnMut(TableId, &Key)) {
+    /// Calls `visit` with the items that a write to this table will read, as far as the action names them.
+    pub fn reads(&self, table: TableId, mut visit: impl FnMut(TableId, &Key)) {
         match self {
             Action::Deliver { shipments, .. } => {
                 for shipment in shipments.iter().filter(|shipment| !shipment.index.is(Reader::Stream)) {
-                    shipment.keys().for_each(|key| found(shipment.index, key));
-                    found(shipment.index.positions(), &shipment.position_key());
+                    for key in shipment.keys() {
+                        visit(shipment.index, key);
+                    }
+                    visit(shipment.index.positions(), &shipment.position_key());
                 }
             }
-            Action::Region(step) => step.versions().for_each(|version| found(table, &version.key)),
-            _ => self.mutations().for_each(|(key, _)| found(table, key)),
+            Action::Region(step) => {
+                for version in step.versions() {
+                    visit(table, &version.key);
+                }
+            }
+            _ => {
+                for (key, _) in self.mutations() {
+                    visit(table, key);
+                }
+            }
         }
     }
 
@@ -371,6 +288,7 @@ impl Action {
         let size = PageSize { items: u32::MAX, bytes: PAGE_BYTES_MAX };
         Some(match self {
             Action::Get(key) => {
+                // The range from a key up to that key with a zero byte behind it holds exactly this key.
                 let from = key.sort_key.clone();
                 let until = Some([&key.sort_key[..], &[0]].concat().into());
                 let partition_key = key.partition_key.clone();
@@ -432,7 +350,7 @@ impl Request {
     /// definition. Such a change begins a table's deletion, lifts its protection, or lets its items expire. The
     /// upkeep of a log may use it too, because a deletion frees nothing while the log has the old value.
     pub fn may_use_reserve(&self, is_deletion: IsDeletion) -> bool {
-        let may = |(_, mutation): (&Key, &Mutation)| match mutation {
+        let may_mutate = |mutation: &Mutation| match mutation {
             Mutation::Delete(_) | Mutation::Expire(_) => true,
             Mutation::Program(program) => is_deletion(program),
             Mutation::Put { condition: Condition::Version(_), .. } => self.table.is_metadata(),
@@ -452,11 +370,11 @@ impl Request {
             // A lock that stays blocks reads, so all that ends one gets through.
             Action::Transact(step) => match &**step {
                 Step::Lock { intents, .. } | Step::AtOnce { intents, .. } => {
-                    intents.iter().filter_map(|intent| Some((&intent.key, intent.mutation.as_ref()?))).all(may)
+                    intents.iter().filter_map(|intent| intent.mutation.as_ref()).all(may_mutate)
                 }
                 _ => true,
             },
-            action => action.is_write() && action.mutations().all(may),
+            action => action.is_write() && action.mutations().all(|(_, mutation)| may_mutate(mutation)),
         }
     }
 
@@ -465,53 +383,65 @@ impl Request {
         !self.consistent && !self.is_write()
     }
 
-    /// Whether its keys are within their limits.
+    /// Whether its keys are within their limits, and its tables are of the kinds that the action needs.
     pub fn is_valid(&self) -> bool {
-        let fits = |partition_key: &Bytes, rest: usize| {
-            (1..=Key::BYTES_MAX).contains(&partition_key.len()) && rest <= Key::BYTES_MAX
-        };
-        let is_key = |key: &Key| fits(&key.partition_key, key.sort_key.len());
         match self.action.without_wrapper() {
-            Action::Transact(step) => match &**step {
-                Step::Lock { attempt, intents } | Step::AtOnce { attempt, intents } => {
-                    is_key(&attempt.decision_key())
-                        && intents.iter().all(|intent| intent.table.is_dynamodb() && is_key(&intent.key))
-                }
-                Step::Decide(request) => is_key(&request.attempt.decision_key()),
-                Step::Unlock { items, .. } => items.iter().all(|(table, key)| table.is_dynamodb() && is_key(key)),
-                Step::Forget { decisions, .. } => decisions.iter().all(|(key, _)| is_key(key)),
-            },
-            Action::PastLocks(_) => false,
-            Action::Region(step) => match &**step {
-                _ if !self.table.is_dynamodb() => false,
-                RegionStep::Round(round) => round.links.iter().all(|progress| progress.link.is(Reader::Link)),
-                RegionStep::Receive { .. } => step.versions().all(|version| is_key(&version.key)),
-                RegionStep::Forget(keys) => keys.iter().all(is_key),
-            },
-            Action::Shard { .. } => self.table.is(Reader::Stream),
-            Action::Resolve(resolve) => {
-                resolve.logs.iter().all(|request| request.table.is_dynamodb() && request.window.is(Reader::Span))
-            }
             Action::Get(key)
             | Action::Write { key, .. }
             | Action::WriteOnce { key, .. }
-            | Action::Scan { after: Some(key), .. } => is_key(key),
-            Action::WriteMany(writes) => writes.iter().all(|(key, _)| is_key(key)),
-            Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(is_key),
-            Action::Log(action) => match &**action {
-                _ if !self.table.is_dynamodb() => false,
-                LogAction::Copy { keys, .. } => keys.iter().all(is_key),
-                LogAction::Repair { key, suspect, .. } => is_key(key) && is_key(suspect),
-                LogAction::Subscribe(_) | LogAction::Unsubscribe(_) | LogAction::Advance(_) => true,
-            },
-            Action::Query(Query { partition_key, from, until, .. }) => {
-                fits(partition_key, from.len().max(until.as_ref().map_or(0, Bytes::len)))
-            }
+            | Action::Scan { after: Some(key), .. } => key.is_valid(),
+            Action::WriteMany(writes) => writes.iter().all(|(key, _)| key.is_valid()),
+            Action::Query(query) => is_valid_query(query),
+            Action::Transact(step) => is_valid_transaction_step(step),
+            Action::Log(action) => self.table.is_dynamodb() && is_valid_log_action(action),
+            Action::Region(step) => self.table.is_dynamodb() && is_valid_region_step(step),
+            Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(Key::is_valid),
+            Action::Shard { .. } => self.table.is(Reader::Stream),
+            Action::Resolve(resolve) => resolve
+                .logs
+                .iter()
+                .all(|request| request.table.is_dynamodb() && request.window.is(Reader::RecoveryWindow)),
+            // A wrapper holds no other wrapper.
+            Action::PastLocks(_) => false,
             Action::Scan { after: None, .. }
             | Action::Count
             | Action::CountAll
             | Action::Purge
             | Action::FindEmpty(_) => true,
         }
+    }
+}
+
+fn is_valid_query(Query { partition_key, from, until, .. }: &Query) -> bool {
+    is_valid_partition_key(partition_key)
+        && from.len() <= Key::BYTES_MAX
+        && until.as_ref().is_none_or(|until| until.len() <= Key::BYTES_MAX)
+}
+
+fn is_valid_transaction_step(step: &Step) -> bool {
+    match step {
+        Step::Lock { attempt, intents } | Step::AtOnce { attempt, intents } => {
+            attempt.decision_key().is_valid()
+                && intents.iter().all(|intent| intent.table.is_dynamodb() && intent.key.is_valid())
+        }
+        Step::Decide(request) => request.attempt.decision_key().is_valid(),
+        Step::Unlock { items, .. } => items.iter().all(|(table, key)| table.is_dynamodb() && key.is_valid()),
+        Step::Forget { decisions, .. } => decisions.iter().all(|(key, _)| key.is_valid()),
+    }
+}
+
+fn is_valid_log_action(action: &LogAction) -> bool {
+    match action {
+        LogAction::Copy { keys, .. } => keys.iter().all(Key::is_valid),
+        LogAction::Repair { key, suspect, .. } => key.is_valid() && suspect.is_valid(),
+        LogAction::Subscribe(_) | LogAction::Unsubscribe(_) | LogAction::Advance(_) => true,
+    }
+}
+
+fn is_valid_region_step(step: &RegionStep) -> bool {
+    match step {
+        RegionStep::Round(round) => round.links.iter().all(|progress| progress.link.is(Reader::Link)),
+        RegionStep::Receive { .. } => step.versions().all(|version| version.key.is_valid()),
+        RegionStep::Forget(keys) => keys.iter().all(Key::is_valid),
     }
 }

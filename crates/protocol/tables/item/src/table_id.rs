@@ -9,7 +9,7 @@
 //! | 9 | a link to another region. It has a cursor in logs, and no items |
 //! | 8 | the fence of the table with the same other bytes |
 //! | 7 | its tombstones |
-//! | 6 | a span of the archive. It has a cursor in logs, and no items |
+//! | 6 | a recovery window of the archive. It has a cursor in logs, and no items |
 //! | 5 | the shards of a stream |
 //! | 4 | the locks on the items of the table with the same other bytes |
 //! | 3 | a global index |
@@ -32,8 +32,8 @@ pub enum Reader {
     Index,
     /// A [stream](crate::stream).
     Stream,
-    /// A span of the [archive](crate::log::archive).
-    Span,
+    /// A recovery window of the [archive](crate::log::archive).
+    RecoveryWindow,
     /// A link to another [region](crate::region).
     Link,
 }
@@ -57,34 +57,43 @@ impl TableId {
     pub const ENDED_STREAMS: TableId = TableId(3);
     /// Its only item in a partition is the time below which no log there gets new entries.
     pub const CLOCKS: TableId = TableId(4);
-    /// The table in which the archiver and the API's calls about backups meet.
+    /// The table through which the archiver and the API's calls about backups communicate.
     pub const RECOVERY: TableId = TableId(5);
-    /// The table in which the replicator, the other regions and the API's calls meet.
+    /// The table through which the replicator, the other regions and the API's calls communicate.
     pub const REGIONS: TableId = TableId(6);
+
+    // The four highest bits.
     const BUCKET: u64 = 1 << 63;
     const MARKER: u64 = 1 << 62;
     const CREATED: u64 = 1 << 61;
     const BORN_WITH_LOG: u64 = 1 << 60;
+
+    // The values of the highest byte, if none of these bits is set.
     const LINK: u8 = 9;
     const FENCE: u8 = 8;
     const TOMBSTONES: u8 = 7;
-    const SPAN: u8 = 6;
+    const RECOVERY_WINDOW: u8 = 6;
     const STREAM: u8 = 5;
     const LOCKS: u8 = 4;
     const INDEX: u8 = 3;
     const POSITIONS: u8 = 2;
     const LOG: u8 = 1;
 
+    const KIND_SHIFT: u32 = 56;
+
     fn kind(self) -> u8 {
-        (self.0 >> 56) as u8
+        (self.0 >> Self::KIND_SHIFT) as u8
     }
 
+    /// `bits` with its highest byte replaced by `kind`.
     fn of_kind(kind: u8, bits: u64) -> TableId {
-        TableId(u64::from(kind) << 56 | bits << 8 >> 8)
+        let lower_bytes = bits & ((1 << Self::KIND_SHIFT) - 1);
+        TableId((u64::from(kind) << Self::KIND_SHIFT) | lower_bytes)
     }
 
     /// The id of a bucket whose mode is `table`.
     pub fn of_bucket(name: &str) -> TableId {
+        // The 62 highest bits of the name's MD5 leave the bit of the drop marker clear.
         TableId(Self::BUCKET | (Position::of(name.as_bytes()).0 >> 66) as u64)
     }
 
@@ -95,18 +104,18 @@ impl TableId {
 
     /// The id of a new DynamoDB table. A table that is created again under the same name gets another id.
     pub fn from_random(random: u64) -> TableId {
-        TableId(Self::CREATED | random >> 3)
+        TableId(Self::CREATED | (random >> 3))
     }
 
     /// The id of a new DynamoDB table whose writes are logged from the first one on. So the indexes with which it is
     /// created need no copy, and no partition has to be told about them.
     pub fn born_with_log(random: u64) -> TableId {
-        TableId(Self::BORN_WITH_LOG | random >> 4)
+        TableId(Self::BORN_WITH_LOG | (random >> 4))
     }
 
     /// Whether this id is from [`TableId::born_with_log`].
     pub fn is_born_with_log(self) -> bool {
-        self.0 >> 60 == 1
+        (Self::BORN_WITH_LOG..Self::CREATED).contains(&self.0)
     }
 
     /// The id of a new global index.
@@ -119,9 +128,9 @@ impl TableId {
         Self::of_kind(Self::STREAM, random >> 8)
     }
 
-    /// The id of a new span of the [archive](crate::log::archive).
+    /// The id of a new recovery window of the [archive](crate::log::archive).
     pub fn of_span(random: u64) -> TableId {
-        Self::of_kind(Self::SPAN, random >> 8)
+        Self::of_kind(Self::RECOVERY_WINDOW, random >> 8)
     }
 
     /// The id of a link to another region.
@@ -134,7 +143,7 @@ impl TableId {
         match self.kind() {
             Self::INDEX => Some(Reader::Index),
             Self::STREAM => Some(Reader::Stream),
-            Self::SPAN => Some(Reader::Span),
+            Self::RECOVERY_WINDOW => Some(Reader::RecoveryWindow),
             Self::LINK => Some(Reader::Link),
             _ => None,
         }
@@ -192,8 +201,12 @@ impl TableId {
 
     /// The tables whose items go with this one's: an index's positions, or a table's tombstones, fence and log.
     pub fn companions(self) -> impl Iterator<Item = TableId> {
-        let all = [self.positions(), self.tombstones(), self.fence(), self.log()];
-        all.into_iter().filter(move |id| (id.kind() == Self::POSITIONS) == (self.kind() == Self::INDEX))
+        let companions = if self.kind() == Self::INDEX {
+            [Some(self.positions()), None, None]
+        } else {
+            [self.tombstones(), self.fence(), self.log()].map(Some)
+        };
+        companions.into_iter().flatten()
     }
 
     /// Whether it serves indexes, streams, transactions, the archive or regions, so that no client has written its

@@ -5,11 +5,8 @@
 
 use bytes::Bytes;
 
-use super::{
-    CURSORS, Copying, Cursor, HEAD, LogState, decode,
-    write::{load, store},
-};
-use crate::{Draft, IfDamaged, Key, Reader, TableId, enum_codec, struct_codec};
+use super::{CURSORS, Copying, Cursor, HEAD, LogState, write::load_state};
+use crate::{Draft, Key, Reader, TableId, draft::DraftExt, enum_codec, struct_codec};
 
 /// The key of the partition's clock, in [`TableId::CLOCKS`].
 pub const CLOCK: Key = Key { partition_key: Bytes::from_static(b"clock"), sort_key: Bytes::new() };
@@ -17,6 +14,8 @@ pub const CLOCK: Key = Key { partition_key: Bytes::from_static(b"clock"), sort_k
 pub const UNCERTAINTIES: Key = Key { partition_key: Bytes::from_static(b"doubts"), sort_key: Bytes::new() };
 /// A longer list joins its two oldest clock uncertainties.
 const UNCERTAINTIES_MAX: usize = 16;
+/// No log keeps entries for the archive for longer than this, so an older clock uncertainty is forgotten.
+const UNCERTAINTY_KEPT_US: u64 = 2 * 24 * 3600 * 1_000_000;
 
 /// The first and the last time to which a restore may be wrong, because a leader has dated changes while the clocks
 /// did not agree, or by a log that was ahead of them. The last one is [`OPEN`] while that goes on.
@@ -82,69 +81,80 @@ struct_codec!(ResolvedLog { state, has_locks, is_dropped });
 enum_codec!(CursorStep { 1 => Begin, 2 => Confirm(position), 3 => End });
 
 /// The partition's clock. Without an archiver this costs one lookup in memory.
-pub(super) fn clock<D: Draft>(draft: &mut D) -> Result<u64, D::Failure> {
-    if draft.count(TableId::CLOCKS).items == 0 {
+pub(super) fn partition_clock_us<D: Draft>(draft: &mut D) -> Result<u64, D::Failure> {
+    if !draft.has_items(TableId::CLOCKS) {
         return Ok(0);
     }
-    Ok(draft.get(TableId::CLOCKS, &CLOCK, IfDamaged::Fail)?.map_or(Ok(0), decode)?)
+    Ok(draft.load(TableId::CLOCKS, &CLOCK)?.unwrap_or(0))
 }
 
-fn uncertainties<D: Draft>(draft: &mut D) -> Result<Vec<ClockUncertainty>, D::Failure> {
-    Ok(draft.get(TableId::CLOCKS, &UNCERTAINTIES, IfDamaged::Fail)?.map(decode).transpose()?.unwrap_or_default())
+fn load_uncertainties<D: Draft>(draft: &mut D) -> Result<Vec<ClockUncertainty>, D::Failure> {
+    Ok(draft.load(TableId::CLOCKS, &UNCERTAINTIES)?.unwrap_or_default())
 }
 
 /// Notes in the write that dates a change that its time may be wrong. A later [`Resolve`] ends the uncertainty.
 pub(super) fn begin_uncertainty<D: Draft>(draft: &mut D, from_us: u64) -> Result<(), D::Failure> {
-    let mut doubts = uncertainties(draft)?;
-    match doubts.last_mut().filter(|(_, until_us)| *until_us == OPEN) {
-        Some((known_us, _)) if *known_us <= from_us => return Ok(()),
-        Some((known_us, _)) => *known_us = from_us,
-        None => doubts.push((from_us, OPEN)),
+    let mut uncertainties = load_uncertainties(draft)?;
+    match uncertainties.last_mut() {
+        Some((open_from_us, OPEN)) if *open_from_us <= from_us => return Ok(()),
+        Some((open_from_us, OPEN)) => *open_from_us = from_us,
+        _ => uncertainties.push((from_us, OPEN)),
     }
-    if doubts.len() > UNCERTAINTIES_MAX {
-        let oldest = doubts.remove(0);
-        doubts[0] = (oldest.0.min(doubts[0].0), oldest.1.max(doubts[0].1));
+
+    if uncertainties.len() > UNCERTAINTIES_MAX {
+        let (oldest_from_us, oldest_until_us) = uncertainties.remove(0);
+        let (next_from_us, next_until_us) = uncertainties[0];
+        uncertainties[0] = (oldest_from_us.min(next_from_us), oldest_until_us.max(next_until_us));
     }
-    store(draft, TableId::CLOCKS, &UNCERTAINTIES, &doubts)
+    draft.store(TableId::CLOCKS, &UNCERTAINTIES, &uncertainties)
 }
 
 /// Ends an open uncertainty, and forgets those that no log can have kept entries of.
 fn end_uncertainty<D: Draft>(draft: &mut D, clock_us: u64) -> Result<(), D::Failure> {
-    const KEPT_US: u64 = 2 * 24 * 3600 * 1_000_000;
-    let before = uncertainties(draft)?;
-    let ended = before.iter().map(|&(from_us, until_us)| (from_us, if until_us == OPEN { clock_us } else { until_us }));
-    let after = Vec::from_iter(ended.filter(|(_, until_us)| until_us.saturating_add(KEPT_US) > clock_us));
-    match after[..] {
-        _ if after == before => Ok(()),
-        [] => draft.set(TableId::CLOCKS, &UNCERTAINTIES, None),
-        _ => store(draft, TableId::CLOCKS, &UNCERTAINTIES, &after),
+    let before = load_uncertainties(draft)?;
+    let mut after = Vec::new();
+    for &(from_us, until_us) in &before {
+        let until_us = if until_us == OPEN { clock_us } else { until_us };
+        if until_us.saturating_add(UNCERTAINTY_KEPT_US) > clock_us {
+            after.push((from_us, until_us));
+        }
+    }
+
+    if after == before {
+        Ok(())
+    } else if after.is_empty() {
+        draft.delete(TableId::CLOCKS, &UNCERTAINTIES)
+    } else {
+        draft.store(TableId::CLOCKS, &UNCERTAINTIES, &after)
     }
 }
 
+/// Carries out a [`Resolve`].
 pub(crate) fn resolve<D: Draft>(draft: &mut D, resolve: &Resolve) -> Result<Resolved, D::Failure> {
     let logs = resolve.logs.iter().map(|request| change_cursor(draft, request)).collect::<Result<Vec<_>, _>>()?;
-    let others = [clock(draft)?, draft.clock().us, resolve.at_least_us];
-    let clock_us = logs.iter().map(|log| log.state.head.clock_us).chain(others).max().unwrap_or_default();
-    store(draft, TableId::CLOCKS, &CLOCK, &clock_us)?;
+
+    // The clock never goes back, and no entry of these logs may be later than it.
+    let latest_entry_us = logs.iter().map(|log| log.state.head.clock_us).max().unwrap_or(0);
+    let clock_us = partition_clock_us(draft)?.max(latest_entry_us).max(draft.clock().us).max(resolve.at_least_us);
+    draft.store(TableId::CLOCKS, &CLOCK, &clock_us)?;
     if draft.clock().vouches_for(clock_us) {
         end_uncertainty(draft, clock_us)?;
     }
     Ok(Resolved { clock_us, logs })
 }
 
-fn change_cursor<D: Draft>(
-    draft: &mut D,
-    &WindowRequest { table, window, step }: &WindowRequest,
-) -> Result<ResolvedLog, D::Failure> {
-    let before = load(draft, table)?;
-    let is_dropped = draft.count(table.drop_marker()).items > 0;
+fn change_cursor<D: Draft>(draft: &mut D, request: &WindowRequest) -> Result<ResolvedLog, D::Failure> {
+    let &WindowRequest { table, window, step } = request;
+    let before = load_state(draft, table)?;
+    let is_dropped = draft.is_dropped(table);
+
     let mut state = before.clone();
-    let list = &mut state.cursors.list;
+    let cursors = &mut state.cursors.list;
     let last = state.head.last;
     match step {
         CursorStep::Begin if !is_dropped && before.cursor(window).is_none() => {
-            list.retain(|cursor| !cursor.consumer.is(Reader::Span));
-            list.push(Cursor { consumer: window, position: last, copying: Copying::Ended(last) });
+            cursors.retain(|cursor| !cursor.consumer.is(Reader::RecoveryWindow));
+            cursors.push(Cursor { consumer: window, position: last, copying: Copying::Ended(last) });
             // Only windows rely on the log's clock, and the new one has no entry yet.
             if draft.clock().is_far_behind(state.head.clock_us) {
                 state.head.clock_us = draft.clock().us;
@@ -152,17 +162,19 @@ fn change_cursor<D: Draft>(
         }
         CursorStep::Begin => {}
         CursorStep::Confirm(position) => {
-            let own = list.iter_mut().filter(|cursor| cursor.consumer == window);
-            own.for_each(|cursor| cursor.position = cursor.position.max(position.min(last)));
+            for cursor in cursors.iter_mut().filter(|cursor| cursor.consumer == window) {
+                cursor.advance_to(position.min(last));
+            }
         }
-        CursorStep::End => list.retain(|cursor| cursor.consumer != window),
+        CursorStep::End => cursors.retain(|cursor| cursor.consumer != window),
     }
+
     if state.cursors != before.cursors {
-        state.head.is_on = state.cursors.is_new || !state.cursors.list.is_empty();
-        store(draft, table.log(), &CURSORS, &state.cursors)?;
+        state.head.is_on = state.cursors.need_entries();
+        draft.store(table.log(), &CURSORS, &state.cursors)?;
     }
     if state.cursors.list.len() != before.cursors.list.len() || state.head != before.head {
-        store(draft, table.log(), &HEAD, &state.head)?;
+        draft.store(table.log(), &HEAD, &state.head)?;
     }
-    Ok(ResolvedLog { state, has_locks: draft.count(table.locks()).items > 0, is_dropped })
+    Ok(ResolvedLog { state, has_locks: draft.has_items(table.locks()), is_dropped })
 }

@@ -36,8 +36,9 @@ pub const CURSORS: Key = Key { partition_key: Bytes::from_static(b"head"), sort_
 
 /// The key of an [`Entry`]. The first position is 1.
 pub fn entry_key(position: u64) -> Key {
+    // One allocation holds both parts.
     let both = Bytes::from([(position / GROUP).to_be_bytes(), position.to_be_bytes()].concat());
-    Key { partition_key: both.slice(..8), sort_key: both.slice(8..) }
+    Key { partition_key: both.slice(..size_of::<u64>()), sort_key: both.slice(size_of::<u64>()..) }
 }
 
 /// The part of a log that each logged write changes.
@@ -136,7 +137,7 @@ pub struct LogState {
     pub cursors: Cursors,
 }
 
-/// A write to a log. Each may be repeated, and answers with the new [`LogState`].
+/// A write to a log. Each may be repeated. Its response is the new [`LogState`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LogAction {
     /// Gives each consumer a cursor, unless it has one. The flag says that it is as old as the table, and so may need
@@ -245,8 +246,11 @@ impl LogState {
 
     /// No consumer needs the entries up to this position any more.
     pub fn passed(&self) -> u64 {
-        let positions = self.cursors.list.iter().map(|cursor| cursor.position);
-        if self.cursors.is_new { 0 } else { positions.min().unwrap_or(self.head.last) }
+        // The first consumers of a new log will need all its entries.
+        if self.cursors.is_new {
+            return 0;
+        }
+        self.cursors.list.iter().map(|cursor| cursor.position).min().unwrap_or(self.head.last)
     }
 
     /// The last position that was used. After a loss of disks the head may be older than the cursors.
@@ -257,7 +261,15 @@ impl LogState {
 
     /// The cursors of the archive.
     pub fn windows(&self) -> impl Iterator<Item = &Cursor> {
-        self.cursors.list.iter().filter(|cursor| cursor.consumer.is(Reader::Span))
+        self.cursors.list.iter().filter(|cursor| cursor.consumer.is(Reader::RecoveryWindow))
+    }
+}
+
+impl Cursors {
+    /// Whether the log has a consumer, or awaits its first ones. [`Head::is_on`] repeats this, so that a write need not
+    /// read the cursors.
+    pub(crate) fn need_entries(&self) -> bool {
+        self.is_new || !self.list.is_empty()
     }
 }
 
@@ -265,6 +277,11 @@ impl Cursor {
     /// See [`Reader::is_fed`].
     pub fn is_fed(&self) -> bool {
         self.consumer.reader().is_some_and(Reader::is_fed)
+    }
+
+    /// Moves it forward. A late or repeated request never moves it back.
+    pub(crate) fn advance_to(&mut self, position: u64) {
+        self.position = self.position.max(position);
     }
 
     /// Whether the consumer has got each item that is older than the cursor.

@@ -15,6 +15,8 @@ use crate::{
 
 /// The key of the [`Fence`], in [`TableId::fence`].
 pub const FENCE: Key = Key { partition_key: Bytes::from_static(b"fence"), sort_key: Bytes::new() };
+/// About what a [`Version`] takes in a message beside its key and its value.
+const VERSION_OVERHEAD_BYTES: usize = 32;
 
 /// Names a set of events: regions have joined, left or restarted. A larger set has a higher generation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,7 +113,7 @@ pub enum RegionStep {
     Receive {
         /// Under which they were read.
         generation: Generation,
-        /// Each with its places in local indexes.
+        /// Each with its keys in local indexes.
         versions: Vec<(Version, Vec<IndexKey>)>,
     },
     /// Drops those of these tombstones that the low watermark has passed:
@@ -138,19 +140,28 @@ impl Round {
 }
 
 impl WriteTimestamp {
-    /// That of a write or a deletion.
+    /// The timestamp of a write or a deletion at this time.
     pub fn at(us: u64) -> WriteTimestamp {
         WriteTimestamp { us, kept_us: us }
     }
 }
 
+/// Decides between two versions of an item: the greater one wins. Fields are compared from first to last.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Precedence<'a> {
+    write_timestamp_us: u64,
+    is_deletion: bool,
+    expired_us: Option<u64>,
+    value: Option<&'a Bytes>,
+}
+
 impl Version {
-    /// That of an item. One from before the table had regions loses against all others.
+    /// The version of an item. An item from before the table had regions loses against all others.
     pub fn of_item(key: Key, item: Item) -> Version {
         Version { key, write_timestamp: WriteTimestamp::at(item.write_timestamp_us.max(1)), value: Some(item.value) }
     }
 
-    /// That of a tombstone's record.
+    /// The version of a tombstone's record.
     ///
     /// # Errors
     /// [`Error::NewerFormat`].
@@ -170,17 +181,21 @@ impl Version {
 
     /// The highest write timestamp wins. In a tie a deletion does, then an expiry, and then the higher bytes.
     pub fn beats(&self, other: &Version) -> bool {
-        let [own, others] = [self, other].map(|version| {
-            let expired_us = version.is_expiry().then_some(version.write_timestamp.kept_us);
-            let is_deletion = version.value.is_none() && expired_us.is_none();
-            (version.write_timestamp.us, is_deletion, expired_us, &version.value)
-        });
-        own > others
+        self.precedence() > other.precedence()
+    }
+
+    fn precedence(&self) -> Precedence<'_> {
+        Precedence {
+            write_timestamp_us: self.write_timestamp.us,
+            is_deletion: self.value.is_none() && !self.is_expiry(),
+            expired_us: self.is_expiry().then_some(self.write_timestamp.kept_us),
+            value: self.value.as_ref(),
+        }
     }
 
     /// About the bytes that it takes in a message.
     pub fn bytes(&self) -> usize {
-        32 + self.key.bytes() + self.value.as_ref().map_or(0, Bytes::len)
+        VERSION_OVERHEAD_BYTES + self.key.bytes() + self.value.as_ref().map_or(0, Bytes::len)
     }
 }
 

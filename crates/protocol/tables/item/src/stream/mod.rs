@@ -103,6 +103,24 @@ struct_codec!(Record { event, time_us, key, old, new });
 enum_codec!(Event { 1 => Insert, 2 => Modify, 3 => Remove, 4 => Expire });
 enum_codec!(ShardAction { 1 => Create(sources), 2 => Close, 3 => Trim(chunks), 4 => Remove });
 
+impl ShardState {
+    /// Notes that the shard has a partition's log up to `position`. Returns false if it had that entry already.
+    pub(crate) fn advance_source(&mut self, partition: u16, position: u64) -> bool {
+        match self.sources.binary_search_by_key(&partition, |(source, _)| *source) {
+            Ok(index) => {
+                let (_, highest) = &mut self.sources[index];
+                let is_new = position > *highest;
+                *highest = position.max(*highest);
+                is_new
+            }
+            Err(index) => {
+                self.sources.insert(index, (partition, position));
+                true
+            }
+        }
+    }
+}
+
 impl Record {
     /// The shipment that brings it from a position of a partition's log to a shard.
     pub fn ship(&self, stream: TableId, shard: u64, from: u16, position: u64) -> Shipment {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::{Error, IndexKey, Item, Key, LogPosition, Mutation, TableId, enum_codec, log::decode, struct_codec};
 
-/// The most bytes of keys and mutations in one transaction, and of new values and answers in one of its partitions.
+/// The most bytes of keys and mutations in one transaction, and of new values and responses in one of its partitions.
 pub const BYTES_MAX: usize = 5 << 20;
 
 /// One run of a coordinator.
@@ -21,7 +21,7 @@ pub struct Attempt {
     pub id: u64,
     /// When it began by the cluster's clock, in milliseconds since 1970.
     pub began_ms: u64,
-    /// Tells another request with the same name.
+    /// A hash of the request. It shows if a client uses the same name for another request.
     pub request_hash: u128,
 }
 
@@ -49,12 +49,12 @@ pub enum Pending {
     Put {
         /// The value.
         value: Bytes,
-        /// Its places in local indexes.
+        /// Its keys in local indexes.
         index_keys: Vec<IndexKey>,
     },
 }
 
-/// A lock, as a request that meets it hears of it.
+/// A lock, as it is reported to a request that meets it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Locked {
     /// The table of the locked item.
@@ -81,7 +81,7 @@ pub struct Intent {
 /// What a leader has found for an [`Intent`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Finding {
-    /// Nothing speaks against it. With the mutation's response.
+    /// The item can be locked. This has the mutation's response.
     Fine(Bytes),
     /// The mutation refuses, with this response.
     Refused(Bytes),
@@ -98,10 +98,10 @@ pub enum Verdict {
     Abort(Vec<Reason>),
 }
 
-/// What an item has to do with an abort.
+/// An item's part in an abort.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
-    /// Nothing.
+    /// The item has not caused it.
     None,
     /// Another transaction had it.
     Conflict,
@@ -125,7 +125,7 @@ pub struct Decided {
 pub enum Step {
     /// Locks all items or none: [`Response::Locked`](crate::Response::Locked).
     Lock {
-        /// The holder. If it asks again, it hears the same number.
+        /// The holder. If it asks again, it gets the same number.
         attempt: Attempt,
         /// Its items in this partition.
         intents: Vec<Intent>,
@@ -193,7 +193,8 @@ impl Locked {
     /// # Errors
     /// [`Error::NewerFormat`].
     pub fn of(key: Key, record: Item) -> Result<(Locked, bool), Error> {
-        let (number, Lock { table, attempt, pending, .. }) = (record.version, decode(record)?);
+        let number = record.version;
+        let Lock { table, attempt, pending, .. } = decode(record)?;
         Ok((Locked { table, key, number, attempt }, pending != Pending::Keep))
     }
 }

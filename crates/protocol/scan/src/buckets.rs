@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_bucket_requests::{Refused, Surroundings, buckets::BucketSettings};
+use dynamo_bucket_requests::{Refused, Surroundings, buckets::BucketSettings, types};
 use dynamo_ring::NodeId;
 use dynamo_store::RecordKey;
 use dynamo_wire::v1::{ErrorCode, Record, ScanRequest, ScanResponse};
@@ -19,19 +19,26 @@ use crate::{
 /// What the driver of a [`BucketScan`] does next.
 #[derive(Debug)]
 pub enum Step {
-    /// It asks all these nodes at once, and waits until each has answered or failed. This node may be one of them.
+    /// Send all these requests at once, and wait until each has a response or has failed. One may be for this node.
     Request(Vec<(NodeId, NodeScanRequest)>),
-    /// It answers the client, and makes no further step.
+    /// Answer the client, and make no further step.
     Done(Result<ScanResponse, Refused>),
 }
 
-/// One page of a scan of buckets that are no tables.
+/// One page of a scan of buckets. A bucket that is a table needs a [`TableScan`](crate::TableScan).
 pub struct BucketScan {
     page: Page,
-    /// By stored name: the index among the request's datasets, and the settings.
-    buckets: BTreeMap<Bytes, (u32, Arc<BucketSettings>)>,
-    round: Option<(Round, Needed)>,
+    /// By the name under which the bucket's keys are stored.
+    buckets: BTreeMap<Bytes, ScannedBucket>,
+    /// The round that waits for responses.
+    round: Option<Round>,
     bytes_read: usize,
+}
+
+struct ScannedBucket {
+    /// Its index among the request's datasets.
+    dataset: u32,
+    settings: Arc<BucketSettings>,
 }
 
 impl BucketScan {
@@ -39,14 +46,16 @@ impl BucketScan {
     pub fn new(request: ScanRequest, limits: Limits, node: &impl Surroundings) -> Result<Self, Refused> {
         let mut buckets = BTreeMap::new();
         for (index, dataset) in (0..).zip(&request.datasets) {
-            let bucket = dataset.bucket().map(|bucket| node.bucket(&bucket.name)).transpose()?;
-            let Some(bucket) = bucket.filter(|bucket| !bucket.table) else {
+            let settings = dataset.bucket().map(|bucket| node.bucket(&bucket.name)).transpose()?;
+            let Some(settings) = settings.filter(|settings| !settings.table) else {
                 return Err(invalid(format!("{:?} is a table", dataset.name()), "scan each table by itself"));
             };
-            if buckets.insert(Bytes::copy_from_slice(bucket.stored_name().as_bytes()), (index, bucket)).is_some() {
+            let stored_name = Bytes::copy_from_slice(settings.stored_name().as_bytes());
+            if buckets.insert(stored_name, ScannedBucket { dataset: index, settings }).is_some() {
                 return Err(invalid(format!("the scan names bucket {:?} twice", dataset.name()), "name it once"));
             }
         }
+
         let partition = request.partition;
         let is_cursor =
             |bytes: &[u8]| RecordKey::decode(bytes).is_ok_and(|key| u32::from(key.partition().0) == partition);
@@ -66,80 +75,88 @@ impl BucketScan {
         node: &impl Surroundings,
     ) -> Step {
         loop {
-            let (mut round, needed) = self.round.take().unwrap_or_else(|| self.begin_round(surveys, node));
+            let mut round = self.round.take().unwrap_or_else(|| self.begin_round(surveys, node));
             let survey = surveys.of(self.page.request.scan, round.epoch);
             round.on_responses(std::mem::take(&mut responses), survey, node.now_us());
-            if round.outdated {
+            // All responses for a range must be of one epoch, or the merge could bring back a collected key.
+            if round.is_outdated {
                 let message = "the ring has changed during the scan: the page was not read; ask for it again";
                 return Step::Done(Err(Refused::new(ErrorCode::NotReady, message)));
             }
-            let partial = round.missing.len() > needed.missing_max;
-            let acceptable = !partial || needed.best_effort;
-            if acceptable && let Some(requests) = round.ask(node.now_us()) {
-                self.round = Some((round, needed));
+
+            let is_partial = round.missing.len() > round.needed.missing_max;
+            let is_acceptable = !is_partial || round.needed.best_effort;
+            if is_acceptable && let Some(requests) = round.next_requests(node.now_us()) {
+                self.round = Some(round);
                 return Step::Request(requests);
             }
+
             let missing = round.missing.iter().map(|id| name_of(*id, node)).collect();
-            if !acceptable || !round.has_states {
-                survey.end_rests();
-                return Step::Done(Err(self.too_few(missing)));
+            if !is_acceptable || !round.has_states {
+                // The client will ask again, and the nodes that were left out may be back by then.
+                survey.clear_backoffs();
+                return Step::Done(Err(self.too_few_nodes(missing)));
             }
-            self.page.note_missing(missing, partial);
+            self.page.note_missing(missing, is_partial);
             if let Some(response) = self.end_round(&round, node) {
                 return Step::Done(Ok(response));
             }
         }
     }
 
-    fn begin_round(&self, surveys: &mut Surveys, node: &impl Surroundings) -> (Round, Needed) {
+    fn begin_round(&self, surveys: &mut Surveys, node: &impl Surroundings) -> Round {
         let request = &self.page.request;
         let range = Range {
             after: request.after.clone(),
-            until: Some(request.until.clone()).filter(|until| !until.is_empty()),
+            until: if request.until.is_empty() { None } else { Some(request.until.clone()) },
             buckets: self.buckets.keys().cloned().collect(),
             prefix: request.prefix.clone(),
-            bytes: self.page.room(),
+            bytes: self.page.bytes_left(),
         };
-        let needed = Needed::new(self.buckets.values().map(|(_, bucket)| &**bucket), request.coverage(), node.ring());
+        let settings = self.buckets.values().map(|bucket| bucket.settings.as_ref());
+        let needed = Needed::new(settings, request.coverage(), node.ring());
         let survey = surveys.of(request.scan, node.ring().epoch());
-        (Round::new(self.page.partition, range, needed, survey, node), needed)
+        Round::new(self.page.partition, range, needed, survey, node)
     }
 
+    /// Adds the round's records to the page. Returns the response if the page ends here.
     fn end_round(&mut self, round: &Round, node: &impl Surroundings) -> Option<ScanResponse> {
-        let Range { until, bytes, .. } = &round.merge.range;
+        let range = &round.merge.range;
         // A range that was cut short has used up its bytes, even if it had only keys of other buckets.
-        let was_cut = until.as_ref().is_some_and(|until| *until != self.page.request.until);
-        self.bytes_read += round.merge.bytes.max(if was_cut { *bytes as usize } else { 0 });
-        let mut last: Option<&Bytes> = None;
+        let was_cut = range.until.as_ref().is_some_and(|until| *until != self.page.request.until);
+        self.bytes_read += if was_cut { round.merge.bytes.max(range.bytes as usize) } else { round.merge.bytes };
+
+        let mut last_key: Option<&Bytes> = None;
         for states in round.merge.states() {
-            if self.page.room() == 0 {
-                return self.page.advance(last.cloned());
+            if self.page.bytes_left() == 0 {
+                return self.page.advance(last_key.cloned());
             }
             if let Some(record) = self.record_of(states, node) {
                 self.page.push(record);
             }
-            last = Some(states.key.as_bytes());
+            last_key = Some(states.key.as_bytes());
         }
-        self.page.advance(until.clone())
+        self.page.advance(range.until.clone())
     }
 
+    /// Merges the states of a key into the record that a client gets.
     fn record_of(&self, states: &States, node: &impl Surroundings) -> Option<Record> {
         let parts = states.key.parts();
-        let (dataset, bucket) = self.buckets.get(&parts.bucket)?;
-        let set = states.merged(bucket.mode);
+        let ScannedBucket { dataset, settings } = self.buckets.get(&parts.bucket)?;
+        let set = states.merged(settings.mode);
         let mut record = Record { dataset: *dataset, key: parts.key, ..Record::default() };
-        match bucket.data_type {
+        match settings.data_type {
             None => record.values.extend(set.values().into_iter().cloned()),
             Some(_) if set.is_deleted() => return None,
-            Some(data_type) => record.values.push(dynamo_bucket_requests::types::value_of(data_type, &set).encode()),
+            Some(data_type) => record.values.push(types::value_of(data_type, &set).encode()),
         }
         if self.page.request.without_values {
-            record.context = dynamo_bucket_requests::types::context_of(bucket, &record.key, &set, node).into();
+            record.context = types::context_of(settings, &record.key, &set, node).into();
         }
         Some(record)
     }
 
-    fn too_few(&self, mut missing: Vec<String>) -> Refused {
+    fn too_few_nodes(&self, mut missing: Vec<String>) -> Refused {
         missing.sort();
         let message = format!(
             "partition {} may have acknowledged writes only on nodes that are down, being filled or changing their \
@@ -151,7 +168,7 @@ impl BucketScan {
     }
 }
 
-/// The ring has no names for the nodes that have left it.
+/// A node's name, or its id if it has left the ring.
 fn name_of(id: NodeId, node: &impl Surroundings) -> String {
     node.ring().member(id).map_or_else(|| id.to_string(), |member| member.name.clone())
 }

@@ -1,4 +1,5 @@
-//! Collects the states that several nodes have of one range of keys. The range ends where the shortest answer ends.
+//! Collects the states that several nodes have of one range of keys. The range ends where the shortest response ends,
+//! because later keys were not read at every node.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +10,7 @@ use smallvec::SmallVec;
 
 use crate::{Entry, Range};
 
+/// The states that have arrived for a range.
 pub(crate) struct Merge {
     pub range: Range,
     /// The bytes of all entries that have arrived.
@@ -16,10 +18,15 @@ pub(crate) struct Merge {
     keys: BTreeMap<Bytes, States>,
 }
 
-/// The different states of one key, each with its digest.
+/// The different states of one key.
 pub(crate) struct States {
     pub key: RecordKey,
-    sets: SmallVec<[(u64, SiblingSet); 1]>,
+    states: SmallVec<[State; 1]>,
+}
+
+struct State {
+    digest: u64,
+    set: SiblingSet,
 }
 
 impl Merge {
@@ -27,39 +34,50 @@ impl Merge {
         Self { range, bytes: 0, keys: BTreeMap::new() }
     }
 
-    /// Takes a response. Returns its entries that have only a digest, or `None` if the response is invalid.
+    /// Takes a response, whose sender has read up to `cut`. Returns the entries that have only the digest of an unknown
+    /// state, or `None` if the response is invalid.
     pub fn add(&mut self, entries: Vec<Entry>, cut: Option<Bytes>) -> Option<Vec<Entry>> {
-        match cut {
-            // The scan would never end.
-            Some(cut) if cut <= self.range.after => return None,
-            Some(cut) if self.covers(&cut) => self.range.until = Some(cut),
-            _ => {}
+        if let Some(cut) = cut {
+            // Without progress, the scan would never end.
+            if cut <= self.range.after {
+                return None;
+            }
+            if self.covers(&cut) {
+                self.range.until = Some(cut);
+            }
         }
-        let mut listed = Vec::new();
+
+        let mut to_fetch = Vec::new();
         for entry in entries {
             self.bytes += entry.key.len() + entry.set.len();
             if !self.lacks(&entry) {
                 continue;
             }
-            if entry.set.is_empty() { listed.push(entry) } else { self.insert(entry)? }
+            if entry.set.is_empty() {
+                to_fetch.push(entry);
+            } else {
+                self.insert(entry)?;
+            }
         }
-        Some(listed)
+        Some(to_fetch)
     }
 
-    fn insert(&mut self, Entry { key: encoded, digest, set }: Entry) -> Option<()> {
+    /// Returns `None` if the entry is damaged.
+    fn insert(&mut self, Entry { key: encoded_key, digest, set }: Entry) -> Option<()> {
         if SiblingSet::digest(&set) != digest {
             return None;
         }
-        let key = RecordKey::decode(&encoded).ok()?;
+        let key = RecordKey::decode(&encoded_key).ok()?;
         let set = SiblingSet::decode(set).ok()?;
-        self.keys.entry(encoded).or_insert_with(|| States { key, sets: SmallVec::new() }).sets.push((digest, set));
+        let known = self.keys.entry(encoded_key).or_insert_with(|| States { key, states: SmallVec::new() });
+        known.states.push(State { digest, set });
         Some(())
     }
 
     /// Whether the entry is in the range, and no node has sent its state yet.
     pub fn lacks(&self, entry: &Entry) -> bool {
-        let has = |states: &States| states.sets.iter().any(|(digest, _)| *digest == entry.digest);
-        self.covers(&entry.key) && !self.keys.get(&entry.key).is_some_and(has)
+        let has_state = |known: &States| known.states.iter().any(|state| state.digest == entry.digest);
+        self.covers(&entry.key) && !self.keys.get(&entry.key).is_some_and(has_state)
     }
 
     fn covers(&self, key: &Bytes) -> bool {
@@ -75,8 +93,8 @@ impl Merge {
 impl States {
     pub fn merged(&self, mode: Mode) -> SiblingSet {
         let mut merged = SiblingSet::new();
-        for (_, set) in &self.sets {
-            merged.merge(set, mode);
+        for state in &self.states {
+            merged.merge(&state.set, mode);
         }
         merged
     }

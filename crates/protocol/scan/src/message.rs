@@ -25,7 +25,7 @@ pub enum Wanted {
     States(Range),
     /// A replica's keys and digests.
     Digests {
-        /// Which.
+        /// The keys to list.
         range: Range,
         /// A replica whose hash tree has this root answers [`NodeScanResponse::Same`] instead.
         unless_root: Option<u64>,
@@ -107,4 +107,10 @@ enum_codec!(Wanted {
     4 => Digests { range, unless_root },
     5 => Fetch(keys),
 });
-enum_codec!(NodeScanResponse { 1 => Holds(partitions), 2 => Found(found), 3 => Same, 4 => OtherEpoch(epoch), 5 => Failed });
+enum_codec!(NodeScanResponse {
+    1 => Holds(partitions),
+    2 => Found(found),
+    3 => Same,
+    4 => OtherEpoch(epoch),
+    5 => Failed,
+});

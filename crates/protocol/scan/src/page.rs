@@ -28,24 +28,37 @@ impl Default for Limits {
     }
 }
 
+/// A response while it is built.
 pub(crate) struct Page {
     /// Its cursor `after` moves on with each read.
     pub request: ScanRequest,
     pub partition: u16,
     limits: Limits,
-    /// The caller's fingerprints, sorted, each with its place in the request.
-    known: Vec<(u64, usize)>,
+    /// The records that the caller has already, sorted by fingerprint.
+    known: Vec<KnownRecord>,
+    /// A bit for each of the request's known records: whether the scan has met it unchanged.
     unchanged: Vec<u8>,
     response: ScanResponse,
+    /// The size of the response so far.
     bytes: usize,
+    /// How many ranges were read for it.
     reads: u32,
 }
 
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct KnownRecord {
+    fingerprint: u64,
+    /// Its index in the request.
+    index: usize,
+}
+
+/// The refusal of a request that is wrong in itself.
 pub(crate) fn invalid(what: impl Display, advice: &str) -> Refused {
     Refused::new(ErrorCode::InvalidArgument, format!("{what}: nothing was read or written; {advice}"))
 }
 
 impl Page {
+    /// Checks a request. `is_cursor` says whether bytes are a cursor of this kind of scan.
     pub fn new(
         mut request: ScanRequest,
         is_cursor: impl Fn(&[u8]) -> bool,
@@ -53,21 +66,24 @@ impl Page {
         node: &impl Surroundings,
     ) -> Result<Self, Refused> {
         let partitions = node.ring().partitions();
-        let Some(partition) = u16::try_from(request.partition).ok().filter(|one| partitions.contains(Partition(*one)))
-        else {
-            let advice = format!("choose one below {}", partitions.get());
-            return Err(invalid(format!("there is no partition {}", request.partition), &advice));
+        let partition = match u16::try_from(request.partition) {
+            Ok(partition) if partitions.contains(Partition(partition)) => partition,
+            _ => {
+                let advice = format!("choose one below {}", partitions.get());
+                return Err(invalid(format!("there is no partition {}", request.partition), &advice));
+            }
         };
         check(&request, is_cursor)?;
-        let mut known: Vec<_> = std::mem::take(&mut request.known).into_iter().zip(0..).collect();
+
+        let fingerprints = std::mem::take(&mut request.known).into_iter().enumerate();
+        let mut known: Vec<_> = fingerprints.map(|(index, fingerprint)| KnownRecord { fingerprint, index }).collect();
         known.sort_unstable();
         let unchanged = vec![0; known.len().div_ceil(8)];
-        let response = ScanResponse::default();
-        Ok(Self { request, partition, limits, known, unchanged, response, bytes: 0, reads: 0 })
+        Ok(Self { request, partition, limits, known, unchanged, response: ScanResponse::default(), bytes: 0, reads: 0 })
     }
 
     /// The bytes that still fit. An empty page always has room.
-    pub fn room(&self) -> u32 {
+    pub fn bytes_left(&self) -> u32 {
         (self.limits.page_bytes.max(1) as usize).saturating_sub(self.bytes) as u32
     }
 
@@ -76,6 +92,7 @@ impl Page {
         if record.values.is_empty() || !record.key.starts_with(&self.request.prefix) {
             return;
         }
+        // Sorted values give the same digest, whichever replica has sent them.
         record.values.sort_unstable();
         record.digest = record.compute_digest(self.request.seed);
         if self.mark_unchanged(&record) {
@@ -88,14 +105,19 @@ impl Page {
         self.response.records.push(record);
     }
 
+    /// Marks the caller's known records that are equal to this one. Returns whether there are any.
     fn mark_unchanged(&mut self, record: &Record) -> bool {
         let wanted = fingerprint(self.request.datasets[record.dataset as usize].name(), record.digest);
-        let rest = &self.known[self.known.partition_point(|(known, _)| *known < wanted)..];
-        let equal = &rest[..rest.partition_point(|(known, _)| *known == wanted)];
-        equal.iter().for_each(|(_, index)| self.unchanged[index / 8] |= 1 << (index % 8));
-        !equal.is_empty()
+        let first = self.known.partition_point(|known| known.fingerprint < wanted);
+        let mut is_known = false;
+        for known in self.known[first..].iter().take_while(|known| known.fingerprint == wanted) {
+            self.unchanged[known.index / 8] |= 1 << (known.index % 8);
+            is_known = true;
+        }
+        is_known
     }
 
+    /// Names nodes that a read had to do without. `partial` says that the page may lack acknowledged writes.
     pub fn note_missing(&mut self, nodes: Vec<String>, partial: bool) {
         self.response.partial |= partial;
         self.response.missing_nodes.extend(nodes);
@@ -107,10 +129,13 @@ impl Page {
     /// the page ends here.
     pub fn advance(&mut self, last: Option<Bytes>) -> Option<ScanResponse> {
         let until = &self.request.until;
+        // An empty cursor tells the client that its range has ended.
         let next = last.filter(|last| until.is_empty() || last < until).unwrap_or_default();
         self.reads += 1;
-        // Each read fills at most the room that is left, so further ones would get ever smaller.
-        if !next.is_empty() && self.reads < self.limits.reads && self.room() > self.limits.page_bytes / 2 {
+
+        // Each read fills at most the room that is left, so reads into a page that is half full would get ever smaller.
+        let is_worth_a_read = self.reads < self.limits.reads && self.bytes_left() > self.limits.page_bytes / 2;
+        if !next.is_empty() && is_worth_a_read {
             self.request.after = next;
             return None;
         }

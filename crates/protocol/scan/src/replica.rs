@@ -13,9 +13,9 @@ const READ_BYTES_MAX: usize = 2 << 20;
 /// What the driver does with a request.
 #[derive(Debug)]
 pub enum Served {
-    /// It sends this response.
+    /// Send this response.
     Response(NodeScanResponse),
-    /// It asks the store, and passes the result to [`Reading::finish`].
+    /// Make this read in the store, and pass the result to [`Reading::finish`].
     Read(Read, Reading),
 }
 
@@ -23,7 +23,9 @@ pub enum Served {
 #[derive(Debug)]
 pub struct Reading {
     request: Box<NodeScanRequest>,
+    /// The root of the partition's hash tree before the read.
     root: u64,
+    /// Whether the node was complete before the read.
     was_complete: bool,
 }
 
@@ -37,35 +39,48 @@ pub fn serve(request: NodeScanRequest, node: &impl Surroundings, disk: &impl Par
     if !ring.partitions().contains(partition) {
         return Served::Response(NodeScanResponse::Failed);
     }
+
     let was_complete = is_complete(&request, node, disk);
     let root = disk.root(partition);
-    let read_range = |range: &Range, records, hints| {
-        let after = range.after.clone();
-        let until = range.until.clone();
-        let bytes_max = READ_BYTES_MAX.min(range.bytes as usize);
-        Read::Range(Box::new(RangeRead { partition, after, until, records, hints, bytes_max }))
-    };
     let read = match &request.wanted {
         // An old copy of a disk can't promise that it has no hints. So the coordinator has to ask for each page.
         Wanted::Survey if node.is_quarantined() => {
-            return Served::Response(NodeScanResponse::Holds(
-                ring.partitions().iter().map(|partition| partition.0).collect(),
-            ));
+            let all_partitions = ring.partitions().iter().map(|partition| partition.0).collect();
+            return Served::Response(NodeScanResponse::Holds(all_partitions));
         }
         Wanted::Survey => Read::Hinted,
-        Wanted::Held(range) => read_range(range, !ring.is_replica(partition, node.me()), true),
+        Wanted::Held(range) => {
+            // A replica sends its records in a later stage of the round.
+            let records = !ring.is_replica(partition, node.me());
+            Read::Range(Box::new(RangeRead { records, hints: true, ..read_of_records(partition, range) }))
+        }
+        // Another thread applies writes and fences, so the node must be complete both before and after it reads the
+        // root.
         Wanted::Digests { unless_root, .. }
             if *unless_root == Some(root) && was_complete && is_complete(&request, node, disk) =>
         {
             return Served::Response(NodeScanResponse::Same);
         }
-        Wanted::States(range) | Wanted::Digests { range, .. } => read_range(range, true, false),
+        Wanted::States(range) | Wanted::Digests { range, .. } => {
+            Read::Range(Box::new(read_of_records(partition, range)))
+        }
         Wanted::Fetch(keys) => match keys.iter().map(|key| RecordKey::decode(key)).collect() {
             Ok(keys) => Read::Records { keys, bytes_max: READ_BYTES_MAX },
             Err(_) => return Served::Response(NodeScanResponse::Failed),
         },
     };
     Served::Read(read, Reading { request: Box::new(request), root, was_complete })
+}
+
+fn read_of_records(partition: Partition, range: &Range) -> RangeRead {
+    RangeRead {
+        partition,
+        after: range.after.clone(),
+        until: range.until.clone(),
+        records: true,
+        hints: false,
+        bytes_max: READ_BYTES_MAX.min(range.bytes as usize),
+    }
 }
 
 /// Whether the node has all that the request expects of it. Behind a fence, other replicas may take newer writes.
@@ -85,10 +100,11 @@ impl Reading {
         node: &impl Surroundings,
         disk: &impl PartitionFacts,
     ) -> (NodeScanResponse, Vec<RecordKey>) {
+        if node.ring().epoch() != self.request.epoch {
+            return (NodeScanResponse::OtherEpoch(node.ring().epoch()), Vec::new());
+        }
+
         let (entries, cut) = match (result, &self.request.wanted) {
-            _ if node.ring().epoch() != self.request.epoch => {
-                return (NodeScanResponse::OtherEpoch(node.ring().epoch()), Vec::new());
-            }
             (Ok(OpOutcome::Hinted(hinted)), _) => return (holds(&hinted, node, disk), Vec::new()),
             (
                 Ok(OpOutcome::Range { mut entries, cut }),
@@ -98,17 +114,19 @@ impl Reading {
                 (entries, cut)
             }
             (Ok(OpOutcome::Records(records)), Wanted::Fetch(keys)) => {
-                let cut = records.last().filter(|_| records.len() < keys.len()).map(|(key, _)| key.as_bytes().clone());
-                let found =
+                // The store returns fewer records than keys if it has reached its limit of bytes.
+                let was_cut = records.len() < keys.len();
+                let cut = if was_cut { records.last().map(|(key, _)| key.as_bytes().clone()) } else { None };
+                let existing =
                     records.into_iter().filter_map(|(key, state)| Some(ScanEntry { key, state: state.transpose()? }));
-                (found.collect(), cut)
+                (existing.collect(), cut)
             }
             _ => return (NodeScanResponse::Failed, Vec::new()),
         };
-        self.found(entries, cut, is_complete(&self.request, node, disk))
+        self.respond_with(entries, cut, is_complete(&self.request, node, disk))
     }
 
-    fn found(
+    fn respond_with(
         &self,
         read: Vec<ScanEntry>,
         cut: Option<Bytes>,
@@ -132,13 +150,18 @@ impl Reading {
     }
 }
 
+/// Whether a key has one of the range's buckets, and its prefix.
 fn selects(range: &Range, key: &RecordKey) -> bool {
     let parts = key.parts();
     range.buckets.binary_search(&parts.bucket).is_ok() && parts.key.starts_with(&range.prefix)
 }
 
+/// The response to a survey.
 fn holds(hinted: &Hinted, node: &impl Surroundings, disk: &impl PartitionFacts) -> NodeScanResponse {
-    let has_records = |partition| !node.ring().is_replica(partition, node.me()) && disk.root(partition) != 0;
-    let held = node.ring().partitions().iter().filter(|one| hinted.held.contains(one) || has_records(*one));
+    let ring = node.ring();
+    // The tree of an empty partition has the root 0.
+    let has_stray_records = |partition| !ring.is_replica(partition, node.me()) && disk.root(partition) != 0;
+    let held =
+        ring.partitions().iter().filter(|partition| hinted.held.contains(partition) || has_stray_records(*partition));
     NodeScanResponse::Holds(held.map(|partition| partition.0).collect())
 }

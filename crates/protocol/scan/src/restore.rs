@@ -10,13 +10,13 @@ use dynamo_bucket_requests::{
 use dynamo_ring::Position;
 use dynamo_version::Mode;
 use dynamo_wire::{
-    DataType, Typed,
+    DataType, Fetched, Typed,
     v1::{DeleteRequest, ErrorCode, FetchRequest, GetRequest, GetResponse, PutRequest, Record, UpdateRequest},
 };
 
 use crate::page::invalid;
 
-/// What has happened to a record.
+/// The result of storing a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stored {
     /// It was written.
@@ -30,13 +30,13 @@ pub enum Stored {
 /// What the driver of a [`Restore`] does next.
 #[derive(Debug)]
 pub enum RestoreStep {
-    /// It coordinates this request, and passes the response to the next step.
+    /// Coordinate this request, and pass the response to the next step.
     Request(ClientRequest),
-    /// It reports the result, and makes no further step.
+    /// Report the result, and make no further step.
     Done(Result<Stored, Refused>),
 }
 
-/// Stores one record in a bucket that is no table. It can be repeated after any failure.
+/// Stores one record in a bucket that is not a table. It can be repeated after any failure.
 #[derive(Debug)]
 pub struct Restore {
     bucket: String,
@@ -44,8 +44,9 @@ pub struct Restore {
     record: Record,
     is_typed: bool,
     keep_existing: bool,
-    /// The R of the read that is under way or comes first. 0: the bucket's R.
-    r: u32,
+    /// The R of the first read, if that is above the bucket's R. It is 0 afterwards, which means the bucket's R.
+    wide_r: u32,
+    /// How many writes have succeeded.
     written: usize,
 }
 
@@ -61,7 +62,11 @@ impl Restore {
         record.values.sort_unstable();
         record.values.dedup();
         match settings.data_type {
-            None => record.values.iter().try_for_each(|value| node.settings().check_value(value.len()))?,
+            None => {
+                for value in &record.values {
+                    node.settings().check_value(value.len())?;
+                }
+            }
             Some(data_type) => check_typed(&record.values, data_type)?,
         }
         if !record.sort_key.is_empty() {
@@ -71,52 +76,61 @@ impl Restore {
             let what = format!("the record has {} values, and bucket {bucket:?} keeps only one", record.values.len());
             return Err(invalid(what, "store it in a bucket that keeps siblings"));
         }
-        let r = widest_read(&settings, &record.key, node);
+
         Ok(Self {
             bucket: bucket.to_owned(),
+            wide_r: widest_read(&settings, &record.key, node),
             record,
             is_typed: settings.data_type.is_some(),
             keep_existing,
-            r,
             written: 0,
         })
     }
 
-    /// What its read would be answered, for a key that a [`Vacancy`](crate::Vacancy) has just found vacant. Pass it to
-    /// the first step.
+    /// The result of reading a key that does not exist. Pass it to the first step to skip the read, if a
+    /// [`Vacancy`](crate::Vacancy) has just found the key vacant.
     pub fn nothing_found() -> ClientResult {
         Ok(ClientResponse::Get(GetResponse::default()))
     }
 
     /// Takes the response to the last step's request: none at first.
     pub fn step(&mut self, response: Option<ClientResult>) -> RestoreStep {
-        let was_wide = response.is_some() && std::mem::take(&mut self.r) > 0;
+        let Some(response) = response else { return self.begin() };
+        let was_wide_read = std::mem::take(&mut self.wide_r) > 0;
         match response {
-            None if self.keep_existing || self.record.context.is_empty() => self.get(),
-            None => {
-                self.r = 0;
-                self.write()
+            // A replica that seemed to be up has not answered. The second read has the bucket's R.
+            Err(refused) if was_wide_read && refused.code == ErrorCode::NotEnoughReplicas => self.read(),
+            Err(refused) => RestoreStep::Done(Err(self.explain(refused))),
+            Ok(ClientResponse::Get(found)) => self.on_found(found),
+            Ok(ClientResponse::Fetched(found)) => {
+                let Fetched { value, context, exists } = *found;
+                let values = if exists { vec![value.encode()] } else { Vec::new() };
+                self.on_found(GetResponse { values, context })
             }
-            Some(Err(refused)) if was_wide && refused.code == ErrorCode::NotEnoughReplicas => self.get(),
-            Some(Err(refused)) => RestoreStep::Done(Err(self.explain(refused))),
-            Some(Ok(ClientResponse::Get(found))) => self.on_found(found),
-            Some(Ok(ClientResponse::Fetched(found))) => {
-                let dynamo_wire::Fetched { value, context, exists } = *found;
-                self.on_found(GetResponse { values: Vec::from_iter(exists.then(|| value.encode())), context })
-            }
-            Some(Ok(ClientResponse::Written { .. })) => {
+            Ok(ClientResponse::Written { .. }) => {
                 self.written += 1;
                 self.write()
             }
         }
     }
 
-    fn get(&self) -> RestoreStep {
+    fn begin(&mut self) -> RestoreStep {
+        if self.keep_existing || self.record.context.is_empty() {
+            return self.read();
+        }
+        // The caller has brought a context, so no read is needed.
+        self.wide_r = 0;
+        self.write()
+    }
+
+    fn read(&self) -> RestoreStep {
         let bucket = self.bucket.clone();
         let key = self.record.key.clone();
-        RestoreStep::Request(match self.is_typed {
-            true => ClientRequest::Fetch(FetchRequest { bucket, key, r: self.r }),
-            false => ClientRequest::Get(GetRequest { bucket, key, r: self.r }),
+        let r = self.wide_r;
+        RestoreStep::Request(if self.is_typed {
+            ClientRequest::Fetch(FetchRequest { bucket, key, r })
+        } else {
+            ClientRequest::Get(GetRequest { bucket, key, r })
         })
     }
 
@@ -143,21 +157,29 @@ impl Restore {
         self.write()
     }
 
+    /// Makes the next write, or ends if there is none.
     fn write(&mut self) -> RestoreStep {
+        let value = self.record.values.pop();
+        // A record without values needs one write, which deletes what its context covers.
+        let has_to_delete = self.written == 0 && !self.record.context.is_empty();
+        if value.is_none() && !has_to_delete {
+            return RestoreStep::Done(Ok(Stored::Written));
+        }
+
         let bucket = self.bucket.clone();
         let key = self.record.key.clone();
         let context = self.record.context.clone();
-        RestoreStep::Request(match self.record.values.pop() {
-            None if self.written > 0 || context.is_empty() => return RestoreStep::Done(Ok(Stored::Written)),
-            value if self.is_typed => {
-                let changes = types::replacing_with(value.and_then(Typed::decode));
-                ClientRequest::Restore(Box::new(UpdateRequest { bucket, key, context, ..changes }))
-            }
-            Some(value) => ClientRequest::Put(PutRequest { bucket, key, value, context, w: 0 }),
-            None => ClientRequest::Delete(DeleteRequest { bucket, key, context, w: 0 }),
+        RestoreStep::Request(if self.is_typed {
+            let changes = types::replacing_with(value.and_then(Typed::decode));
+            ClientRequest::Restore(Box::new(UpdateRequest { bucket, key, context, ..changes }))
+        } else if let Some(value) = value {
+            ClientRequest::Put(PutRequest { bucket, key, value, context, w: 0 })
+        } else {
+            ClientRequest::Delete(DeleteRequest { bucket, key, context, w: 0 })
         })
     }
 
+    /// Adds to a refusal that a part of the values was written.
     fn explain(&self, refused: Refused) -> Refused {
         if self.written == 0 {
             return refused;
@@ -170,6 +192,7 @@ impl Restore {
     }
 }
 
+/// A record of a set, a map or a counter has at most one value, which is of the bucket's type.
 fn check_typed(values: &[Bytes], data_type: DataType) -> Result<(), Refused> {
     let fits = |value: &Bytes| Typed::decode(value.clone()).is_some_and(|value| value.data_type() == data_type);
     if values.len() <= 1 && values.iter().all(fits) {
@@ -183,8 +206,9 @@ fn check_typed(values: &[Bytes], data_type: DataType) -> Result<(), Refused> {
 fn widest_read(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) -> u32 {
     let ring = node.ring();
     let walk = ring.walk_ids(ring.partitions().partition_of(Position::of(key)));
-    let replicas = if bucket.strict { &walk[..ring.replicas()] } else { walk };
+    let candidates = if bucket.strict { &walk[..ring.replicas()] } else { walk };
     let is_up = |index: &&u16| matches!(node.member(usize::from(**index)).standing, Standing::Up | Standing::ReadOnly);
-    let up = replicas.iter().filter(is_up).take(ring.replicas()).count() as u32;
-    if up > u32::from(bucket.r.unwrap_or(ring.n() / 2 + 1)) { up } else { 0 }
+    let reachable = candidates.iter().filter(is_up).take(ring.replicas()).count() as u32;
+    let bucket_r = u32::from(bucket.r.unwrap_or(ring.n() / 2 + 1));
+    if reachable > bucket_r { reachable } else { 0 }
 }

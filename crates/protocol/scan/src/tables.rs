@@ -14,6 +14,7 @@ use crate::{
 pub struct TableScan {
     page: Page,
     table: TableId,
+    /// False once a best-effort scan has fallen back to an eventually consistent read.
     consistent: bool,
     bytes_read: usize,
 }
@@ -40,7 +41,7 @@ impl TableScan {
 
     /// The request that the driver passes to the tables next.
     pub fn request(&self) -> Request {
-        let size = PageSize { items: u32::MAX, bytes: self.page.room() };
+        let size = PageSize { items: u32::MAX, bytes: self.page.bytes_left() };
         let action = Action::Scan { after: key_at(&self.page.request.after), size };
         Request { partition: self.page.partition, table: self.table, consistent: self.consistent, action }
     }
@@ -49,10 +50,12 @@ impl TableScan {
     pub fn on_result(&mut self, result: Result<Response, Error>) -> Option<Result<ScanResponse, Error>> {
         match result {
             Ok(Response::Page { items, end }) if end || !items.is_empty() => self.add(items, end).map(Ok),
+            // An empty page before the end would make no progress, and no other response fits the request.
             Ok(_) => Some(Err(Error::NewerFormat)),
             Err(Error::NoMajority | Error::TimedOut)
                 if self.consistent && self.page.request.coverage() == Coverage::BestEffort =>
             {
+                // The page is read without the leader then, and is marked as partial.
                 self.consistent = false;
                 self.page.note_missing(Vec::new(), true);
                 None
@@ -62,9 +65,11 @@ impl TableScan {
     }
 
     fn add(&mut self, mut items: Vec<(Key, Item)>, end: bool) -> Option<ScanResponse> {
-        let bytes = |(key, item): &(Key, Item)| key.partition_key.len() + key.sort_key.len() + item.value.len();
-        self.bytes_read += items.iter().map(bytes).sum::<usize>();
-        let last = items.last().filter(|_| !end).map(|(key, _)| cursor_of(key));
+        let size_of = |(key, item): &(Key, Item)| key.partition_key.len() + key.sort_key.len() + item.value.len();
+        self.bytes_read += items.iter().map(size_of).sum::<usize>();
+        let last = if end { None } else { items.last().map(|(key, _)| cursor_of(key)) };
+
+        // The read has no upper bound, so it may have gone beyond the request's range.
         let until = &self.page.request.until;
         items.truncate(items.partition_point(|(key, _)| until.is_empty() || cursor_of(key) <= *until));
         for (Key { partition_key: key, sort_key }, item) in items {

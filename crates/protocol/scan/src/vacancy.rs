@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{Standing, Surroundings, buckets::BucketSettings};
-use dynamo_ring::{NodeId, Partition, Position};
+use dynamo_ring::{NodeId, Position};
 use dynamo_store::RecordKey;
 
 use crate::{NodeScanRequest, NodeScanResponse, Range, Wanted};
@@ -33,12 +33,14 @@ impl Vacancy {
         let ring = node.ring();
         let first = keys.iter().min()?;
         let last = keys.iter().max()?;
-        let partition @ Partition(number) = first.partition();
+        let partition = first.partition();
         let is_up = |index: &u16| node.member(usize::from(*index)).standing == Standing::Up;
         if last.partition() != partition || !ring.walk_ids(partition)[..ring.replicas()].iter().all(is_up) {
             return None;
         }
+
         let range = Range {
+            // The lower bound is exclusive, and a key's prefix sorts before the key.
             after: first.as_bytes().slice(..first.as_bytes().len() - 1),
             until: Some(last.as_bytes().clone()),
             buckets: vec![first.parts().bucket],
@@ -46,7 +48,7 @@ impl Vacancy {
             bytes: READ_BYTES,
         };
         let wanted = Wanted::Digests { range, unless_root: None };
-        let request = NodeScanRequest { epoch: ring.epoch(), partition: number, wanted };
+        let request = NodeScanRequest { epoch: ring.epoch(), partition: partition.0, wanted };
         let requests: Vec<_> =
             ring.preference_list(partition).into_iter().map(|replica| (replica, request.clone())).collect();
         let keys = keys.iter().map(|key| key.as_bytes().clone()).collect();
@@ -55,14 +57,15 @@ impl Vacancy {
 
     /// For each key, whether all replicas are known to lack it. `responses` has `None` for a call that has failed.
     pub fn vacant(self, responses: &[(NodeId, Option<NodeScanResponse>)]) -> Vec<bool> {
-        let lacks = |key: &Bytes, response: &Option<NodeScanResponse>| match response {
-            Some(NodeScanResponse::Found(found)) => {
-                let was_read = found.complete && found.cut.as_ref().is_none_or(|cut| key <= cut);
-                was_read && found.entries.iter().all(|entry| entry.key != key)
-            }
-            _ => false,
-        };
-        let all_lack = |key| responses.iter().filter(|(_, response)| lacks(key, response)).count() == self.replicas;
-        self.keys.iter().map(all_lack).collect()
+        let count_lacking =
+            |key| responses.iter().filter(|(_, response)| proves_absence(response.as_ref(), key)).count();
+        self.keys.iter().map(|key| count_lacking(key) == self.replicas).collect()
     }
+}
+
+/// Whether a complete replica has read as far as the key, and has not found it.
+fn proves_absence(response: Option<&NodeScanResponse>, key: &Bytes) -> bool {
+    let Some(NodeScanResponse::Found(found)) = response else { return false };
+    let was_read = found.complete && found.cut.as_ref().is_none_or(|cut| key <= cut);
+    was_read && found.entries.iter().all(|entry| entry.key != key)
 }

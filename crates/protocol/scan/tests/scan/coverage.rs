@@ -62,7 +62,9 @@ fn a_hint_is_found_whenever_it_is_delivered() {
 fn a_state_travels_once_and_equal_replicas_read_nothing() {
     let mut scene = Scene::new();
     for (replicas, expected) in [(1..3, (0, 1)), (0..1, (2, 0))] {
-        replicas.for_each(|replica| scene.store(replica, None, record_key(STRICT, "a"), state(1, &["v"])));
+        for replica in replicas {
+            scene.store(replica, None, record_key(STRICT, "a"), state(1, &["v"]));
+        }
         let mut same = 0;
         let page = scene.page_with(request(&[STRICT]), |_, response| {
             same += usize::from(NodeScanResponse::Same.encode() == *response)
@@ -85,7 +87,9 @@ fn the_coverage_decides_how_many_nodes_may_be_missing() {
     assert_eq!(scene.page(request(&[SLOPPY])).unwrap_err().code, ErrorCode::NotEnoughReplicas);
     assert!(!scene.page(request(&[STRICT])).unwrap().partial);
     assert!(scene.page(with(Coverage::BestEffort)).unwrap().partial);
-    (0..3).for_each(|replica| scene.node(replica).connected = false);
+    for replica in 0..3 {
+        scene.node(replica).connected = false;
+    }
     assert!(scene.page(with(Coverage::BestEffort)).is_err());
 }
 
@@ -99,7 +103,9 @@ fn a_survey_holds_for_one_scan_and_one_epoch() {
     assert_eq!([1, 2, 1, 0, 0].map(|scan| surveys(&mut scene, scan)), [true, true, false, true, true]);
     pass_barrier(&mut scene);
     assert!(surveys(&mut scene, 1));
-    (3..5).for_each(|fallback| scene.node(fallback).connected = false);
+    for fallback in 3..5 {
+        scene.node(fallback).connected = false;
+    }
     assert!(scene.page(with(Coverage::AllNodes)).is_ok());
 }
 
@@ -107,7 +113,9 @@ fn a_survey_holds_for_one_scan_and_one_epoch() {
 fn a_silent_node_costs_one_timeout_and_is_asked_again_when_it_is_needed() {
     let mut scene = Scene::new();
     scene.node(1).connected = false;
-    (0..5).for_each(|_| drop(scene.page(request(&[SLOPPY])).unwrap()));
+    for _ in 0..5 {
+        scene.page(request(&[SLOPPY])).unwrap();
+    }
     assert_eq!(scene.cluster.now_us, TIMEOUT_US);
     scene.node(1).connected = true;
     scene.node(2).standing = Standing::Down;
@@ -138,7 +146,9 @@ fn a_damaged_record_comes_from_another_replica_although_the_trees_are_equal() {
     let tree_shape = Default::default();
     let settings = CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape, leaf_notes: LEAF_NOTES };
     scene.node(0).store = Core::open(engine.clone(), settings, OpenFacts::NothingKept).unwrap().0;
-    (0..3).for_each(|replica| scene.store(replica, None, key.clone(), state(1, &["v"])));
+    for replica in 0..3 {
+        scene.store(replica, None, key.clone(), state(1, &["v"]));
+    }
     let mut damage = Batch::new();
     damage.put(Space::Data, key.as_bytes().clone(), Bytes::new());
     engine.commit(damage).unwrap();

@@ -137,7 +137,7 @@ impl Scene {
         loop {
             self.cluster.at = self.index(0);
             let requests = match scan.step(std::mem::take(&mut responses), &mut self.surveys, &self.cluster) {
-                Step::Request(questions) => questions,
+                Step::Request(requests) => requests,
                 Step::Done(result) => return result,
             };
             for (to, request) in requests {

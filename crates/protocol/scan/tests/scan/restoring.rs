@@ -93,7 +93,7 @@ impl Scene {
     fn vacant(&mut self, keys: &[RecordKey], silent: Option<usize>) -> Option<Vec<bool>> {
         let (vacancy, requests) = Vacancy::new(keys, &self.cluster)?;
         let ask = |(to, request)| {
-            let node = (0..3).find(|node| self.id(*node) == to).expect("only homes are asked");
+            let node = (0..3).find(|node| self.id(*node) == to).expect("only replicas are asked");
             (to, Some(self.ask(node, request, |_| {}).0).filter(|_| silent != Some(node)))
         };
         Some(vacancy.vacant(&Vec::from_iter(requests.into_iter().map(ask))))
@@ -106,12 +106,12 @@ fn a_key_is_vacant_only_if_each_replica_says_that_it_has_no_record() {
     let mut keys = ["a", "b", "c", "d", "e"].map(|key| record_key(STRICT, key));
     keys.sort();
     assert_eq!(scene.vacant(&keys, None), Some(vec![true; 5]));
-    scene.store(2, None, keys[0].clone(), state(1, &["on one home"]));
+    scene.store(2, None, keys[0].clone(), state(1, &["on one replica"]));
     scene.store(1, None, keys[4].clone(), state(1, &[""]));
     assert_eq!(scene.vacant(&keys, None), Some(vec![false, true, true, true, false]));
     assert_eq!(scene.vacant(&keys, Some(1)), Some(vec![false; 5]));
     scene.store(1, None, keys[2].clone(), state(1, &["v".repeat(40_000).leak()]));
-    assert_eq!(scene.vacant(&keys, None), Some(vec![false, true, false, false, false]), "a home has stopped early");
+    assert_eq!(scene.vacant(&keys, None), Some(vec![false, true, false, false, false]), "a replica has stopped early");
     scene.node(2).standing = Standing::Down;
     assert_eq!(scene.vacant(&keys, None), None);
 }

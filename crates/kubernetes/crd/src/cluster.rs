@@ -146,7 +146,7 @@ pub struct DynamoClusterSpec {
     pub replication: Replication,
     /// The number of partitions of the key space: a power of two up to 65536, default 256. The cluster can never have
     /// more nodes than partitions. Use 1024 if it will grow past 64 nodes. Fixed when the cluster is created.
-    #[serde(default = "partitions")]
+    #[serde(default = "default_partitions")]
     #[schemars(range(min = 1, max = 65536))]
     pub partitions: u32,
     /// How durable a write is when it is acknowledged. `fsync` (the default): w replicas have it on stable storage.
@@ -182,7 +182,7 @@ pub struct DynamoClusterSpec {
     /// How many seconds the operator waits before it gives up a volume whose machine is gone for good. The node is then
     /// filled again on another machine. A machine is gone for good if its Kubernetes node is deleted or tainted as out
     /// of service. 0 to 604800 (a week), default 600. The operator never gives up a machine that is only not ready.
-    #[serde(default = "ten_minutes")]
+    #[serde(default = "default_replace_after_seconds")]
     #[schemars(range(min = 0, max = 604_800))]
     pub replace_after_seconds: u32,
     /// The latency target for client requests. Background work slows down to meet it.
@@ -201,7 +201,7 @@ pub struct DynamoClusterSpec {
     pub region: Option<Region>,
     /// Whether a NetworkPolicy limits the peer port to the cluster's own nodes, and the other ports to
     /// clients.allowFrom and dynamodb.allowFrom. Default true.
-    #[serde(default = "yes")]
+    #[serde(default = "default_network_policies")]
     pub network_policies: bool,
     /// Whether a ServiceMonitor tells the Prometheus operator to collect the nodes' metrics. Default false. It has no
     /// effect if the Prometheus operator is not installed. Prometheus shows the certificate in the Secret
@@ -252,30 +252,30 @@ pub enum Durability {
 pub struct Slo {
     /// The target for the 99th percentile of request latency, in milliseconds. 1 to 60000, default 50. Transfers and
     /// comparisons slow down while latency is above it. Changing it restarts the nodes.
-    #[serde(default = "fifty")]
+    #[serde(default = "default_p99_ms")]
     #[schemars(range(min = 1, max = 60000))]
     pub p99_ms: u32,
 }
 
-fn partitions() -> u32 {
+fn default_partitions() -> u32 {
     256
 }
 
-fn ten_minutes() -> u32 {
+fn default_replace_after_seconds() -> u32 {
     600
 }
 
-fn yes() -> bool {
+fn default_network_policies() -> bool {
     true
 }
 
-fn fifty() -> u32 {
+fn default_p99_ms() -> u32 {
     50
 }
 
 impl Default for Slo {
     fn default() -> Self {
-        Self { p99_ms: fifty() }
+        Self { p99_ms: default_p99_ms() }
     }
 }
 
@@ -286,7 +286,7 @@ impl Default for DynamoClusterSpec {
             replicas: None,
             zones: vec![],
             replication: Replication::default(),
-            partitions: partitions(),
+            partitions: default_partitions(),
             durability: Durability::default(),
             storage: Storage::default(),
             image: None,
@@ -294,12 +294,12 @@ impl Default for DynamoClusterSpec {
             resources: None,
             tls: Tls::default(),
             maintenance: Maintenance::default(),
-            replace_after_seconds: ten_minutes(),
+            replace_after_seconds: default_replace_after_seconds(),
             slo: Slo::default(),
             clients: Clients::default(),
             dynamodb: None,
             region: None,
-            network_policies: yes(),
+            network_policies: default_network_policies(),
             service_monitor: false,
             service_monitor_labels: BTreeMap::new(),
             pod_template: PodOverrides::default(),
@@ -310,10 +310,13 @@ impl Default for DynamoClusterSpec {
     }
 }
 
+/// The number of nodes if `spec.replicas` is not set. The rules repeat it.
+const DEFAULT_REPLICAS: u32 = 3;
+
 impl DynamoClusterSpec {
     /// The number of nodes. Without `replicas` it is that of a new cluster.
     pub fn nodes(&self) -> u32 {
-        self.replicas.unwrap_or(3)
+        self.replicas.unwrap_or(DEFAULT_REPLICAS)
     }
 
     /// Bytes of the volumes in a zone.
@@ -321,14 +324,14 @@ impl DynamoClusterSpec {
     /// # Errors
     /// The size is invalid. Only a resource that was stored before the API server checked sizes can have one.
     pub fn volume_bytes(&self, zone: &Zone) -> Result<u64, QuantityError> {
-        let own = zone.storage.as_ref().and_then(|storage| storage.size.as_deref());
-        quantity::bytes(own.unwrap_or(&self.storage.size))
+        let of_zone = zone.storage.as_ref().and_then(|storage| storage.size.as_deref());
+        quantity::bytes(of_zone.unwrap_or(&self.storage.size))
     }
 
     /// The storage class of the volumes in a zone. `None` means the default class.
     pub fn storage_class<'a>(&'a self, zone: &'a Zone) -> Option<&'a str> {
-        let own = zone.storage.as_ref().and_then(|storage| storage.storage_class_name.as_deref());
-        own.or(self.storage.storage_class_name.as_deref())
+        let of_zone = zone.storage.as_ref().and_then(|storage| storage.storage_class_name.as_deref());
+        of_zone.or(self.storage.storage_class_name.as_deref())
     }
 
     /// The settings of a bucket. Missing ones come from the cluster's replication.

@@ -30,7 +30,7 @@ const UNDESCRIBED: [&str; 8] = [
 
 /// The definition.
 pub fn definition() -> CustomResourceDefinition {
-    serde_json::from_value(definition_yaml_value()).expect("a definition that was mended is one")
+    serde_json::from_value(definition_yaml_value()).expect("a definition is still valid after its corrections")
 }
 
 /// The definition as a document. Its keys are sorted, so that every build generates the file that is in the repository.
@@ -38,8 +38,9 @@ pub fn definition_yaml_value() -> Value {
     let mut document = serde_json::to_value(DynamoCluster::crd()).expect("a definition can be written");
     for version in document["spec"]["versions"].as_array_mut().expect("versions") {
         let schema = &mut version["schema"]["openAPIV3Schema"];
-        mend(schema);
+        correct(schema);
         let properties = schema["properties"].as_object_mut().expect("properties");
+
         // A missing spec is as valid as an empty one. The default is written out in full, because the API server checks
         // it against the rules before it fills in missing keys.
         properties["spec"]["default"] = json!(DynamoClusterSpec::default());
@@ -47,11 +48,12 @@ pub fn definition_yaml_value() -> Value {
             required.retain(|name| name != "spec");
         }
         drop_empty(schema, "required");
+
         let spec = &mut schema["properties"]["spec"]["properties"];
         for part in ["podTemplate", "clients", "dynamodb"] {
-            shorten(&mut spec[part]);
+            drop_nested_descriptions(&mut spec[part]);
         }
-        shorten(&mut spec["bootstrap"]["properties"]["restoreFrom"]["properties"]["job"]);
+        drop_nested_descriptions(&mut spec["bootstrap"]["properties"]["restoreFrom"]["properties"]["job"]);
     }
     finish(document)
 }
@@ -69,8 +71,10 @@ pub fn declared_definitions() -> [Value; 3] {
 fn document(definition: CustomResourceDefinition) -> Value {
     let mut document = serde_json::to_value(definition).expect("a definition can be written");
     let schema = &mut document["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-    mend(schema);
-    schema.pointer_mut("/properties/spec/properties/job").into_iter().for_each(shorten);
+    correct(schema);
+    if let Some(job) = schema.pointer_mut("/properties/spec/properties/job") {
+        drop_nested_descriptions(job);
+    }
     finish(document)
 }
 
@@ -88,16 +92,18 @@ fn finish(mut document: Value) -> Value {
 }
 
 /// Removes the descriptions within those keys of a schema that are [`UNDESCRIBED`].
-fn shorten(schema: &mut Value) {
+fn drop_nested_descriptions(schema: &mut Value) {
     for part in UNDESCRIBED {
         for inner in ["items", "properties"] {
-            schema.pointer_mut(&format!("/properties/{part}/{inner}")).into_iter().for_each(drop_descriptions);
+            if let Some(described) = schema.pointer_mut(&format!("/properties/{part}/{inner}")) {
+                drop_descriptions(described);
+            }
         }
     }
 }
 
 /// Removes the keywords that Kubernetes does not know or would misread, everywhere in a schema.
-fn mend(schema: &mut Value) {
+fn correct(schema: &mut Value) {
     match schema {
         Value::Object(object) => {
             if is_schema(object) {
@@ -110,9 +116,9 @@ fn mend(schema: &mut Value) {
                     object.remove("format");
                 }
             }
-            object.values_mut().for_each(mend);
+            object.values_mut().for_each(correct);
         }
-        Value::Array(values) => values.iter_mut().for_each(mend),
+        Value::Array(values) => values.iter_mut().for_each(correct),
         _ => {}
     }
 }

@@ -18,7 +18,7 @@ pub struct DynamoDb {
     /// The ids of the access keys that the operator generates: none, one, or two during a rotation. An id has 1 to 63
     /// letters and digits. Default: `[key1]`. These keys have all rights to all tables. The first one is in the Secret
     /// CLUSTER-admin-key. Removing an id revokes its key. Changing the list restarts no node.
-    #[serde(default = "one_key")]
+    #[serde(default = "default_generated_keys")]
     #[schemars(length(max = 2), inner(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9]+$")))]
     pub generated_keys: Vec<String>,
     /// A Secret in this namespace with your own access keys, and the tables that each may use. Each entry is a key file
@@ -108,6 +108,6 @@ impl DynamoDb {
     }
 }
 
-fn one_key() -> Vec<String> {
+fn default_generated_keys() -> Vec<String> {
     vec!["key1".to_owned()]
 }

@@ -163,14 +163,15 @@ pub fn host(cluster: &str, namespace: &str, pod: &str) -> String {
 ///
 /// Disks store this name, so the operator computes it only once, when it founds the cluster.
 pub fn inner(namespace: &str, cluster: &str, uid: &str) -> String {
-    let life: String = uid.chars().take(8).collect();
-    let whole = format!("{namespace}/{cluster}/{life}");
-    if whole.len() <= INNER_MAX {
-        return whole;
+    let identity: String = uid.chars().take(8).collect();
+    let full_name = format!("{namespace}/{cluster}/{identity}");
+    if full_name.len() <= INNER_MAX {
+        return full_name;
     }
-    let end = format!("-{:08x}/{cluster}/{life}", fnv1a(whole.as_bytes()));
-    let kept: String = namespace.chars().take(INNER_MAX.saturating_sub(end.len())).collect();
-    kept + &end
+    // The namespace is shortened, and a hash keeps two such names apart.
+    let suffix = format!("-{:08x}/{cluster}/{identity}", fnv1a(full_name.as_bytes()));
+    let prefix: String = namespace.chars().take(INNER_MAX.saturating_sub(suffix.len())).collect();
+    prefix + &suffix
 }
 
 /// An object: its kind and its name.
@@ -220,8 +221,8 @@ pub fn clash(cluster: &str, zones: &[&str], other: &str, other_zones: &[&str]) -
     if cluster == other {
         return None;
     }
-    let theirs = objects(other, other_zones);
-    let shared = objects(cluster, zones).into_iter().find(|object| theirs.contains(object))?;
+    let other_objects = objects(other, other_zones);
+    let shared = objects(cluster, zones).into_iter().find(|object| other_objects.contains(object))?;
     Some(Clash { object: shared, other: other.to_owned() })
 }
 
@@ -280,19 +281,22 @@ pub fn dns_safe(zone: &str) -> String {
     if is_label {
         return zone.to_owned();
     }
+
     let digest = format!("{:08x}", fnv1a(zone.as_bytes()));
-    let kept =
+    let prefix =
         zone.bytes().map(|byte| byte.to_ascii_lowercase()).map(|byte| if is_safe(byte) { byte.into() } else { '-' });
-    let kept: String = kept.take(ZONE_MAX - 1 - digest.len()).collect();
-    match kept.trim_matches('-') {
+    let prefix: String = prefix.take(ZONE_MAX - 1 - digest.len()).collect();
+    match prefix.trim_matches('-') {
         "" => digest,
-        kept => format!("{kept}-{digest}"),
+        prefix => format!("{prefix}-{digest}"),
     }
 }
 
 /// 32-bit FNV-1a. It only tells names apart, so it need not resist attacks.
 fn fnv1a(bytes: &[u8]) -> u32 {
-    bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
+    const OFFSET_BASIS: u32 = 0x811c_9dc5;
+    const PRIME: u32 = 0x0100_0193;
+    bytes.iter().fold(OFFSET_BASIS, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(PRIME))
 }
 
 #[cfg(test)]
@@ -377,8 +381,8 @@ mod tests {
             }
         }
         assert!(shared.contains(&("a", "a-b")) && !shared.contains(&("a", "nodes-a")), "{shared:?}");
-        let said = clash("a", &["b-c"], "a-b", &["c"]).unwrap().to_string();
-        assert!(said.contains("StatefulSet a-b-c") && said.contains("DynamoCluster a-b,"), "{said}");
+        let message = clash("a", &["b-c"], "a-b", &["c"]).unwrap().to_string();
+        assert!(message.contains("StatefulSet a-b-c") && message.contains("DynamoCluster a-b,"), "{message}");
         // The rule against names that end with `-nodes` prevents this clash.
         assert_eq!(clash("a", &[], "a-nodes", &[]).unwrap().object, ("Service", "a-nodes".into()));
     }

@@ -92,12 +92,12 @@ pub struct PodOverrides {
     pub volume_mounts: Vec<VolumeMount>,
     /// How many seconds a node has to finish its requests and hand over its hints before it is killed. 10 to 3600,
     /// default 60.
-    #[serde(default = "a_minute")]
+    #[serde(default = "default_termination_grace_period_seconds")]
     #[schemars(range(min = 10, max = 3600))]
     pub termination_grace_period_seconds: u32,
 }
 
-fn a_minute() -> u32 {
+fn default_termination_grace_period_seconds() -> u32 {
     60
 }
 
@@ -118,7 +118,7 @@ impl Default for PodOverrides {
             containers: vec![],
             volumes: vec![],
             volume_mounts: vec![],
-            termination_grace_period_seconds: a_minute(),
+            termination_grace_period_seconds: default_termination_grace_period_seconds(),
         }
     }
 }

@@ -51,6 +51,8 @@ fn parse(text: &str) -> Option<u64> {
         Some((_, base, power)) => base.pow(*power),
         None => 10u128.checked_pow(exponent(unit)?)?,
     };
+
+    // The number is its digits without the point, divided by a power of ten. A part of a byte is rounded up.
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let digits = format!("{whole}{fraction}");
     if digits.is_empty() || digits.len() > DIGITS_MAX || fraction.contains('.') {
@@ -59,7 +61,8 @@ fn parse(text: &str) -> Option<u64> {
     let divisor = 10u128.pow(u32::try_from(fraction.len()).ok()?);
     let scaled = digits.parse::<u128>().ok()?.checked_mul(multiplier)?;
     let bytes = u64::try_from(scaled.div_ceil(divisor)).ok()?;
-    (bytes < 1 << 63).then_some(bytes)
+    // Kubernetes stores a size as a signed number of 64 bits.
+    i64::try_from(bytes).is_ok().then_some(bytes)
 }
 
 /// The exponent in `e9`, `E9` or `e+9`.
@@ -81,9 +84,10 @@ const BINARY: [(&str, u32); 6] = [("Ei", 6), ("Pi", 5), ("Ti", 4), ("Gi", 3), ("
 /// The canonical spelling of a quantity, such as `500m` for `0.5` and `1Gi` for `1024Mi`. It is the shorter of the two
 /// that Kubernetes would write. A text that is not a quantity stays as it is.
 pub fn normal(text: &str) -> String {
-    billionths(text).map_or_else(|| text.to_owned(), spelled)
+    billionths(text).map_or_else(|| text.to_owned(), shortest_spelling)
 }
 
+/// A quantity in billionths, the finest unit that Kubernetes has. Finer parts are rounded up.
 fn billionths(text: &str) -> Option<u128> {
     let text = text.strip_prefix('+').unwrap_or(text);
     let number_end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
@@ -107,7 +111,8 @@ fn power_of_ten(unit: &str) -> Option<i32> {
     unit.strip_prefix(['e', 'E'])?.parse().ok()
 }
 
-fn spelled(billionths: u128) -> String {
+/// Writes a quantity with the largest decimal or binary unit that is exact, whichever gives the shorter text.
+fn shortest_spelling(billionths: u128) -> String {
     if billionths == 0 {
         return "0".to_owned();
     }

@@ -13,7 +13,7 @@ pub struct Replication {
     /// N: how many nodes keep each key, in as many zones as there are. 1 to 16, default 3. Fixed when the cluster is
     /// created.
     // Not called `n`: Kubernetes reads YAML 1.1, where that is false, also as a key.
-    #[serde(rename = "factor", default = "three")]
+    #[serde(rename = "factor", default = "default_factor")]
     #[schemars(range(min = 1, max = 16))]
     pub n: u8,
     /// R: how many replicas a read waits for, in the buckets of this resource that do not set r. 1 to factor, default a
@@ -30,21 +30,21 @@ pub struct Replication {
     /// true (the default), any nodes that are up can serve reads and writes. If false, only the key's own replicas
     /// count. A read then sees every acknowledged write if r + w is more than factor, and requests fail when too few
     /// replicas answer.
-    #[serde(default = "yes")]
+    #[serde(default = "default_sloppy")]
     pub sloppy: bool,
 }
 
-fn three() -> u8 {
+fn default_factor() -> u8 {
     3
 }
 
-fn yes() -> bool {
+fn default_sloppy() -> bool {
     true
 }
 
 impl Default for Replication {
     fn default() -> Self {
-        Self { n: three(), r: None, w: None, sloppy: yes() }
+        Self { n: default_factor(), r: None, w: None, sloppy: default_sloppy() }
     }
 }
 

@@ -33,11 +33,18 @@ pub struct Check {
 
 impl From<Check> for Rule {
     fn from(check: Check) -> Self {
-        let rule = Rule::new(check.rule).message(check.message);
-        let rule = if check.transition { rule.reason(Reason::FieldValueForbidden) } else { rule };
+        let mut rule = Rule::new(check.rule).message(check.message);
+        if check.transition {
+            rule = rule.reason(Reason::FieldValueForbidden);
+        }
         // Kubernetes skips a rule about changes for a new resource, unless the old value is optional.
-        let rule = if check.rule.contains("oldSelf.hasValue()") { rule.optional_old_self(true) } else { rule };
-        if check.field.is_empty() { rule } else { rule.field_path(check.field) }
+        if check.rule.contains("oldSelf.hasValue()") {
+            rule = rule.optional_old_self(true);
+        }
+        if !check.field.is_empty() {
+            rule = rule.field_path(check.field);
+        }
+        rule
     }
 }
 

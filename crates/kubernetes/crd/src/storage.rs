@@ -16,7 +16,7 @@ pub struct Storage {
     /// The size of each node's volume, such as 20Gi. At least 512Mi, default 10Gi. You can raise it if the storage
     /// class allows expansion. The volumes then grow while the nodes serve. They never shrink. A node with a full
     /// volume refuses writes until it has grown, and still serves reads.
-    #[serde(default = "ten_gib")]
+    #[serde(default = "default_size")]
     #[schemars(length(min = 1, max = 20))]
     #[x_kube(validation = rules::SIZE_IS_A_SIZE)]
     pub size: String,
@@ -63,11 +63,11 @@ pub struct Reclaim {
     /// What happens to the volume of a node that has left the cluster: `Delete` (the default) or `Retain`. A node
     /// leaves only after it has confirmed that other nodes have all its data. The data on its volume is never used
     /// again.
-    #[serde(default = "delete")]
+    #[serde(default = "default_on_scale_down")]
     pub on_scale_down: ReclaimPolicy,
     /// What happens to the volumes when this resource is deleted: `Retain` (the default) or `Delete`. A new cluster of
     /// the same name reuses retained volumes.
-    #[serde(default = "retain")]
+    #[serde(default = "default_on_delete")]
     pub on_delete: ReclaimPolicy,
 }
 
@@ -80,28 +80,28 @@ pub enum ReclaimPolicy {
     Delete,
 }
 
-fn ten_gib() -> String {
+fn default_size() -> String {
     "10Gi".into()
 }
 
-fn delete() -> ReclaimPolicy {
+fn default_on_scale_down() -> ReclaimPolicy {
     ReclaimPolicy::Delete
 }
 
-fn retain() -> ReclaimPolicy {
+fn default_on_delete() -> ReclaimPolicy {
     ReclaimPolicy::Retain
 }
 
 impl Default for Reclaim {
     fn default() -> Self {
-        Self { on_scale_down: delete(), on_delete: retain() }
+        Self { on_scale_down: default_on_scale_down(), on_delete: default_on_delete() }
     }
 }
 
 impl Default for Storage {
     fn default() -> Self {
         Self {
-            size: ten_gib(),
+            size: default_size(),
             storage_class_name: None,
             reclaim: Reclaim::default(),
             labels: BTreeMap::new(),

@@ -51,12 +51,12 @@ pub struct Tls {
     /// With mode `OperatorCA`: how many days a node's certificate is valid. It is renewed after two thirds of that
     /// time, without a restart. 2 to 3650, default 90. With the default, nodes can still restart after the operator has
     /// been down for 30 days.
-    #[serde(default = "ninety")]
+    #[serde(default = "default_certificate_days")]
     #[schemars(range(min = 2, max = 3650))]
     pub certificate_days: u32,
     /// With mode `OperatorCA`: how many days the certificate authority is valid. The operator replaces it after two
     /// thirds of that time, in steps and without a restart. 4 to 36500, at least twice certificateDays, default 3650.
-    #[serde(default = "ten_years")]
+    #[serde(default = "default_ca_days")]
     #[schemars(range(min = 4, max = 36500))]
     pub ca_days: u32,
     /// With mode `OperatorCA`: clients that get a certificate, up to 64. The operator writes the certificate, its key,
@@ -146,11 +146,11 @@ pub enum ClientAuth {
     Token,
 }
 
-fn ninety() -> u32 {
+fn default_certificate_days() -> u32 {
     90
 }
 
-fn ten_years() -> u32 {
+fn default_ca_days() -> u32 {
     3650
 }
 
@@ -161,8 +161,8 @@ impl Default for Tls {
             secret_name: None,
             client_auth: ClientAuth::Certificate,
             tokens_secret_name: None,
-            certificate_days: ninety(),
-            ca_days: ten_years(),
+            certificate_days: default_certificate_days(),
+            ca_days: default_ca_days(),
             clients: vec![],
             extra_names: vec![],
         }

@@ -23,7 +23,7 @@ pub struct Zone {
     pub node_label_value: Option<String>,
     /// The relative load of each node in this zone. A node with weight 2 holds twice as much as a node with weight 1.
     /// The range is 1 to 1000, default 1. Changing it moves data until the load matches the weights.
-    #[serde(default = "one")]
+    #[serde(default = "default_weight")]
     #[schemars(range(min = 1, max = 1000))]
     pub weight: u32,
     /// Volumes of this zone that differ from the cluster's.
@@ -31,14 +31,14 @@ pub struct Zone {
     pub storage: Option<ZoneStorage>,
 }
 
-fn one() -> u32 {
+fn default_weight() -> u32 {
     1
 }
 
 impl Zone {
     /// A zone with this name and default settings.
     pub fn named(name: impl Into<String>) -> Self {
-        Self { name: name.into(), node_label_value: None, weight: one(), storage: None }
+        Self { name: name.into(), node_label_value: None, weight: default_weight(), storage: None }
     }
 
     /// The zone label of its Kubernetes nodes. `None` means any Kubernetes node.

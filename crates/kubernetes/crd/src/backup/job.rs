@@ -17,7 +17,7 @@ use crate::rules;
 #[x_kube(validation = rules::LABELS_OF_OTHERS)]
 pub struct JobSettings {
     /// After how many seconds without progress the Job fails. The default is a day.
-    #[serde(default = "a_day")]
+    #[serde(default = "default_timeout_seconds")]
     #[schemars(range(min = 10, max = 2_592_000))]
     pub timeout_seconds: u32,
     /// The CPU and memory of its container. Default: no requests and no limits.
@@ -58,14 +58,14 @@ pub struct JobSettings {
     pub certificate_secret_name: Option<String>,
 }
 
-fn a_day() -> u32 {
+fn default_timeout_seconds() -> u32 {
     86_400
 }
 
 impl Default for JobSettings {
     fn default() -> Self {
         Self {
-            timeout_seconds: a_day(),
+            timeout_seconds: default_timeout_seconds(),
             resources: None,
             labels: BTreeMap::new(),
             annotations: BTreeMap::new(),

@@ -136,9 +136,9 @@ pub struct VolumeLocation {
 impl Location {
     /// The URL and the endpoint, unless the place is a volume.
     pub fn in_store(&self) -> Option<(&str, Option<&str>)> {
-        let s3 = self.s3.as_ref().map(|it| (&it.url, &it.endpoint));
-        let azure = self.azure.as_ref().map(|it| (&it.url, &it.endpoint));
-        let gcs = self.gcs.as_ref().map(|it| (&it.url, &it.endpoint));
+        let s3 = self.s3.as_ref().map(|store| (&store.url, &store.endpoint));
+        let azure = self.azure.as_ref().map(|store| (&store.url, &store.endpoint));
+        let gcs = self.gcs.as_ref().map(|store| (&store.url, &store.endpoint));
         s3.or(azure).or(gcs).map(|(url, endpoint)| (url.as_str(), endpoint.as_deref()))
     }
 }
@@ -149,11 +149,15 @@ impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((url, endpoint)) = self.in_store() {
             f.write_str(url.trim_end_matches('/'))?;
-            endpoint.iter().try_for_each(|endpoint| write!(f, " at {}", endpoint.trim_end_matches('/')))?;
+            if let Some(endpoint) = endpoint {
+                write!(f, " at {}", endpoint.trim_end_matches('/'))?;
+            }
         }
         if let Some(volume) = &self.volume {
             write!(f, "volume {}", volume.claim_name)?;
-            volume.path.iter().try_for_each(|path| write!(f, "/{}", path.trim_end_matches('/')))?;
+            if let Some(path) = &volume.path {
+                write!(f, "/{}", path.trim_end_matches('/'))?;
+            }
         }
         Ok(())
     }

@@ -72,7 +72,7 @@ pub struct DynamoAccessKeySpec {
     #[schemars(length(min = 1, max = 253), regex(pattern = SECRET))]
     pub secret_name: Option<String>,
     /// The folder at which pods mount the Secret. SDKs read its ca.crt there, if the port has the nodes' certificate.
-    #[serde(default = "etc_dynamo")]
+    #[serde(default = "default_mount_path")]
     #[schemars(length(max = 255), regex(pattern = "^(/[A-Za-z0-9_.-]+)+$"))]
     pub mount_path: String,
     /// The time of the last request for a new key, such as 2026-01-31T12:00:00Z. Set another time to rotate the key.
@@ -80,7 +80,7 @@ pub struct DynamoAccessKeySpec {
     pub rotation_requested_at: Option<Time>,
     /// For how many seconds the previous key stays valid after the Secret has got a new one. Default: an hour. It
     /// stays longer while a pod runs that has started with it.
-    #[serde(default = "one_hour")]
+    #[serde(default = "default_overlap_seconds")]
     #[schemars(range(min = 0, max = 7_776_000))]
     pub overlap_seconds: u32,
 }
@@ -122,10 +122,10 @@ impl DynamoAccessKey {
     }
 }
 
-fn etc_dynamo() -> String {
+fn default_mount_path() -> String {
     "/etc/dynamo".to_owned()
 }
 
-fn one_hour() -> u32 {
+fn default_overlap_seconds() -> u32 {
     3600
 }

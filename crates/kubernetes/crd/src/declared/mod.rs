@@ -36,7 +36,7 @@ pub const REPLICATED: &str = "Replicated";
 
 /// Whether a condition reports a problem that does not pass by itself.
 pub fn needs_a_person(condition: &Condition) -> bool {
-    let passing = [
+    let transient_reasons = [
         "Updating",
         "Backfilling",
         "Replicating",
@@ -47,5 +47,5 @@ pub fn needs_a_person(condition: &Condition) -> bool {
         "ReplicaGracePeriod",
         "StillDeclared",
     ];
-    condition.status == "False" && !passing.contains(&condition.reason.as_str())
+    condition.status == "False" && !transient_reasons.contains(&condition.reason.as_str())
 }

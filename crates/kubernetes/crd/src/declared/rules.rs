@@ -1,5 +1,5 @@
 //! The validation rules of tables, access keys and triggers. The nodes check the rest of a table, and its status has
-//! their answer.
+//! their response.
 
 use crate::rules::{Check, always, on_change};
 

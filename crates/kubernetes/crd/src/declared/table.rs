@@ -101,7 +101,7 @@ pub struct DynamoTableSpec {
     pub deletion_protection_enabled: bool,
     /// What happens to the table and its items when this resource is deleted: `Retain` (the default) or `Delete`.
     /// `Delete` waits for two minutes, in which a DynamoTable of another name can take the table over.
-    #[serde(default = "retain")]
+    #[serde(default = "default_deletion_policy")]
     pub deletion_policy: ReclaimPolicy,
     /// Whether to take over a table of this name that this resource has not created. The spec has to list all that
     /// the table has, so that adopting it removes nothing.
@@ -245,7 +245,7 @@ pub struct PointInTimeRecovery {
     #[serde(default = "yes")]
     pub point_in_time_recovery_enabled: bool,
     /// How far back the table can be restored.
-    #[serde(default = "five_weeks")]
+    #[serde(default = "default_recovery_period_in_days")]
     #[schemars(range(min = 1, max = 35))]
     pub recovery_period_in_days: u32,
 }
@@ -340,10 +340,10 @@ fn yes() -> bool {
     true
 }
 
-fn retain() -> ReclaimPolicy {
+fn default_deletion_policy() -> ReclaimPolicy {
     ReclaimPolicy::Retain
 }
 
-fn five_weeks() -> u32 {
+fn default_recovery_period_in_days() -> u32 {
     35
 }

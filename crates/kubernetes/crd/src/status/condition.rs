@@ -1,4 +1,7 @@
 //! The types of conditions. Scripts compare them, so they are never renamed. The planner defines the reasons.
+//!
+//! These are the conditions that every cluster has. `operator-planner/src/status.rs` computes them, and the header of
+//! `operator/src/status/mod.rs` says how to add one.
 
 use std::fmt;
 

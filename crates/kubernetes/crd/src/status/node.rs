@@ -84,14 +84,16 @@ pub enum DiskState {
 impl NodeStatus {
     /// Rounds a number of hints for the status.
     pub fn about(hints: u64) -> u64 {
-        let mut power = 1u64;
-        while power < hints {
-            match power.checked_mul(10) {
-                Some(next) if next < 1 << 53 => power = next,
-                _ => break,
-            }
+        /// The largest integer that all readers of JSON keep exactly.
+        const JSON_INTEGER_MAX: u64 = 1 << 53;
+        if hints == 0 {
+            return 0;
         }
-        if hints == 0 { 0 } else { power }
+        let mut power = 1u64;
+        while power < hints && power * 10 < JSON_INTEGER_MAX {
+            power *= 10;
+        }
+        power
     }
 }
 

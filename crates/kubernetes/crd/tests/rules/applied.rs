@@ -15,16 +15,16 @@ pub fn resource(name: &str, spec: &Value) -> Value {
 }
 
 /// Whether a case got the expected answer: no error, or the message of the rule that it breaks.
-pub fn judge(judge: &str, case: &Case, said: &Result<(), String>) -> Result<(), String> {
+pub fn judge(judge: &str, case: &Case, outcome: &Result<(), String>) -> Result<(), String> {
     let Case { what, spec, before, .. } = case;
     let about = format!("{what}: {spec} over {before:?}");
-    match (said, case.breaks) {
+    match (outcome, case.breaks) {
         (Ok(()), None) => Ok(()),
-        (Err(said), Some(check)) if said.contains(check.message) => Ok(()),
+        (Err(outcome), Some(check)) if outcome.contains(check.message) => Ok(()),
         (Ok(()), Some(check)) => Err(format!("{judge} takes it, although it breaks {:?}: {about}", check.name)),
-        (Err(said), None) => Err(format!("{judge} refuses it: {about}\n    {said}")),
-        (Err(said), Some(check)) => {
-            Err(format!("{judge} refuses it, but not for {:?}: {about}\n    {said}", check.name))
+        (Err(outcome), None) => Err(format!("{judge} refuses it: {about}\n    {outcome}")),
+        (Err(outcome), Some(check)) => {
+            Err(format!("{judge} refuses it, but not for {:?}: {about}\n    {outcome}", check.name))
         }
     }
 }

@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::server::{self, person, told, until};
+use crate::server::{self, person, reported, until};
 
 const EXAMPLE: &str = include_str!("../../../../../manifests/examples/backups.yaml");
 
@@ -38,13 +38,13 @@ async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
             object["metadata"]["name"] = json!(name);
             api.patch(name, &person(), &Patch::Apply(&object)).await
         };
-        assert!(told(&apply(&"n".repeat(longest + 1)).await.unwrap_err()).contains(name_rule.message));
+        assert!(message_of(&apply(&"n".repeat(longest + 1)).await.unwrap_err()).contains(name_rule.message));
         let name = "n".repeat(longest);
         apply(&name).await.unwrap();
         for (spec, says) in edits {
             let refused = api.patch(&name, &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await;
-            let said = told(&refused.unwrap_err());
-            assert!(said.contains(says), "{spec}: {said}");
+            let outcome = message_of(&refused.unwrap_err());
+            assert!(outcome.contains(says), "{spec}: {outcome}");
         }
     }
 }

@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::server::{self, person, told, until};
+use crate::server::{self, person, reported, until};
 
 const TABLE: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/table.yaml");
 const KEY: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/key.yaml");
@@ -83,13 +83,13 @@ async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
         api.patch("twitter", &person(), &Patch::Apply(&object)).await.unwrap();
         for (spec, says) in edits {
             let edited = api.patch("twitter", &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await;
-            let said = edited.err().map(|error| told(&error)).unwrap_or_default();
-            assert!(said.contains(says) && said.is_empty() == says.is_empty(), "{spec}: {said}");
-            responses += &said;
+            let outcome = edited.err().map(|error| message_of(&error)).unwrap_or_default();
+            assert!(outcome.contains(says) && outcome.is_empty() == says.is_empty(), "{spec}: {outcome}");
+            responses += &outcome;
         }
         for name in ["ab".to_owned(), "a".repeat(56)] {
             object["metadata"]["name"] = json!(name);
-            responses.extend(api.patch(&name, &person(), &Patch::Apply(&object)).await.err().as_ref().map(told));
+            responses.extend(api.patch(&name, &person(), &Patch::Apply(&object)).await.err().as_ref().map(reported));
         }
     }
     for rule in rules::ALL {

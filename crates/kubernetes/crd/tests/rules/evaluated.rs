@@ -28,10 +28,10 @@ fn rules_evaluated_here_refuse_what_they_should_and_nothing_else() {
     let mut wrong = vec![];
     for case in &cases {
         let before = case.before.as_ref().map(|before| with_defaults(case.name, before, case.volumes));
-        let said =
+        let outcome =
             Validator::new().validate(schema, &with_defaults(case.name, &case.spec, case.volumes), before.as_ref());
-        let said = said.map_err(|errors| errors.to_string());
-        wrong.extend(applied::judge("the evaluator", case, &said).err());
+        let outcome = outcome.map_err(|errors| errors.to_string());
+        wrong.extend(applied::judge("the evaluator", case, &outcome).err());
     }
     applied::conclude(cases.len(), &wrong);
 }

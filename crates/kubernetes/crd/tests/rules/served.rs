@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     applied, cases,
-    server::{self, apply, delete, person, told},
+    server::{self, apply, delete, person, reported},
 };
 
 #[tokio::test]
@@ -21,16 +21,16 @@ async fn rules_served_refuse_what_they_should_and_nothing_else() {
     let mut wrong = vec![];
     for case in &cases {
         if let Some(before) = &case.before
-            && let Err(said) = apply(&clusters, case.name, before).await
+            && let Err(outcome) = apply(&clusters, case.name, before).await
         {
-            wrong.push(format!("{}: the server refuses what is before: {said}", case.what));
+            wrong.push(format!("{}: the server refuses what is before: {outcome}", case.what));
         }
         if let Some(size) = case.volumes {
             let status = Patch::Merge(json!({ "status": { "volumeSize": size } }));
             clusters.patch_status(case.name, &PatchParams::default(), &status).await.expect("a status is taken");
         }
-        let said = apply(&clusters, case.name, &case.spec).await.map(|_| ());
-        wrong.extend(applied::judge("the server", case, &said).err());
+        let outcome = apply(&clusters, case.name, &case.spec).await.map(|_| ());
+        wrong.extend(applied::judge("the server", case, &outcome).err());
         delete(&clusters, case.name).await;
     }
     applied::conclude(cases.len(), &wrong);
@@ -93,8 +93,8 @@ async fn bounds_are_kept() {
     for (spec, blamed) in table {
         match apply(&clusters, "shop", &spec).await {
             Ok(_) => wrong.push(format!("the server takes {spec}")),
-            Err(said) if said.contains(blamed) => {}
-            Err(said) => wrong.push(format!("{spec} is refused, but not for {blamed}: {said}")),
+            Err(outcome) if outcome.contains(blamed) => {}
+            Err(outcome) => wrong.push(format!("{spec} is refused, but not for {blamed}: {outcome}")),
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -112,7 +112,7 @@ async fn apply_text(client: &Client, name: &str, text: &str) -> Result<DynamoClu
         .header(http::header::CONTENT_TYPE, "application/apply-patch+yaml")
         .body(text.as_bytes().to_vec())
         .unwrap();
-    client.request(request).await.map_err(|error| told(&error))
+    client.request(request).await.map_err(|error| message_of(&error))
 }
 
 #[tokio::test]
@@ -127,7 +127,7 @@ async fn examples_are_taken_as_they_are_written() {
             if document["kind"] == "DynamoCluster" {
                 let name = document["metadata"]["name"].as_str().expect("a name");
                 let stored = apply_text(&plane.admin(), name, text).await;
-                let stored = stored.unwrap_or_else(|said| panic!("{}: {said}", file.display()));
+                let stored = stored.unwrap_or_else(|outcome| panic!("{}: {outcome}", file.display()));
                 let ours: DynamoCluster = serde_json::from_value(document).unwrap();
                 assert_eq!(stored.spec, ours.spec, "{}: the server reads it otherwise", file.display());
                 taken += 1;

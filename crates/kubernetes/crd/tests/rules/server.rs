@@ -55,11 +55,11 @@ pub async fn until(what: &str, so: impl AsyncFn() -> bool) {
 /// As that person.
 pub async fn apply(clusters: &Api<DynamoCluster>, name: &str, spec: &Value) -> Result<DynamoCluster, String> {
     let resource = applied::resource(name, spec);
-    clusters.patch(name, &person(), &Patch::Apply(&resource)).await.map_err(|error| told(&error))
+    clusters.patch(name, &person(), &Patch::Apply(&resource)).await.map_err(|error| message_of(&error))
 }
 
 /// What the server says.
-pub fn told(error: &Error) -> String {
+pub fn message_of(error: &Error) -> String {
     match error {
         Error::Api(status) => status.message.clone(),
         other => panic!("the server did not answer: {other}"),

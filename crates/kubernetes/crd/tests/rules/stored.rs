@@ -14,7 +14,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::server::{self, apply, told};
+use crate::server::{self, apply, reported};
 
 /// The objects that older versions stored.
 fn stored() -> Vec<Value> {
@@ -58,7 +58,7 @@ async fn is_kept_whole(client: Client, name: &str, old: &Value) {
 
 pub async fn merge(clusters: &Api<DynamoCluster>, name: &str, change: &Value) -> Result<DynamoCluster, String> {
     let patched = clusters.patch(name, &PatchParams::default(), &Patch::Merge(change)).await;
-    patched.map_err(|error| told(&error))
+    patched.map_err(|error| message_of(&error))
 }
 
 #[tokio::test]
@@ -110,7 +110,7 @@ async fn what_older_versions_stored_is_kept_whole_and_takes_edits() {
             }),
         ] {
             let edited = merge(&clusters, &name, &json!({ "spec": change })).await;
-            edited.unwrap_or_else(|said| panic!("{change}: {said}"));
+            edited.unwrap_or_else(|outcome| panic!("{change}: {outcome}"));
         }
         let refused = merge(&clusters, &name, &json!({ "spec": { "partitions": 512 } })).await.unwrap_err();
         assert!(refused.contains(rules::PARTITIONS_ARE_FIXED.message), "{refused}");
@@ -165,8 +165,8 @@ async fn what_a_new_rule_refuses_is_still_told_of_and_can_be_mended() {
     let told_so =
         clusters.patch_status("shop", &PatchParams::apply(names::FIELD_MANAGER), &Patch::Apply(&status)).await;
     assert_eq!(told_so.expect("a status is taken").status.unwrap().summary, "waits for a person");
-    let said = merge(&clusters, "shop", &json!({ "spec": { "replicas": 4 } })).await.unwrap_err();
-    assert!(said.contains(rules::IMAGE_OR_VERSION.message), "{said}");
-    let mended = merge(&clusters, "shop", &json!({ "spec": { "replicas": 4, "version": null } })).await.unwrap();
-    assert_eq!((mended.spec.replicas, mended.spec.version), (Some(4), None));
+    let outcome = merge(&clusters, "shop", &json!({ "spec": { "replicas": 4 } })).await.unwrap_err();
+    assert!(outcome.contains(rules::IMAGE_OR_VERSION.message), "{outcome}");
+    let corrected = merge(&clusters, "shop", &json!({ "spec": { "replicas": 4, "version": null } })).await.unwrap();
+    assert_eq!((corrected.spec.replicas, corrected.spec.version), (Some(4), None));
 }

@@ -11,14 +11,14 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::server::{self, apply, told};
+use crate::server::{self, apply, reported};
 
 fn operator() -> PatchParams {
     PatchParams::apply(names::FIELD_MANAGER).validation_strict()
 }
 
 /// The operator says this of `shop`.
-async fn say(clusters: &Api<DynamoCluster>, status: &Value) -> DynamoCluster {
+async fn write_status(clusters: &Api<DynamoCluster>, status: &Value) -> DynamoCluster {
     let document = json!({ "apiVersion": "dynamo-k8s.io/v1alpha1", "kind": "DynamoCluster", "status": status });
     clusters.patch_status("shop", &operator(), &Patch::Apply(&document)).await.expect("a status is taken")
 }
@@ -37,8 +37,8 @@ async fn scaling_goes_through_the_same_rules_and_tells_which_pods_are_meant() {
         let scale = json!({ "spec": { "replicas": replicas } });
         clusters.patch_scale("shop", &PatchParams::default(), &Patch::Merge(&scale)).await
     };
-    let said = told(&scale(2).await.unwrap_err());
-    assert!(said.contains(rules::N_NEEDS_REPLICAS.message), "{said}");
+    let outcome = message_of(&scale(2).await.unwrap_err());
+    assert!(outcome.contains(rules::N_NEEDS_REPLICAS.message), "{outcome}");
     scale(7).await.unwrap();
     assert_eq!(clusters.get("shop").await.unwrap().spec.replicas, Some(7));
 
@@ -51,8 +51,8 @@ async fn scaling_goes_through_the_same_rules_and_tells_which_pods_are_meant() {
     } });
     clusters.patch_status("shop", &PatchParams::default(), &Patch::Merge(&status)).await.unwrap();
     let scale = clusters.get_scale("shop").await.unwrap();
-    let told = scale.status.expect("a status");
-    assert_eq!((told.replicas, told.selector), (6, Some(names::selector_text("shop"))));
+    let reported = scale.status.expect("a status");
+    assert_eq!((reported.replicas, reported.selector), (6, Some(names::selector_text("shop"))));
     assert_eq!(scale.spec.and_then(|spec| spec.replicas), Some(7));
 }
 
@@ -62,15 +62,15 @@ async fn a_person_and_the_operator_write_apart_from_each_other() {
     let spec = json!({ "replicas": 4, "zones": [{ "name": "a" }, { "name": "b" }], "buckets": [{ "name": "carts" }] });
     let applied = apply(&clusters, "shop", &spec).await.unwrap();
     let status = json!({ "summary": "settled", "conditions": [condition("Available", "True")], "replicas": 4 });
-    let told = say(&clusters, &status).await;
-    assert_eq!(told.metadata.generation, applied.metadata.generation, "a status is no change of what is wanted");
-    assert_eq!(told.spec, applied.spec);
+    let reported = write_status(&clusters, &status).await;
+    assert_eq!(reported.metadata.generation, applied.metadata.generation, "a status is no change of what is wanted");
+    assert_eq!(reported.spec, applied.spec);
 
     // The same once more is no write, from either side: a settled cluster's resource keeps its version.
     let again = apply(&clusters, "shop", &spec).await.unwrap();
-    assert_eq!(again.metadata.resource_version, told.metadata.resource_version);
-    assert_eq!(say(&clusters, &status).await.metadata.resource_version, told.metadata.resource_version);
-    assert_eq!(again.status, told.status, "a person's apply took the status out");
+    assert_eq!(again.metadata.resource_version, reported.metadata.resource_version);
+    assert_eq!(write_status(&clusters, &status).await.metadata.resource_version, reported.metadata.resource_version);
+    assert_eq!(again.status, reported.status, "a person's apply took the status out");
 
     // A spec through the status and a status through the spec come to nothing.
     let both = json!({ "spec": { "replicas": 9 }, "status": { "summary": "3 -> 9" } });
@@ -89,7 +89,7 @@ async fn a_person_and_the_operator_write_apart_from_each_other() {
         "status": { "conditions": [condition("Backed", "False")] },
     });
     clusters.patch_status("shop", &PatchParams::apply("another"), &Patch::Apply(&other)).await.unwrap();
-    let kinds = say(&clusters, &json!({ "conditions": [] })).await.status.unwrap().conditions;
+    let kinds = write_status(&clusters, &json!({ "conditions": [] })).await.status.unwrap().conditions;
     assert_eq!(kinds.iter().map(|found| &found.type_[..]).collect::<Vec<_>>(), ["Backed"]);
 }
 
@@ -127,7 +127,7 @@ async fn a_list_shows_what_a_person_wants_to_know_under_a_short_name() {
     let empty = table(&plane).await;
     assert_eq!(empty[1], ("Nodes".into(), json!(3)), "before the operator has said anything: {empty:?}");
 
-    say(
+    write_status(
         &clusters,
         &json!({
             "readyReplicas": 2, "reason": "InTurn", "summary": "restarting \

@@ -10,7 +10,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use crate::{
-    server::{self, apply, told},
+    server::{self, apply, reported},
     stored::{merge, upgrade_definition, without_rules},
 };
 
@@ -23,8 +23,8 @@ fn with_the_former_default() -> CustomResourceDefinition {
 
 #[track_caller]
 fn is_refused(response: Result<DynamoCluster, String>, check: Check) {
-    let said = response.expect_err(check.name);
-    assert!(said.contains(check.message), "{said}");
+    let outcome = response.expect_err(check.name);
+    assert!(outcome.contains(check.message), "{outcome}");
 }
 
 #[tokio::test]
@@ -54,7 +54,7 @@ async fn a_stored_cluster_takes_edits_and_is_closed_only_on_request() {
     let mut replacement = clusters.get("bare").await.unwrap();
     replacement.spec = serde_json::from_value(json!({})).unwrap();
     let replaced = clusters.replace("bare", &PostParams::default(), &replacement).await;
-    is_refused(replaced.map_err(|error| told(&error)), CLOSING_IS_ASKED_FOR);
+    is_refused(replaced.map_err(|error| message_of(&error)), CLOSING_IS_ASKED_FOR);
 
     let edit = async |name: &str, spec: Value| merge(&clusters, name, &json!({"spec": spec})).await;
     is_refused(edit("bare", json!({"clients": {"serviceType": "NodePort"}})).await, ANONYMOUS_STAYS_INSIDE);

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # The commands of kubectl dynamo that a person on call uses, and their effects on the cluster.
-# subject: crates/kubectl/src/ask.rs crates/kubectl/src/forward.rs
+# subject: crates/kubectl/src/maintenance.rs crates/kubectl/src/forward.rs
 members() { k get dynamocluster shop -o jsonpath='{.status.ring.members}'; }
 maintenance() { k get dynamocluster shop -o json | jq -r ".spec.maintenance.$1 // \"none\""; }
 # Whether the node has a new claim and the cluster is healthy. For wait_for.

@@ -67,19 +67,20 @@ pub struct TargetArgs {
 
 impl TargetArgs {
     /// The command `kubectl dynamo` with these flags.
-    pub fn called(&self) -> String {
-        let mut called = "kubectl dynamo".to_owned();
+    pub fn command_line(&self) -> String {
+        let mut command_line = "kubectl dynamo".to_owned();
         let kubeconfig = self.kubeconfig.as_ref().map(|file| file.display().to_string());
         let flags = [("--kubeconfig", &kubeconfig), ("--context", &self.context), ("-n", &self.namespace)];
         for (flag, value) in flags.into_iter().chain([("-c", &self.cluster)]) {
             let Some(value) = value else { continue };
-            let bare = |c: char| c.is_alphanumeric() || "_-.:/@".contains(c);
-            called += &match value.chars().all(bare) {
-                true => format!(" {flag} {value}"),
-                false => format!(" {flag} '{}'", value.replace('\'', "'\\''")),
-            };
+            let needs_no_quotes = |c: char| c.is_alphanumeric() || "_-.:/@".contains(c);
+            if value.chars().all(needs_no_quotes) {
+                command_line += &format!(" {flag} {value}");
+            } else {
+                command_line += &format!(" {flag} '{}'", value.replace('\'', "'\\''"));
+            }
         }
-        called
+        command_line
     }
 }
 
@@ -341,14 +342,17 @@ impl Cli {
     ///
     /// # Errors
     /// The command line is wrong.
-    pub fn of(line: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
+    pub fn parse_line(line: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
         let mut line: Vec<OsString> = line.into_iter().collect();
-        let passed = line.split_off(own(&line));
+        // clap must not see the words for `dynamo`, because it would take `-n` or `-c` among them for its own.
+        let passed = line.split_off(own_word_count(&line));
+
         let command = without_empty_variables(Cli::command());
         let about = |name: &str| command.find_subcommand(name)?.get_about().map(ToString::to_string);
         let template = help::template(GROUPS, |name| about(name).unwrap_or_default());
         let found = command.help_template(template).try_get_matches_from(line)?;
         let mut cli = Cli::from_arg_matches(&found)?;
+
         match &mut cli.command {
             Command::Ring { arguments }
             | Command::Table { arguments }
@@ -384,15 +388,17 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 }
 
 /// How many words of a command line are for this program.
-fn own(line: &[OsString]) -> usize {
-    let mut at = 1;
-    while let Some(word) = line.get(at).and_then(|word| word.to_str()) {
-        at += 1;
+fn own_word_count(line: &[OsString]) -> usize {
+    let mut index = 1;
+    while let Some(word) = line.get(index).and_then(|word| word.to_str()) {
+        index += 1;
         if WITH_VALUE.contains(&word) {
-            at += 1;
+            index += 1;
         } else if !word.starts_with('-') {
-            let has_command = line.get(at).is_some_and(|next| !next.as_encoded_bytes().starts_with(b"-"));
-            return if PASSED.contains(&word) || word == "backup" && has_command { at } else { line.len() };
+            // This is the command. `backup` is passed on only if a command of `dynamo backup` follows.
+            let has_subcommand = line.get(index).is_some_and(|next| !next.as_encoded_bytes().starts_with(b"-"));
+            let is_passed = PASSED.contains(&word) || (word == "backup" && has_subcommand);
+            return if is_passed { index } else { line.len() };
         }
     }
     line.len()
@@ -411,7 +417,7 @@ mod tests {
     }
 
     fn arguments(line: &str) -> Vec<OsString> {
-        match Cli::of(line.split(' ').map(OsString::from)).unwrap().command {
+        match Cli::parse_line(line.split(' ').map(OsString::from)).unwrap().command {
             Command::Get { arguments } | Command::Put { arguments } | Command::Ring { arguments } => arguments,
             other => panic!("{other:?}"),
         }
@@ -425,8 +431,8 @@ mod tests {
         assert_eq!(arguments("kubectl-dynamo ring status --watch"), ["status", "--watch"]);
         assert!(arguments("kubectl-dynamo ring").is_empty());
         assert_eq!(arguments("kubectl-dynamo --context=here -c get put k -- -v"), ["k", "--", "-v"]);
-        let cli = Cli::of("kubectl-dynamo status -n shop -c carts".split(' ').map(OsString::from)).unwrap();
+        let cli = Cli::parse_line("kubectl-dynamo status -n shop -c carts".split(' ').map(OsString::from)).unwrap();
         assert_eq!((cli.target.namespace.as_deref(), cli.target.cluster.as_deref()), (Some("shop"), Some("carts")));
-        assert_eq!(cli.target.called(), "kubectl dynamo -n shop -c carts");
+        assert_eq!(cli.target.command_line(), "kubectl dynamo -n shop -c carts");
     }
 }

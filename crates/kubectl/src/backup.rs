@@ -11,14 +11,14 @@ use serde_json::json;
 
 use crate::{
     args::Output,
-    failure::Failure,
+    failure::{CONFLICT, Failure, NOT_FOUND, UNPROCESSABLE},
     freshness,
-    show::{document, print, table, warning},
+    show::{print, print_json, stale_warning, table},
     target::Target,
 };
 
 const LISTING_SCHEDULES: &str = "listing DynamoBackupSchedules";
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The command gives up after this many polls in a row have failed.
 const FAILED_POLLS_MAX: u32 = 30;
 
@@ -63,29 +63,34 @@ impl Backup {
         let backups = Api::namespaced(target.client.clone(), &target.namespace);
         let created = backups.create(&PostParams::default(), &self.resource(&target.name, schedules)?).await;
         let mut backup = created.map_err(|error| failure("creating a DynamoBackup", &error))?;
+
         let name = backup.name_any();
         if !self.no_wait {
             dynamo_output::errln!("created DynamoBackup {name}; it goes on if you press Ctrl-C");
             backup = wait(&backups, &name).await?;
         }
         if self.output.json() {
-            document(&backup)?;
+            print_json(&backup)?;
         }
         match backup.phase() {
             Phase::Failed => Err(Failure::Unavailable(format!("DynamoBackup {name} failed: {}", progress(&backup)))),
             _ if self.output.json() => Ok(()),
             Phase::Completed => print(&format!("{}\n", progress(&backup))),
-            _ => print(&format!("created DynamoBackup {name}: `{} backups` says how far it is\n", target.called)),
+            _ => print(&format!("created DynamoBackup {name}: `{} backups` says how far it is\n", target.command_line)),
         }
     }
 
-    /// It has no retention rules, so asking for a backup never removes another one.
+    /// The DynamoBackup to create. It has no retention rules, so asking for a backup never removes another one.
     fn resource(&self, cluster: &str, schedules: Vec<DynamoBackupSchedule>) -> Result<DynamoBackup, Failure> {
         let mut backup = DynamoBackup::new("", DynamoBackupSpec { cluster: cluster.to_owned(), ..Default::default() });
         if let Some((url, credentials_secret_name)) = self.to.clone().zip(self.s3_secret.clone()) {
-            let endpoint = self.s3_endpoint.clone();
-            let region = self.s3_region.clone();
-            let s3 = S3Location { url, endpoint, region, credentials_secret_name, ..S3Location::default() };
+            let s3 = S3Location {
+                url,
+                endpoint: self.s3_endpoint.clone(),
+                region: self.s3_region.clone(),
+                credentials_secret_name,
+                ..S3Location::default()
+            };
             backup.spec.destination = Location { s3: Some(s3), ..Location::default() };
         } else {
             let schedule = self.choose(cluster, schedules)?;
@@ -93,11 +98,17 @@ impl Backup {
             backup.labels_mut().insert(LABEL_SCHEDULE.to_owned(), schedule.name_any());
         }
         backup.spec.full = self.full;
-        backup.metadata.name = self.name.clone();
-        backup.metadata.generate_name = self.name.is_none().then(|| format!("{cluster}-"));
+        match &self.name {
+            Some(name) => backup.metadata.name = Some(name.clone()),
+            None => {
+                backup.metadata.name = None;
+                backup.metadata.generate_name = Some(format!("{cluster}-"));
+            }
+        }
         Ok(backup)
     }
 
+    /// The schedule that `--schedule` names, or the cluster's only one.
     fn choose(&self, cluster: &str, mut schedules: Vec<DynamoBackupSchedule>) -> Result<DynamoBackupSchedule, Failure> {
         let names = schedules.iter().map(ResourceExt::name_any).collect::<Vec<_>>().join(", ");
         schedules.retain(|schedule| self.schedule.as_ref().is_none_or(|name| *name == schedule.name_any()));
@@ -114,16 +125,17 @@ impl Backup {
 pub async fn list(target: &Target, as_json: bool) -> Result<(), Failure> {
     let schedules = schedules(target).await.map_err(|error| failure(LISTING_SCHEDULES, &error))?;
     let backups = backups(target).await.map_err(|error| failure("listing DynamoBackups", &error))?;
-    let stale = freshness::why_old(target).await;
+    let stale = freshness::why_stale(target).await;
     if as_json {
-        return document(&json!({ "schedules": schedules, "backups": backups, "stale": stale }));
+        return print_json(&json!({ "schedules": schedules, "backups": backups, "stale": stale }));
     }
     let mut parts: Vec<String> = schedules.iter().map(schedule_text).collect();
-    parts.push(match backups.is_empty() {
-        true => format!("{} has no DynamoBackup: `{} backup` starts one\n", target.name, target.called),
-        false => table(&["BACKUP", "PHASE", "STARTED", "MESSAGE"], backups.iter().map(row).collect()),
-    });
-    print(&(warning(target, stale.as_deref()) + &parts.join("\n")))
+    if backups.is_empty() {
+        parts.push(format!("{} has no DynamoBackup: `{} backup` starts one\n", target.name, target.command_line));
+    } else {
+        parts.push(table(&["BACKUP", "PHASE", "STARTED", "MESSAGE"], backups.iter().map(row).collect()));
+    }
+    print(&(stale_warning(target, stale.as_deref()) + &parts.join("\n")))
 }
 
 /// What has failed or waits among the cluster's schedules and backups, a sentence each.
@@ -150,6 +162,7 @@ fn problems_of(schedules: &[DynamoBackupSchedule], backups: &[DynamoBackup]) -> 
             problems.push(format!("{kind} of schedule {name} is {}: {}", bad.status, bad.message));
         }
     }
+
     // A schedule reports the end of each backup with its label, and what keeps its own ones from starting.
     let has_schedule = |backup: &DynamoBackup| {
         schedules.iter().any(|schedule| backup.labels().get(LABEL_SCHEDULE) == schedule.metadata.name.as_ref())
@@ -188,20 +201,20 @@ fn progress(backup: &DynamoBackup) -> &str {
 /// Waits until the backup has ended, and prints each change of its progress.
 async fn wait(backups: &Api<DynamoBackup>, name: &str) -> Result<DynamoBackup, Failure> {
     let mut printed = String::new();
-    let mut failed = 0;
+    let mut failed_polls = 0;
     loop {
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         match backups.get_opt(name).await {
             Ok(None) => return Err(Failure::NotFound(format!("DynamoBackup {name} was deleted before it ended"))),
             Ok(Some(backup)) if backup.phase().is_final() => return Ok(backup),
             Ok(Some(backup)) => {
-                failed = 0;
+                failed_polls = 0;
                 if printed != progress(&backup) {
                     progress(&backup).clone_into(&mut printed);
                     dynamo_output::errln!("{printed}");
                 }
             }
-            Err(_) if failed < FAILED_POLLS_MAX => failed += 1,
+            Err(_) if failed_polls < FAILED_POLLS_MAX => failed_polls += 1,
             Err(error) => {
                 return Err(Failure::Unavailable(format!("DynamoBackup {name} goes on, but can't be read: {error}")));
             }
@@ -224,12 +237,13 @@ async fn backups(target: &Target) -> Result<Vec<DynamoBackup>, kube::Error> {
     Ok(backups)
 }
 
+/// Like [`Failure::api`], for a kind that an older operator has not installed.
 pub fn failure(doing: &str, error: &kube::Error) -> Failure {
     match error {
-        kube::Error::Api(status) if status.code == 404 => {
+        kube::Error::Api(status) if status.code == NOT_FOUND => {
             Failure::Unavailable(format!("{doing}: Kubernetes does not know this resource; upgrade the operator"))
         }
-        kube::Error::Api(status) if matches!(status.code, 409 | 422) => {
+        kube::Error::Api(status) if matches!(status.code, CONFLICT | UNPROCESSABLE) => {
             Failure::Usage(format!("no backup was started: {}", status.message))
         }
         error => Failure::api(doing, error),
@@ -243,7 +257,9 @@ mod tests {
 
     fn flags(line: &str) -> Box<Backup> {
         let words = ["kubectl-dynamo", "backup"].into_iter().chain(line.split_whitespace());
-        let Command::Backup(backup) = Cli::of(words.map(OsString::from)).unwrap().command else { panic!("{line}") };
+        let Command::Backup(backup) = Cli::parse_line(words.map(OsString::from)).unwrap().command else {
+            panic!("{line}")
+        };
         backup
     }
 

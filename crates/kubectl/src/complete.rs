@@ -13,37 +13,41 @@ const FILES: &str = ":0\n";
 const NOTHING_ELSE: &str = ":4\n";
 
 /// The candidates for the last of the words after `kubectl dynamo`.
-pub fn answer(words: &[OsString]) -> String {
+pub fn completions(words: &[OsString]) -> String {
     let mut root = Cli::command();
     root.build();
     let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let (last, before) = words.split_last().map_or(("", &[][..]), |(last, before)| (last.as_str(), before));
+
+    // Follow the earlier words to their subcommand, and find out whether the last of them is a flag that needs a value.
     let mut command = &root;
-    let mut takes_value = None;
+    let mut open_flag = None;
     for word in before {
-        if takes_value.take().is_some() {
+        if open_flag.take().is_some() {
             continue;
         }
-        takes_value = command.get_arguments().find(|flag| is_called(flag, word) && flag.get_action().takes_values());
+        open_flag = command.get_arguments().find(|flag| is_named(flag, word) && flag.get_action().takes_values());
         command = command.find_subcommand(word).unwrap_or(command);
     }
-    if takes_value.is_some_and(|flag| flag.get_value_hint() == ValueHint::FilePath) {
+
+    if open_flag.is_some_and(|flag| flag.get_value_hint() == ValueHint::FilePath) {
         return FILES.to_owned();
     }
-    let found = match takes_value {
+    let found = match open_flag {
         Some(flag) => values(flag),
         None if last.starts_with('-') => flags(command),
         None => commands(command).chain(command.get_positionals().flat_map(values)).collect(),
     };
-    let fitting = found.into_iter().filter(|(word, _)| word.starts_with(last));
-    fitting.map(|(word, help)| format!("{word}\t{help}\n")).chain([NOTHING_ELSE.to_owned()]).collect()
+    let matching = found.into_iter().filter(|(word, _)| word.starts_with(last));
+    matching.map(|(word, help)| format!("{word}\t{help}\n")).chain([NOTHING_ELSE.to_owned()]).collect()
 }
 
-fn is_called(flag: &Arg, word: &str) -> bool {
+fn is_named(flag: &Arg, word: &str) -> bool {
     let is_long = flag.get_long().is_some_and(|long| word.strip_prefix("--") == Some(long));
     is_long || flag.get_short().is_some_and(|short| word == format!("-{short}"))
 }
 
+/// A word, and its meaning.
 type Candidate = (String, String);
 
 fn commands(command: &Command) -> impl Iterator<Item = Candidate> {
@@ -70,7 +74,7 @@ mod tests {
     use super::*;
 
     fn answer_to(words: &str) -> String {
-        answer(&words.split(' ').map(OsString::from).collect::<Vec<_>>())
+        completions(&words.split(' ').map(OsString::from).collect::<Vec<_>>())
     }
 
     #[test]
@@ -79,7 +83,7 @@ mod tests {
         assert!(answer_to("-n shop re").contains("restart\t") && answer_to("restart --any").starts_with("--anyway\t"));
         assert!(answer_to("status -o ").contains("json\t") && answer_to("completion ba").starts_with("bash\t"));
         assert!(answer_to("status --name").starts_with("--namespace\t"));
-        let all = answer(&[]);
+        let all = completions(&[]);
         assert!(all.contains("why\t") && all.ends_with("\n:4\n") && !all.contains("__complete"), "{all}");
     }
 

@@ -7,7 +7,11 @@ use dynamo_files::{Readers, write_atomically};
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 
-use crate::{failure::Failure, pass::is_set, target::Target};
+use crate::{
+    failure::{FORBIDDEN, Failure, NOT_FOUND},
+    passthrough::is_set,
+    target::Target,
+};
 
 /// Whether the user has named credentials, by a variable or by one of these arguments of `dynamo`.
 pub fn are_given(arguments: &[OsString]) -> bool {
@@ -26,7 +30,7 @@ pub async fn certificate(target: &Target, folder: &Path) -> Result<Option<[(&'st
         let name = names::client(&target.name, client);
         let data = match secrets.get(&name).await {
             Ok(secret) => secret.data.unwrap_or_default(),
-            Err(kube::Error::Api(status)) if [403, 404].contains(&status.code) => continue,
+            Err(kube::Error::Api(status)) if [FORBIDDEN, NOT_FOUND].contains(&status.code) => continue,
             Err(error) => return Err(Failure::api(format!("reading Secret {name}"), &error)),
         };
         let (Some(certificate), Some(key)) = (data.get("tls.crt"), data.get("tls.key")) else { continue };
@@ -43,7 +47,7 @@ pub async fn certificate(target: &Target, folder: &Path) -> Result<Option<[(&'st
 
 /// Returns the advice for a user without credentials, or `None` if the nodes demand none.
 pub fn note_if_needed(target: &Target) -> Option<String> {
-    let own = match target.cluster.spec.required_auth() {
+    let variables = match target.cluster.spec.required_auth() {
         ClientAuth::None => return None,
         ClientAuth::Certificate => "DYNAMO_TLS_CERT and DYNAMO_TLS_KEY",
         ClientAuth::Token => "DYNAMO_TOKEN_FILE",
@@ -51,6 +55,6 @@ pub fn note_if_needed(target: &Target) -> Option<String> {
     let secret = names::client(&target.name, names::PLUGIN_CLIENT);
     Some(format!(
         "note: the nodes demand credentials, and the Secret {secret} does not exist or you may not get it. Ask for \
-         that right, or set {own}"
+         that right, or set {variables}"
     ))
 }

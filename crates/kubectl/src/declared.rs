@@ -15,7 +15,7 @@ use crate::{
     backup::failure,
     failure::Failure,
     freshness,
-    show::{document, print, table, warning},
+    show::{print, print_json, stale_warning, table},
     target::Target,
 };
 
@@ -27,8 +27,11 @@ pub trait Listed:
     const LIST: &str;
     /// The columns between the name and the status.
     const COLUMNS: &[&str];
+
+    /// The name of its cluster.
     fn cluster(&self) -> &str;
     fn conditions(&self) -> &[Condition];
+    /// One text for each of [`Self::COLUMNS`].
     fn cells(&self) -> Vec<String>;
 }
 
@@ -50,8 +53,8 @@ impl Listed for DynamoTable {
             Some(share) if index.index_status == "CREATING" => format!("{}({share})", index.index_name),
             _ => index.index_name.clone(),
         };
-        let [items, bytes] =
-            [status.item_count, status.table_size_bytes].map(|its| cell(its.iter().map(u64::to_string)));
+        let items = cell(status.item_count.iter().map(u64::to_string));
+        let bytes = cell(status.table_size_bytes.iter().map(u64::to_string));
         let indexes = cell(status.global_secondary_indexes.iter().map(index));
         vec![self.table_name(), items, bytes, indexes, format!("{:?}", self.spec.deletion_policy)]
     }
@@ -95,35 +98,41 @@ impl Listed for DynamoTrigger {
     }
 }
 
+/// These words with commas, or a dash if there are none.
 fn cell(words: impl Iterator<Item = String>) -> String {
-    Some(Vec::from_iter(words).join(",")).filter(|cell| !cell.is_empty()).unwrap_or_else(|| "-".to_owned())
+    let text = Vec::from_iter(words).join(",");
+    if text.is_empty() { "-".to_owned() } else { text }
 }
 
 /// Prints the cluster's resources of one kind, and below them what each one waits for.
 pub async fn list<K: Listed>(target: &Target, as_json: bool) -> Result<(), Failure> {
     let all = of_cluster::<K>(target).await.map_err(|error| failure(&format!("listing {}s", K::kind(&())), &error))?;
-    let stale = freshness::why_old(target).await;
+    let stale = freshness::why_stale(target).await;
     if as_json {
-        return document(&json!({ K::LIST: all, "stale": stale }));
+        return print_json(&json!({ K::LIST: all, "stale": stale }));
     }
+
     let row = |resource: &K| {
         let status = unmet(resource).or(resource.conditions().first()).map(|condition| condition.reason.clone());
         [vec![resource.name_any()], resource.cells(), vec![cell(status.into_iter())]].concat()
     };
-    let mut text = match all.is_empty() {
-        true => format!(
+    let mut text = if all.is_empty() {
+        format!(
             "{} has no {}: docs/using/CONNECT.md#declare-tables-and-access-keys shows one\n",
             target.name,
             K::kind(&())
-        ),
-        false => table(&[&["NAME"], K::COLUMNS, &["STATUS"]].concat(), all.iter().map(row).collect()),
+        )
+    } else {
+        table(&[&["NAME"], K::COLUMNS, &["STATUS"]].concat(), all.iter().map(row).collect())
     };
-    let waits: String =
-        all.iter().filter_map(|its| Some(format!("{}: {}\n", its.name_any(), unmet(its)?.message))).collect();
+    let waits: String = all
+        .iter()
+        .filter_map(|resource| Some(format!("{}: {}\n", resource.name_any(), unmet(resource)?.message)))
+        .collect();
     if !waits.is_empty() {
         text += &format!("\n{waits}");
     }
-    print(&(warning(target, stale.as_deref()) + &text))
+    print(&(stale_warning(target, stale.as_deref()) + &text))
 }
 
 /// The tables, keys and triggers that need a person, a sentence each. Kinds that can't be listed are left out.
@@ -143,6 +152,7 @@ pub async fn problems(target: &Target) -> Vec<String> {
     [tables, keys, triggers].concat()
 }
 
+/// The first condition that does not hold.
 fn unmet(resource: &impl Listed) -> Option<&Condition> {
     resource.conditions().iter().find(|condition| condition.status != "True")
 }

@@ -8,7 +8,7 @@ use tokio::process::Command;
 use crate::{
     failure::Failure,
     forward::{self, Forwarded},
-    pass::is_set,
+    passthrough::is_set,
     target::Target,
 };
 
@@ -23,13 +23,15 @@ pub async fn prepare(target: &Target, child: &mut Command) -> Result<Option<Forw
     // The user's own value may name another cluster.
     child.env_remove("DYNAMO_DYNAMODB_ENDPOINT");
     let Some(dynamodb) = &spec.dynamodb else { return Ok(None) };
-    let forwarded = forward::begin(target, 0, DYNAMODB_PORT).await?;
+
+    let forwarded = forward::start(target, forward::ANY_PORT, DYNAMODB_PORT).await?;
     let is_plain = spec.tls.mode == TlsMode::Plaintext && dynamodb.certificate_secret_name.is_none();
     let scheme = if is_plain { "http" } else { "https" };
     child.env("DYNAMO_DYNAMODB_ENDPOINT", format!("{scheme}://127.0.0.1:{}", forwarded.port));
     if !is_set("DYNAMO_DYNAMODB_SERVER_NAME") && !is_set("DYNAMO_TLS_SERVER_NAME") {
         child.env("DYNAMO_DYNAMODB_SERVER_NAME", target.service_host());
     }
+
     if !is_set("AWS_ACCESS_KEY_ID") {
         let secrets = Api::<Secret>::namespaced(target.client.clone(), &target.namespace);
         let name = names::admin_key(&target.name);

@@ -3,6 +3,15 @@
 
 use std::{fmt, io, process::ExitCode};
 
+// The API server's status codes.
+pub const FORBIDDEN: u16 = 403;
+pub const NOT_FOUND: u16 = 404;
+pub const CONFLICT: u16 = 409;
+pub const UNPROCESSABLE: u16 = 422;
+
+/// The exit code of [`Failure::Unavailable`].
+pub const EXIT_UNAVAILABLE: u8 = 3;
+
 /// Why a command failed.
 #[derive(Debug)]
 pub enum Failure {
@@ -17,10 +26,10 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// The failure for an answer of the API server. `doing` says what was tried.
+    /// The failure for a response of the API server. `doing` says what was tried.
     pub fn api(doing: impl fmt::Display, error: &kube::Error) -> Self {
         match error {
-            kube::Error::Api(status) if status.code == 403 => Self::Unavailable(format!(
+            kube::Error::Api(status) if status.code == FORBIDDEN => Self::Unavailable(format!(
                 "{doing}: permission denied: {}. Nothing was changed; ask the administrator of this namespace",
                 status.message
             )),
@@ -34,7 +43,7 @@ impl Failure {
         let (code, message) = match self {
             Self::NotFound(message) => (1, message),
             Self::Usage(message) => (2, message),
-            Self::Unavailable(message) => (3, message),
+            Self::Unavailable(message) => (EXIT_UNAVAILABLE, message),
             Self::BrokenPipe => return ExitCode::SUCCESS,
         };
         dynamo_output::errln!("error: {message}");

@@ -15,14 +15,16 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{failure::Failure, pass, target::Target};
+use crate::{failure::Failure, passthrough, target::Target};
 
+/// Lets the system choose a free port.
+pub const ANY_PORT: u16 = 0;
 /// The nodes' port for clients.
 pub const CLIENT_PORT: u16 = 7400;
 /// The nodes' port for health checks.
 const HTTP_PORT: u16 = 9400;
 /// How long a pod may be silent before the next one is tried as well.
-const NEXT_POD: Duration = Duration::from_millis(500);
+const HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// How long a pod may be silent before it is given up.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -39,16 +41,16 @@ impl Drop for Forwarded {
     }
 }
 
-/// Begins to forward `port` of this machine to the port `to` of the nodes.
-pub async fn begin(target: &Target, port: u16, to: u16) -> Result<Forwarded, Failure> {
+/// Begins to forward `forward_port` of this machine to `node_port` of the nodes.
+pub async fn start(target: &Target, port: u16, node_port: u16) -> Result<Forwarded, Failure> {
     let pods = target.pods();
     let cluster = target.name.clone();
     // If no pod is ready, say so at once.
-    let found = ready(&pods, &cluster).await?;
+    let found = ready_pods(&pods, &cluster).await?;
     if found.is_empty() {
         return Err(Failure::Unavailable(format!(
             "none of the nodes' pods is ready: `{} why` says more",
-            target.called
+            target.command_line
         )));
     }
     let listener = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| {
@@ -60,7 +62,7 @@ pub async fn begin(target: &Target, port: u16, to: u16) -> Result<Forwarded, Fai
             let pods = pods.clone();
             let cluster = cluster.clone();
             tokio::spawn(async move {
-                if let Err(error) = connection(&pods, &cluster, to, stream).await {
+                if let Err(error) = forward_connection(&pods, &cluster, node_port, stream).await {
                     dynamo_output::errln!("note: a forwarded connection failed: {error}");
                 }
             });
@@ -74,13 +76,13 @@ pub async fn until_interrupted(target: &Target, port: u16) -> Result<(), Failure
     // A signal's default action would leave the certificate's key in its file.
     let mut interrupts = signal(SignalKind::interrupt())?;
     let mut terminations = signal(SignalKind::terminate())?;
-    let forwarded = begin(target, port, CLIENT_PORT).await?;
-    let reached = pass::reach(target, forwarded.port, &[]).await?;
-    if let Some(note) = &reached.lacking {
+    let forwarded = start(target, port, CLIENT_PORT).await?;
+    let environment = passthrough::environment(target, forwarded.port, &[]).await?;
+    if let Some(note) = &environment.credentials_note {
         dynamo_output::errln!("{note}");
     }
     dynamo_output::outln!("# {} is at 127.0.0.1:{} until Ctrl-C; in another shell:", target.name, forwarded.port);
-    for (name, value) in &reached.variables {
+    for (name, value) in &environment.variables {
         dynamo_output::outln!("export {name}={value}");
     }
     tokio::select! {
@@ -89,9 +91,14 @@ pub async fn until_interrupted(target: &Target, port: u16) -> Result<(), Failure
     }
 }
 
-async fn connection(pods: &Api<Pod>, cluster: &str, to: u16, mut stream: TcpStream) -> anyhow::Result<()> {
-    let found = ready(pods, cluster).await.map_err(|_| anyhow!("Kubernetes does not say which pods are ready"))?;
-    let mut upstream = first_to_answer(found, |pod| open(pods.clone(), pod, to)).await?;
+async fn forward_connection(
+    pods: &Api<Pod>,
+    cluster: &str,
+    node_port: u16,
+    mut stream: TcpStream,
+) -> anyhow::Result<()> {
+    let found = ready_pods(pods, cluster).await.map_err(|_| anyhow!("Kubernetes does not say which pods are ready"))?;
+    let mut upstream = first_to_answer(found, |pod| open(pods.clone(), pod, node_port)).await?;
     // Either side may close the connection at any time.
     let _ = copy_bidirectional(&mut stream, &mut upstream).await;
     Ok(())
@@ -105,7 +112,7 @@ where
 {
     let mut pods = pods.into_iter();
     let mut attempts = JoinSet::new();
-    let mut last = anyhow!("no pod is ready");
+    let mut last_error = anyhow!("no pod is ready");
     loop {
         if let Some(pod) = pods.next() {
             let attempt = timeout(TIMEOUT, open(pod.clone()));
@@ -114,40 +121,49 @@ where
                 opened.map_err(|error| anyhow!("pod {pod}: {error}"))
             });
         }
-        let Ok(ended) = timeout(NEXT_POD, attempts.join_next()).await else { continue };
+        let Ok(ended) = timeout(HEDGE_DELAY, attempts.join_next()).await else { continue };
         match ended.transpose()? {
             Some(Ok(opened)) => return Ok(opened),
-            Some(Err(error)) => last = error,
-            None => return Err(last),
+            Some(Err(error)) => last_error = error,
+            None => return Err(last_error),
         }
     }
 }
 
 /// Opens a node's port, if the node says that it is ready. A forwarded port opens even if the process
-/// behind it is dead. The question goes to another port, so that nothing of the client's is ever sent twice.
-async fn open(pods: Api<Pod>, pod: String, to: u16) -> anyhow::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
-    let (stream, ()) =
-        tokio::try_join!(port(&pods, &pod, to), async { says_ready(port(&pods, &pod, HTTP_PORT).await?).await })?;
+/// behind it is dead. The check goes to another port, so that nothing of the client's is ever sent twice.
+async fn open(
+    pods: Api<Pod>,
+    pod: String,
+    node_port: u16,
+) -> anyhow::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+    let (stream, ()) = tokio::try_join!(forward_port(&pods, &pod, node_port), async {
+        check_ready(forward_port(&pods, &pod, HTTP_PORT).await?).await
+    })?;
     Ok(stream)
 }
 
 /// The forwarding ends when the stream is dropped.
-async fn port(pods: &Api<Pod>, pod: &str, port: u16) -> anyhow::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
+async fn forward_port(
+    pods: &Api<Pod>,
+    pod: &str,
+    port: u16,
+) -> anyhow::Result<impl AsyncRead + AsyncWrite + Unpin + use<>> {
     let mut forwarder = pods.portforward(pod, &[port]).await?;
     Ok(forwarder.take_stream(port).expect("it was asked for"))
 }
 
-async fn says_ready(mut http: impl AsyncRead + AsyncWrite + Unpin) -> anyhow::Result<()> {
+async fn check_ready(mut http: impl AsyncRead + AsyncWrite + Unpin) -> anyhow::Result<()> {
     const READY: &[u8] = b"HTTP/1.1 200";
     http.write_all(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await?;
-    let mut answer = [0; READY.len()];
-    ensure!(http.read_exact(&mut answer).await.is_ok(), "its node does not run");
-    ensure!(answer == READY, "its node is starting or stopping");
+    let mut status_line = [0; READY.len()];
+    ensure!(http.read_exact(&mut status_line).await.is_ok(), "its node does not run");
+    ensure!(status_line == READY, "its node is starting or stopping");
     Ok(())
 }
 
-/// The cluster's pods that are ready. The zones take turns, because the pods of a zone often fail together.
-pub async fn ready(pods: &Api<Pod>, cluster: &str) -> Result<Vec<String>, Failure> {
+/// The cluster's pods that are ready. The zones alternate, because the pods of a zone often fail together.
+pub async fn ready_pods(pods: &Api<Pod>, cluster: &str) -> Result<Vec<String>, Failure> {
     let found = pods.list(&ListParams::default().labels(&names::selector_text(cluster))).await;
     let found = found.map_err(|error| Failure::api("looking for the nodes' pods", &error))?;
     let mut ready: Vec<String> = found.iter().filter(|pod| is_ready(pod)).map(ResourceExt::name_any).collect();
@@ -157,8 +173,9 @@ pub async fn ready(pods: &Api<Pod>, cluster: &str) -> Result<Vec<String>, Failur
 
 fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
-    let is = conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True");
-    is && pod.metadata.deletion_timestamp.is_none()
+    let has_condition =
+        conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True");
+    has_condition && pod.metadata.deletion_timestamp.is_none()
 }
 
 #[cfg(test)]
@@ -179,7 +196,7 @@ mod tests {
             "stopping" => far.write_all(b"HTTP/1.1 503 Service Unavailable\r\n").await?,
             _ => far.write_all(b"HTTP/1.1 200 OK\r\n").await?,
         }
-        says_ready(near).await.map(|()| pod)
+        check_ready(near).await.map(|()| pod)
     }
 
     #[tokio::test]

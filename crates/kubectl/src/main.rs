@@ -8,11 +8,11 @@
 //! - `target`: which cluster is meant.
 //! - `show`: what the status says.
 //! - `freshness`: whether the status is old.
-//! - `ask`: commands for the operator.
+//! - `maintenance`: commands for the operator.
 //! - `backup`: backups that the operator runs.
-//! - `declared`: tables and access keys.
+//! - `declared`: tables, access keys and triggers.
 //! - `forward`: the forwarded port.
-//! - `pass`: commands that `dynamo` carries out.
+//! - `passthrough`: commands that `dynamo` carries out.
 //! - `credentials`: the certificate that `dynamo` shows.
 //! - `dynamodb`: what `dynamo` needs for tables.
 //! - `complete`: completions for the shell.
@@ -20,7 +20,6 @@
 #![forbid(unsafe_code)]
 
 mod args;
-mod ask;
 mod backup;
 mod complete;
 mod credentials;
@@ -29,7 +28,8 @@ mod dynamodb;
 mod failure;
 mod forward;
 mod freshness;
-mod pass;
+mod maintenance;
+mod passthrough;
 mod show;
 mod target;
 
@@ -47,7 +47,7 @@ use target::Target;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let cli = Cli::of(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let cli = Cli::parse_line(std::env::args_os()).unwrap_or_else(|error| error.exit());
     dynamo_output::finish(run(cli).await.unwrap_or_else(Failure::report))
 }
 
@@ -60,7 +60,7 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
             return Ok(ExitCode::SUCCESS);
         }
         Command::Complete { arguments } => {
-            io::stdout().lock().write_all(complete::answer(arguments).as_bytes())?;
+            io::stdout().lock().write_all(complete::completions(arguments).as_bytes())?;
             return Ok(ExitCode::SUCCESS);
         }
         _ => {}
@@ -70,40 +70,40 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Status(output) => show::status(&target, output.json()).await?,
         Command::Plan(output) => show::plan(&target, output.json()).await?,
         Command::Why(output) => show::why(&target, output.json()).await?,
-        Command::Restart { anyway, sure } => ask::restart(&target, anyway, &sure).await?,
-        Command::Replace { nodes, sure } => ask::replace(&target, &nodes, &sure).await?,
-        Command::Drain { machine, sure } => ask::drain(&target, &machine, &sure).await?,
-        Command::AcceptLoss { id, sure } => ask::accept_loss(&target, id.as_deref(), &sure).await?,
-        Command::Cancel => ask::cancel(&target).await?,
-        Command::Rotate { authority, sure } => ask::rotate(&target, authority, &sure).await?,
-        Command::Pause { plan_only } => ask::pause(&target, plan_only).await?,
-        Command::Resume => ask::resume(&target).await?,
-        Command::Hibernate(sure) => ask::hibernate(&target, &sure).await?,
-        Command::Wake => ask::wake(&target).await?,
+        Command::Restart { anyway, sure } => maintenance::restart(&target, anyway, &sure).await?,
+        Command::Replace { nodes, sure } => maintenance::replace(&target, &nodes, &sure).await?,
+        Command::Drain { machine, sure } => maintenance::drain(&target, &machine, &sure).await?,
+        Command::AcceptLoss { id, sure } => maintenance::accept_loss(&target, id.as_deref(), &sure).await?,
+        Command::Cancel => maintenance::cancel(&target).await?,
+        Command::Rotate { authority, sure } => maintenance::rotate(&target, authority, &sure).await?,
+        Command::Pause { plan_only } => maintenance::pause(&target, plan_only).await?,
+        Command::Resume => maintenance::resume(&target).await?,
+        Command::Hibernate(sure) => maintenance::hibernate(&target, &sure).await?,
+        Command::Wake => maintenance::wake(&target).await?,
         Command::Tables(output) => declared::list::<DynamoTable>(&target, output.json()).await?,
         Command::Triggers(output) => declared::list::<DynamoTrigger>(&target, output.json()).await?,
         Command::Keys(output) => declared::list::<DynamoAccessKey>(&target, output.json()).await?,
         Command::Backups(output) => backup::list(&target, output.json()).await?,
         Command::Backup(backup) if backup.arguments.is_empty() => backup.run(&target).await?,
-        Command::Backup(backup) => return pass::run(&target, "backup", &backup.arguments).await,
+        Command::Backup(backup) => return passthrough::run(&target, "backup", &backup.arguments).await,
         Command::Forward { port } => forward::until_interrupted(&target, port).await?,
-        Command::Ring { arguments } => return pass::run(&target, "ring", &arguments).await,
-        Command::Table { arguments } => return pass::run(&target, "table", &arguments).await,
-        Command::Region { arguments } => return pass::run(&target, "region", &arguments).await,
-        Command::Sql { arguments } => return pass::run(&target, "sql", &arguments).await,
-        Command::Watch { arguments } => return pass::run(&target, "watch", &arguments).await,
-        Command::Get { arguments } => return pass::run(&target, "get", &arguments).await,
-        Command::Put { arguments } => return pass::run(&target, "put", &arguments).await,
-        Command::Delete { arguments } => return pass::run(&target, "delete", &arguments).await,
-        Command::List { arguments } => return pass::run(&target, "list", &arguments).await,
-        Command::Export { arguments } => return pass::run(&target, "export", &arguments).await,
-        Command::Import { arguments } => return pass::run(&target, "import", &arguments).await,
-        Command::Bucket { arguments } => return pass::run(&target, "bucket", &arguments).await,
-        Command::Nodes { arguments } => return pass::run(&target, "status", &arguments).await,
-        Command::Tasks { arguments } => return pass::run(&target, "tasks", &arguments).await,
-        Command::Console { arguments } => return pass::run(&target, "console", &arguments).await,
-        Command::Hot { arguments } => return pass::run(&target, "hot", &arguments).await,
-        Command::Bench { arguments } => return pass::run(&target, "bench", &arguments).await,
+        Command::Ring { arguments } => return passthrough::run(&target, "ring", &arguments).await,
+        Command::Table { arguments } => return passthrough::run(&target, "table", &arguments).await,
+        Command::Region { arguments } => return passthrough::run(&target, "region", &arguments).await,
+        Command::Sql { arguments } => return passthrough::run(&target, "sql", &arguments).await,
+        Command::Watch { arguments } => return passthrough::run(&target, "watch", &arguments).await,
+        Command::Get { arguments } => return passthrough::run(&target, "get", &arguments).await,
+        Command::Put { arguments } => return passthrough::run(&target, "put", &arguments).await,
+        Command::Delete { arguments } => return passthrough::run(&target, "delete", &arguments).await,
+        Command::List { arguments } => return passthrough::run(&target, "list", &arguments).await,
+        Command::Export { arguments } => return passthrough::run(&target, "export", &arguments).await,
+        Command::Import { arguments } => return passthrough::run(&target, "import", &arguments).await,
+        Command::Bucket { arguments } => return passthrough::run(&target, "bucket", &arguments).await,
+        Command::Nodes { arguments } => return passthrough::run(&target, "status", &arguments).await,
+        Command::Tasks { arguments } => return passthrough::run(&target, "tasks", &arguments).await,
+        Command::Console { arguments } => return passthrough::run(&target, "console", &arguments).await,
+        Command::Hot { arguments } => return passthrough::run(&target, "hot", &arguments).await,
+        Command::Bench { arguments } => return passthrough::run(&target, "bench", &arguments).await,
         Command::Completion { .. } | Command::Complete { .. } => {}
     }
     Ok(ExitCode::SUCCESS)

@@ -15,36 +15,36 @@ use crate::{backup, declared, failure::Failure, freshness, target::Target};
 
 pub async fn status(target: &Target, as_json: bool) -> Result<(), Failure> {
     let cluster = &target.cluster;
-    let status = known(&target.cluster)?;
-    let stale = freshness::why_old(target).await;
+    let status = written_status(&target.cluster)?;
+    let stale = freshness::why_stale(target).await;
     if as_json {
         let name = cluster.name_any();
         let namespace = cluster.namespace();
-        return document(&json!({ "name": name, "namespace": namespace, "status": status, "stale": stale }));
+        return print_json(&json!({ "name": name, "namespace": namespace, "status": status, "stale": stale }));
     }
-    print(&(warning(target, stale.as_deref()) + &status_text(cluster, &status)))
+    print(&(stale_warning(target, stale.as_deref()) + &status_text(cluster, &status)))
 }
 
 pub async fn plan(target: &Target, as_json: bool) -> Result<(), Failure> {
-    let plan = known(&target.cluster)?.plan.unwrap_or_default();
-    let stale = freshness::why_old(target).await;
+    let plan = written_status(&target.cluster)?.plan.unwrap_or_default();
+    let stale = freshness::why_stale(target).await;
     if as_json {
         let mut plan = json!(plan);
         plan["stale"] = json!(stale);
-        return document(&plan);
+        return print_json(&plan);
     }
-    print(&(warning(target, stale.as_deref()) + &note(&target.cluster) + &plan_text(&plan.steps)))
+    print(&(stale_warning(target, stale.as_deref()) + &generation_note(&target.cluster) + &plan_text(&plan.steps)))
 }
 
 pub async fn why(target: &Target, as_json: bool) -> Result<(), Failure> {
-    let status = known(&target.cluster)?;
+    let status = written_status(&target.cluster)?;
     let (stale, backups, resources) =
-        tokio::join!(freshness::why_old(target), backup::problems(target), declared::problems(target));
+        tokio::join!(freshness::why_stale(target), backup::problems(target), declared::problems(target));
     let steps: Vec<PlannedStep> = status.plan.clone().unwrap_or_default().steps;
     let waits: Vec<PlannedStep> = steps.into_iter().filter(|step| !step.waits_for.is_empty()).collect();
     if as_json {
         let bad: Vec<_> = status.conditions.iter().filter(|condition| is_bad(condition)).collect();
-        return document(
+        return print_json(
             &json!({ "conditions": bad, "waits": waits, "backups": backups, "resources": resources, "stale": stale }),
         );
     }
@@ -53,16 +53,16 @@ pub async fn why(target: &Target, as_json: bool) -> Result<(), Failure> {
     if text.is_empty() && stale.is_none() {
         text = format!("nothing waits: {}\n", status.summary);
     }
-    print(&(warning(target, stale.as_deref()) + &note(&target.cluster) + &text))
+    print(&(stale_warning(target, stale.as_deref()) + &generation_note(&target.cluster) + &text))
 }
 
 /// The lines that go before everything else if the status is old.
-pub fn warning(target: &Target, stale: Option<&str>) -> String {
-    let advice = format!("The nodes serve without an operator, and `{} nodes` asks them.", target.called);
+pub fn stale_warning(target: &Target, stale: Option<&str>) -> String {
+    let advice = format!("The nodes serve without an operator, and `{} nodes` asks them.", target.command_line);
     stale.map(|why| format!("warning: the status is old: {why}.\n{advice}\n\n")).unwrap_or_default()
 }
 
-fn known(cluster: &DynamoCluster) -> Result<DynamoClusterStatus, Failure> {
+fn written_status(cluster: &DynamoCluster) -> Result<DynamoClusterStatus, Failure> {
     cluster.status.clone().filter(DynamoClusterStatus::is_written).ok_or_else(|| {
         let name = cluster.name_any();
         Failure::Unavailable(format!(
@@ -72,17 +72,17 @@ fn known(cluster: &DynamoCluster) -> Result<DynamoClusterStatus, Failure> {
 }
 
 /// A note if the operator has not handled the latest change of the spec yet.
-fn note(cluster: &DynamoCluster) -> String {
-    let seen = cluster.status.as_ref().and_then(|status| status.observed_generation);
-    match (cluster.metadata.generation, seen) {
-        (Some(now), Some(seen)) if seen < now => {
+fn generation_note(cluster: &DynamoCluster) -> String {
+    let observed = cluster.status.as_ref().and_then(|status| status.observed_generation);
+    match (cluster.metadata.generation, observed) {
+        (Some(now), Some(observed)) if observed < now => {
             "note: the operator has not acted on the latest change of the spec yet\n\n".to_owned()
         }
         _ => String::new(),
     }
 }
 
-/// Whether a person should look at a condition.
+/// Whether a person should attend to a condition.
 fn is_bad(condition: &Condition) -> bool {
     let bad_when = if condition.type_ == "Degraded" { "True" } else { "False" };
     // `Ready` only repeats another condition.
@@ -92,8 +92,8 @@ fn is_bad(condition: &Condition) -> bool {
 }
 
 fn status_text(cluster: &DynamoCluster, status: &DynamoClusterStatus) -> String {
-    let mut text = note(cluster);
-    let or = |value: &Option<String>| value.clone().unwrap_or_else(|| "-".to_owned());
+    let mut text = generation_note(cluster);
+    let or_dash = |value: &Option<String>| value.clone().unwrap_or_else(|| "-".to_owned());
     let epoch = status.ring.as_ref().map_or("-".to_owned(), |ring| ring.epoch.to_string());
     text += &format!("{}: {}\n", cluster.name_any(), status.summary);
     text += &format!(
@@ -101,9 +101,10 @@ fn status_text(cluster: &DynamoCluster, status: &DynamoClusterStatus) -> String 
         status.ready_replicas,
         status.replicas,
         cluster.spec.nodes(),
-        or(&status.balance),
-        or(&status.version)
+        or_dash(&status.balance),
+        or_dash(&status.version)
     );
+
     let conditions = status.conditions.iter().map(|condition| {
         let marker = if is_bad(condition) { "!" } else { "" };
         let kind = format!("{}{marker}", condition.type_);
@@ -111,13 +112,14 @@ fn status_text(cluster: &DynamoCluster, status: &DynamoClusterStatus) -> String 
     });
     text += &table(&["CONDITION", "STATUS", "REASON", "MESSAGE"], conditions.collect());
     text.push('\n');
+
     let nodes = status.nodes.iter().map(|node| {
         let used = node.disk_used_percent.map_or("-".to_owned(), |percent| format!("{percent}%"));
         vec![
             node.name.clone(),
             node.zone.clone(),
             format!("{:?}", node.state),
-            or(&node.kubernetes_node),
+            or_dash(&node.kubernetes_node),
             node.tokens.to_string(),
             node.hints_about.to_string(),
             node.receiving.to_string(),
@@ -126,6 +128,7 @@ fn status_text(cluster: &DynamoCluster, status: &DynamoClusterStatus) -> String 
     });
     let header = ["NODE", "ZONE", "STATE", "MACHINE", "TOKENS", "HINTS", "FILLING", "DISK"];
     text += &table(&header, nodes.collect());
+
     if let Some(tls) = status.tls.as_ref().filter(|tls| tls.phase != RotationPhase::Settled) {
         text += &format!(
             "\nthe certificate authority is being changed ({:?}); behind: {}\n",
@@ -161,18 +164,18 @@ fn why_text(status: &DynamoClusterStatus, waits: &[PlannedStep]) -> String {
     let mut text = String::new();
     let mut is_described = false;
     // Two conditions and a step have the long sentence about a loss.
-    let mut once = |why: &String| match &status.possible_loss {
+    let mut shortened = |why: &String| match &status.possible_loss {
         Some(loss) if why.contains(&loss.message) && std::mem::replace(&mut is_described, true) => {
             format!("{}, as above", loss.id)
         }
         _ => why.clone(),
     };
     for condition in status.conditions.iter().filter(|condition| is_bad(condition)) {
-        text += &format!("{} is {}: {}\n", condition.type_, condition.status, once(&condition.message));
+        text += &format!("{} is {}: {}\n", condition.type_, condition.status, shortened(&condition.message));
     }
     for step in waits {
         text += &format!("the step \"{}\" waits:\n", step.what);
-        text.extend(step.waits_for.iter().map(|why| format!("  - {}\n", once(why))));
+        text.extend(step.waits_for.iter().map(|why| format!("  - {}\n", shortened(why))));
     }
     text
 }
@@ -194,7 +197,7 @@ pub fn print(text: &str) -> Result<(), Failure> {
     Ok(io::stdout().lock().write_all(text.as_bytes())?)
 }
 
-pub fn document(document: &impl Serialize) -> Result<(), Failure> {
+pub fn print_json(document: &impl Serialize) -> Result<(), Failure> {
     print(&format!("{}\n", serde_json::to_string_pretty(document).expect("plain data can be written")))
 }
 
@@ -239,7 +242,7 @@ mod tests {
     #[test]
     fn a_spec_that_the_operator_has_not_seen_is_told_before_anything_else() {
         let mut cluster = DynamoCluster::new("shop", DynamoClusterSpec::default());
-        assert!(matches!(known(&cluster), Err(Failure::Unavailable(_))));
+        assert!(matches!(written_status(&cluster), Err(Failure::Unavailable(_))));
         cluster.metadata.generation = Some(4);
         let plan = Some(PlanStatus { steps: vec![step("restart nodes", StepState::Blocked, &["why"])] });
         let status = DynamoClusterStatus { observed_generation: Some(3), plan, ..DynamoClusterStatus::default() };
@@ -247,6 +250,6 @@ mod tests {
         assert!(status_text(&cluster, &status).starts_with("note: the operator has not acted"));
         assert!(status_text(&cluster, &status).ends_with("1. restart nodes (waits)\n   - why\n"));
         cluster.status.as_mut().unwrap().observed_generation = Some(4);
-        assert_eq!(note(&cluster), "");
+        assert_eq!(generation_note(&cluster), "");
     }
 }

@@ -10,7 +10,10 @@ use kube::{
     config::{KubeConfigOptions, Kubeconfig},
 };
 
-use crate::{args::TargetArgs, failure::Failure};
+use crate::{
+    args::TargetArgs,
+    failure::{Failure, NOT_FOUND},
+};
 
 /// A cluster that was found.
 pub struct Target {
@@ -19,7 +22,7 @@ pub struct Target {
     pub name: String,
     pub cluster: DynamoCluster,
     /// The command `kubectl dynamo` with the flags for this cluster, so that people can copy it.
-    pub called: String,
+    pub command_line: String,
 }
 
 impl Target {
@@ -30,7 +33,7 @@ impl Target {
         let client = Client::try_from(config)
             .map_err(|error| Failure::Unavailable(format!("the kubeconfig can't be used: {error}")))?;
         let cluster = find(&client, &namespace, args.cluster.as_deref()).await?;
-        Ok(Self { client, namespace, name: cluster.name_any(), cluster, called: args.called() })
+        Ok(Self { client, namespace, name: cluster.name_any(), cluster, command_line: args.command_line() })
     }
 
     pub fn clusters(&self) -> Api<DynamoCluster> {
@@ -52,8 +55,8 @@ async fn config(args: &TargetArgs) -> Result<Config, Failure> {
     let options = KubeConfigOptions { context: args.context.clone(), ..KubeConfigOptions::default() };
     match &args.kubeconfig {
         Some(file) => {
-            let read = Kubeconfig::read_from(file).map_err(|error| unusable(&error))?;
-            Config::from_custom_kubeconfig(read, &options).await.map_err(|error| unusable(&error))
+            let kubeconfig = Kubeconfig::read_from(file).map_err(|error| unusable(&error))?;
+            Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(|error| unusable(&error))
         }
         None if args.context.is_some() => Config::from_kubeconfig(&options).await.map_err(|error| unusable(&error)),
         // In a pod, this uses the pod's own account.
@@ -74,7 +77,7 @@ fn heed_no_proxy(mut config: Config) -> Config {
     let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
     let is_used = !is_loopback && Matcher::from_env().intercept(&config.cluster_url).is_some();
     let url = if proxy.contains("://") { proxy } else { format!("http://{proxy}") };
-    config.proxy_url = url.parse().ok().filter(|_| is_used);
+    config.proxy_url = if is_used { url.parse().ok() } else { None };
     config
 }
 
@@ -86,10 +89,10 @@ async fn find(client: &Client, namespace: &str, name: Option<&str>) -> Result<Dy
         return found.ok_or_else(missing);
     }
     let found = clusters.list(&Default::default()).await.map_err(|error| not_served(&error, namespace))?.items;
-    only(found, namespace)
+    only_cluster(found, namespace)
 }
 
-fn only(mut found: Vec<DynamoCluster>, namespace: &str) -> Result<DynamoCluster, Failure> {
+fn only_cluster(mut found: Vec<DynamoCluster>, namespace: &str) -> Result<DynamoCluster, Failure> {
     // A drill's cluster comes and goes by itself, and must not make commands ambiguous.
     found.retain(|cluster| !cluster.labels().contains_key(LABEL_SCHEDULE));
     if found.len() > 1 {
@@ -108,7 +111,7 @@ fn only(mut found: Vec<DynamoCluster>, namespace: &str) -> Result<DynamoCluster,
 
 fn not_served(error: &kube::Error, namespace: &str) -> Failure {
     match error {
-        kube::Error::Api(status) if status.code == 404 => Failure::Unavailable(
+        kube::Error::Api(status) if status.code == NOT_FOUND => Failure::Unavailable(
             "this Kubernetes knows no DynamoClusters: install the operator, or choose another context with --context"
                 .to_owned(),
         ),
@@ -130,9 +133,9 @@ mod tests {
     fn the_only_cluster_is_meant_and_of_several_none() {
         let mut drill = cluster("drill");
         drill.labels_mut().insert(LABEL_SCHEDULE.to_owned(), "nightly".to_owned());
-        assert_eq!(only(vec![cluster("a"), drill], "n").unwrap().name_any(), "a");
-        assert!(matches!(only(vec![], "n"), Err(Failure::NotFound(_))));
-        match only(vec![cluster("a"), cluster("b")], "n") {
+        assert_eq!(only_cluster(vec![cluster("a"), drill], "n").unwrap().name_any(), "a");
+        assert!(matches!(only_cluster(vec![], "n"), Err(Failure::NotFound(_))));
+        match only_cluster(vec![cluster("a"), cluster("b")], "n") {
             Err(Failure::Usage(message)) => assert!(message.ends_with("a, b"), "{message}"),
             other => panic!("{:?}", other.map(|cluster| cluster.name_any())),
         }

@@ -122,7 +122,7 @@ async fn the_plugin_says_when_the_status_is_old_and_when_a_backup_has_failed() {
     };
     tokio::select! {
         () = operator => unreachable!("it works for ever"),
-        said = plugin(&admin, "why") => assert_eq!(said, ("nothing waits: settled\n".to_owned(), String::new())),
+        output = plugin(&admin, "why") => assert_eq!(output, ("nothing waits: settled\n".to_owned(), String::new())),
     }
 
     renew(&client, 1_000_000_000).await;

@@ -1,5 +1,5 @@
-//! Commands for the operator. Each is written into the resource's spec. So everybody who may edit the resource may
-//! use them, and everybody can see what was asked for.
+//! Commands for the operator. Each is written into the resource's spec. So every user who may edit the resource may
+//! use them, and other users can see what was asked for.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
@@ -15,32 +15,37 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::{args::Sure, failure::Failure, target::Target};
+use crate::{
+    args::Sure,
+    failure::{CONFLICT, Failure},
+    target::Target,
+};
 
 const MANAGER: &str = "kubectl-dynamo";
 /// How often to try an edit. Others may edit the resource at the same time.
-const TRIES: u32 = 4;
+const ATTEMPTS: u32 = 4;
 /// The most replacements that the resource accepts.
 const REPLACED_MAX: usize = 16;
 
 pub async fn restart(target: &Target, anyway: bool, sure: &Sure) -> Result<(), Failure> {
-    let template = target.cluster.status.as_ref().and_then(|status| status.template.clone());
-    let mut asked = json!({ "restartRequestedAt": Time(Timestamp::now()) });
-    if anyway {
+    let patch = if anyway {
         // This is valid only for the template that the nodes should have now.
-        let template = template.ok_or_else(|| {
+        let template = target.cluster.status.as_ref().and_then(|status| status.template.clone()).ok_or_else(|| {
             Failure::Unavailable("no operator has looked at the cluster yet: there is nothing to restart".to_owned())
         })?;
         confirm(sure, "keys lose their quorum while single nodes restart: reads and writes of them fail for a moment")?;
-        asked = json!({ "restartAnyway": template });
-    }
-    edit(target, |_| Ok(Some(asked.clone()))).await?;
+        json!({ "restartAnyway": template })
+    } else {
+        json!({ "restartRequestedAt": Time(Timestamp::now()) })
+    };
+    set_maintenance(target, patch).await?;
     let how = if anyway { "one at a time" } else { "a safe set at a time" };
-    say(&format!("{} restarts, {how}: `{} plan` says how far it is", target.name, target.called))
+    print_line(&format!("{} restarts, {how}: `{} plan` says how far it is", target.name, target.command_line))
 }
 
+/// Gives up the present disks of these nodes.
 pub async fn replace(target: &Target, nodes: &[String], sure: &Sure) -> Result<(), Failure> {
-    let known = known(target)?;
+    let known = known_nodes(target)?;
     let mut wanted = Vec::new();
     for name in nodes {
         if !known.iter().any(|node| node.name == *name) {
@@ -51,24 +56,23 @@ pub async fn replace(target: &Target, nodes: &[String], sure: &Sure) -> Result<(
                 names.join(", ")
             )));
         }
-        wanted.push(Replacement { node: name.clone(), claim_uid: claim(target, name).await? });
+        wanted.push(Replacement { node: name.clone(), claim_uid: claim_uid(target, name).await? });
     }
-    confirm(
-        sure,
-        &format!(
-            "{} will get empty disks, one at a time and while enough other replicas have everything; what is on the \
-             present \
-             ones is deleted",
-            nodes.join(", ")
-        ),
-    )?;
-    edit(target, |cluster| merged(cluster, &wanted).map(Some)).await?;
-    say(&format!("asked for; `{} why` says what it waits for", target.called))
+
+    let warning = format!(
+        "{} will get empty disks, one at a time and while enough other replicas have everything; what is on the \
+         present ones is deleted",
+        nodes.join(", ")
+    );
+    confirm(sure, &warning)?;
+    edit_maintenance(target, |cluster| merged_replacements(cluster, &wanted)).await?;
+    print_line(&format!("asked for; `{} why` says what it waits for", target.command_line))
 }
 
+/// Gives up the disks of all nodes on a machine, so that their pods can run elsewhere.
 pub async fn drain(target: &Target, machine: &str, sure: &Sure) -> Result<(), Failure> {
-    let on = |node: &&NodeStatus| node.kubernetes_node.as_deref() == Some(machine);
-    let nodes: Vec<String> = known(target)?.iter().filter(on).map(|node| node.name.clone()).collect();
+    let is_on_machine = |node: &&NodeStatus| node.kubernetes_node.as_deref() == Some(machine);
+    let nodes: Vec<String> = known_nodes(target)?.iter().filter(is_on_machine).map(|node| node.name.clone()).collect();
     if nodes.is_empty() {
         return Err(Failure::NotFound(format!("no node of {} is on machine {machine}", target.name)));
     }
@@ -85,26 +89,26 @@ pub async fn drain(target: &Target, machine: &str, sure: &Sure) -> Result<(), Fa
 
 pub async fn accept_loss(target: &Target, id: Option<&str>, sure: &Sure) -> Result<(), Failure> {
     let Some(loss) = target.cluster.status.as_ref().and_then(|status| status.possible_loss.as_ref()) else {
-        return say(&format!("{} reports no possible loss: nothing was changed", target.name));
+        return print_line(&format!("{} reports no possible loss: nothing was changed", target.name));
     };
     if let Some(id) = id.filter(|id| *id != loss.id) {
         return Err(Failure::Usage(format!(
             "{} reports {}, and not {id}: nothing was accepted; look at `{} why` again",
-            target.name, loss.id, target.called
+            target.name, loss.id, target.command_line
         )));
     }
     confirm(sure, &format!("{}; backups will go on, and prune those from before the loss", loss.message))?;
-    edit(target, |_| Ok(Some(json!({ "acceptLoss": loss.id })))).await?;
-    say(&format!("the operator accepts {}: `{} status` shows when it has", loss.id, target.called))
+    set_maintenance(target, json!({ "acceptLoss": loss.id })).await?;
+    print_line(&format!("the operator accepts {}: `{} status` shows when it has", loss.id, target.command_line))
 }
 
 pub async fn cancel(target: &Target) -> Result<(), Failure> {
     let maintenance = &target.cluster.spec.maintenance;
     if maintenance.replace.is_empty() && maintenance.restart_anyway.is_none() {
-        return say("nothing was asked for that could be taken back");
+        return print_line("nothing was asked for that could be taken back");
     }
-    edit(target, |_| Ok(Some(json!({ "replace": null, "restartAnyway": null })))).await?;
-    say("taken back; work that has begun still finishes, because stopping halfway would be worse")
+    set_maintenance(target, json!({ "replace": null, "restartAnyway": null })).await?;
+    print_line("taken back; work that has begun still finishes, because stopping halfway would be worse")
 }
 
 pub async fn rotate(target: &Target, authority: bool, sure: &Sure) -> Result<(), Failure> {
@@ -120,62 +124,71 @@ pub async fn rotate(target: &Target, authority: bool, sure: &Sure) -> Result<(),
         old authority is withdrawn";
     confirm(sure, what)?;
     let key = if authority { "caRequestedAt" } else { "certificatesRequestedAt" };
-    let now = Time(Timestamp::now());
-    edit(target, |_| Ok(Some(json!({ key: now.clone() })))).await?;
+    set_maintenance(target, json!({ key: Time(Timestamp::now()) })).await?;
     let what = if authority { "a new authority" } else { "new certificates" };
-    say(&format!("{what} for {}: `{} plan` says how far it is", target.name, target.called))
+    print_line(&format!("{what} for {}: `{} plan` says how far it is", target.name, target.command_line))
 }
 
 pub async fn pause(target: &Target, plan_only: bool) -> Result<(), Failure> {
     let maintenance = &target.cluster.spec.maintenance;
-    if if plan_only { maintenance.plan_only } else { maintenance.pause } {
-        return say("it is paused already");
+    let is_set = if plan_only { maintenance.plan_only } else { maintenance.pause };
+    if is_set {
+        return print_line("it is paused already");
     }
     let key = if plan_only { "planOnly" } else { "pause" };
-    edit(target, |_| Ok(Some(json!({ key: true })))).await?;
-    let called = &target.called;
-    let what = match plan_only {
-        true => format!("the operator only says what it would do (`{called} plan`)"),
-        false => "paused: no pod is stopped and no data moved by the operator".to_owned(),
+    set_maintenance(target, json!({ key: true })).await?;
+
+    let command_line = &target.command_line;
+    let what = if plan_only {
+        format!("the operator only says what it would do (`{command_line} plan`)")
+    } else {
+        "paused: no pod is stopped and no data moved by the operator".to_owned()
     };
-    say(&format!("{what} until `{called} resume`; a change of the ring that is under way goes on"))
+    print_line(&format!("{what} until `{command_line} resume`; a change of the ring that is under way goes on"))
 }
 
 pub async fn resume(target: &Target) -> Result<(), Failure> {
     let maintenance = &target.cluster.spec.maintenance;
     if !maintenance.pause && !maintenance.plan_only {
-        return say("it is not paused");
+        return print_line("it is not paused");
     }
-    edit(target, |_| Ok(Some(json!({ "pause": false, "planOnly": false })))).await?;
-    say("the operator works again")
+    set_maintenance(target, json!({ "pause": false, "planOnly": false })).await?;
+    print_line("the operator works again")
 }
 
 pub async fn hibernate(target: &Target, sure: &Sure) -> Result<(), Failure> {
     let name = &target.name;
-    let called = &target.called;
+    let command_line = &target.command_line;
     if target.cluster.spec.maintenance.hibernate {
-        return say(&format!("{name} is set to hibernate already: `{called} wake` ends that"));
+        return print_line(&format!("{name} is set to hibernate already: `{command_line} wake` ends that"));
     }
-    confirm(sure, &format!("all pods of {name} stop, and all requests fail until `{called} wake`; the volumes stay"))?;
-    edit(target, |_| Ok(Some(json!({ "hibernate": true })))).await?;
-    say(&format!("{name} hibernates once the work under way is done: `{called} status` says how far it is"))
+    confirm(
+        sure,
+        &format!("all pods of {name} stop, and all requests fail until `{command_line} wake`; the volumes stay"),
+    )?;
+    set_maintenance(target, json!({ "hibernate": true })).await?;
+    print_line(&format!(
+        "{name} hibernates once the work under way is done: `{command_line} status` says how far it is"
+    ))
 }
 
 pub async fn wake(target: &Target) -> Result<(), Failure> {
     if !target.cluster.spec.maintenance.hibernate {
-        return say(&format!("{} does not hibernate", target.name));
+        return print_line(&format!("{} does not hibernate", target.name));
     }
-    edit(target, |_| Ok(Some(json!({ "hibernate": null })))).await?;
-    say(&format!("{} wakes: `{} status` says how far it is", target.name, target.called))
+    set_maintenance(target, json!({ "hibernate": null })).await?;
+    print_line(&format!("{} wakes: `{} status` says how far it is", target.name, target.command_line))
 }
 
-fn known(target: &Target) -> Result<&[NodeStatus], Failure> {
-    let none = || Failure::Unavailable("no operator has looked at the cluster yet: its nodes are not known".to_owned());
-    Ok(&target.cluster.status.as_ref().filter(|status| status.is_written()).ok_or_else(none)?.nodes)
+fn known_nodes(target: &Target) -> Result<&[NodeStatus], Failure> {
+    match &target.cluster.status {
+        Some(status) if status.is_written() => Ok(&status.nodes),
+        _ => Err(Failure::Unavailable("no operator has looked at the cluster yet: its nodes are not known".to_owned())),
+    }
 }
 
 /// The uid of a node's present claim. The next claim has another one, so the disk is replaced only once.
-async fn claim(target: &Target, node: &str) -> Result<String, Failure> {
+async fn claim_uid(target: &Target, node: &str) -> Result<String, Failure> {
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(target.client.clone(), &target.namespace);
     let name = names::volume_claim(node);
     let found = claims.get_opt(&name).await;
@@ -184,10 +197,10 @@ async fn claim(target: &Target, node: &str) -> Result<String, Failure> {
 }
 
 /// The present replacement requests together with these. A new request for a node replaces its former one.
-fn merged(cluster: &DynamoCluster, wanted: &[Replacement]) -> Result<Value, Failure> {
-    let stays = |former: &&Replacement| !wanted.iter().any(|asked| asked.node == former.node);
-    let standing = cluster.spec.maintenance.replace.iter().filter(stays);
-    let all: Vec<&Replacement> = standing.chain(wanted).collect();
+fn merged_replacements(cluster: &DynamoCluster, wanted: &[Replacement]) -> Result<Value, Failure> {
+    let stays = |former: &&Replacement| !wanted.iter().any(|request| request.node == former.node);
+    let earlier = cluster.spec.maintenance.replace.iter().filter(stays);
+    let all: Vec<&Replacement> = earlier.chain(wanted).collect();
     if all.len() > REPLACED_MAX {
         return Err(Failure::Usage(format!(
             "{} requests would be listed, and the limit is {REPLACED_MAX}: `kubectl dynamo cancel` takes those back \
@@ -198,24 +211,30 @@ fn merged(cluster: &DynamoCluster, wanted: &[Replacement]) -> Result<Value, Fail
     Ok(json!({ "replace": all }))
 }
 
-/// Changes `spec.maintenance`. The edit is refused and tried again if somebody else has changed the resource.
-async fn edit(
+/// Sets these keys of `spec.maintenance`. A null removes its key.
+async fn set_maintenance(target: &Target, patch: Value) -> Result<(), Failure> {
+    edit_maintenance(target, |_| Ok(patch.clone())).await
+}
+
+/// Merges a patch into `spec.maintenance`. If another client has changed the resource meanwhile, the patch is made
+/// again from the new one.
+async fn edit_maintenance(
     target: &Target,
-    change: impl Fn(&DynamoCluster) -> Result<Option<Value>, Failure>,
+    patch_for: impl Fn(&DynamoCluster) -> Result<Value, Failure>,
 ) -> Result<(), Failure> {
     let clusters = target.clusters();
     let doing = format!("editing DynamoCluster {}", target.name);
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     let mut cluster = target.cluster.clone();
-    for _ in 0..TRIES {
-        let Some(maintenance) = change(&cluster)? else { return Ok(()) };
+    for _ in 0..ATTEMPTS {
+        let maintenance = patch_for(&cluster)?;
         let document = json!({
             "metadata": { "resourceVersion": cluster.resource_version() },
             "spec": { "maintenance": maintenance },
         });
         match clusters.patch(&target.name, &params, &Patch::Merge(document)).await {
             Ok(_) => return Ok(()),
-            Err(kube::Error::Api(status)) if status.code == 409 => {
+            Err(kube::Error::Api(status)) if status.code == CONFLICT => {
                 cluster = clusters.get(&target.name).await.map_err(|error| Failure::api(&doing, &error))?;
             }
             Err(error) => return Err(Failure::api(&doing, &error)),
@@ -226,6 +245,7 @@ async fn edit(
     )))
 }
 
+/// Asks the user whether to go on, unless `--yes` was given.
 fn confirm(sure: &Sure, what: &str) -> Result<(), Failure> {
     if sure.yes {
         return Ok(());
@@ -235,15 +255,15 @@ fn confirm(sure: &Sure, what: &str) -> Result<(), Failure> {
     }
     dynamo_output::err!("{what}. Go on? [y/N] ");
     io::stderr().flush()?;
-    let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer)?;
-    if matches!(answer.trim(), "y" | "Y" | "yes") {
+    let mut reply = String::new();
+    io::stdin().lock().read_line(&mut reply)?;
+    if matches!(reply.trim(), "y" | "Y" | "yes") {
         return Ok(());
     }
     Err(Failure::Usage("nothing was changed".to_owned()))
 }
 
-fn say(text: &str) -> Result<(), Failure> {
+fn print_line(text: &str) -> Result<(), Failure> {
     Ok(writeln!(io::stdout().lock(), "{text}")?)
 }
 
@@ -253,17 +273,17 @@ mod tests {
 
     use super::*;
 
-    fn asked(node: &str, uid: &str) -> Replacement {
+    fn replacement(node: &str, uid: &str) -> Replacement {
         Replacement { node: node.to_owned(), claim_uid: uid.to_owned() }
     }
 
     #[test]
     fn requests_that_stand_stay_and_one_for_a_node_takes_the_place_of_its_former() {
         let mut cluster = DynamoCluster::new("shop", DynamoClusterSpec::default());
-        cluster.spec.maintenance.replace = vec![asked("shop-a-0", "1"), asked("shop-b-0", "2")];
-        let all = merged(&cluster, &[asked("shop-b-0", "3")]).unwrap();
-        assert_eq!(all, json!({ "replace": [asked("shop-a-0", "1"), asked("shop-b-0", "3")] }));
-        let many: Vec<Replacement> = (0..16).map(|number| asked(&format!("shop-c-{number}"), "4")).collect();
-        assert!(matches!(merged(&cluster, &many), Err(Failure::Usage(_))));
+        cluster.spec.maintenance.replace = vec![replacement("shop-a-0", "1"), replacement("shop-b-0", "2")];
+        let all = merged_replacements(&cluster, &[replacement("shop-b-0", "3")]).unwrap();
+        assert_eq!(all, json!({ "replace": [replacement("shop-a-0", "1"), replacement("shop-b-0", "3")] }));
+        let many: Vec<Replacement> = (0..16).map(|number| replacement(&format!("shop-c-{number}"), "4")).collect();
+        assert!(matches!(merged_replacements(&cluster, &many), Err(Failure::Usage(_))));
     }
 }

@@ -12,59 +12,76 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
-use crate::{credentials, dynamodb, failure::Failure, forward, target::Target};
+use crate::{
+    credentials, dynamodb,
+    failure::{EXIT_UNAVAILABLE, Failure},
+    forward,
+    target::Target,
+};
 
 const BUNDLE: &str = "ca.crt";
+/// A shell reports a process that a signal has ended as this number plus that of the signal.
+const EXIT_SIGNALLED: u8 = 128;
+const SIGINT: u8 = 2;
+const SIGTERM: u8 = 15;
 
 /// Runs `dynamo`, and returns its exit code.
 pub async fn run(target: &Target, command: &str, arguments: &[OsString]) -> Result<ExitCode, Failure> {
     let program = program();
     let asks_for_help = arguments.iter().any(|argument| argument == "--help" || argument == "-h");
     let mut child = Command::new(&program);
-    child.arg(command).args(arguments).env("DYNAMO_CALLED_AS", &target.called);
-    let mut kept = None;
-    let mut lacking = None;
+    child.arg(command).args(arguments).env("DYNAMO_CALLED_AS", &target.command_line);
+
+    // The forwarded ports and the files with credentials must last until the child has ended.
+    let mut resources = None;
+    let mut credentials_note = None;
     if !asks_for_help {
-        let forwarded = forward::begin(target, 0, forward::CLIENT_PORT).await?;
-        let reached = reach(target, forwarded.port, arguments).await?;
-        child.envs(reached.variables.iter().cloned());
-        lacking.clone_from(&reached.lacking);
+        let forwarded = forward::start(target, forward::ANY_PORT, forward::CLIENT_PORT).await?;
+        let environment = environment(target, forwarded.port, arguments).await?;
+        child.envs(environment.variables.iter().cloned());
+        credentials_note.clone_from(&environment.credentials_note);
         let dynamodb =
             if uses_the_api(command, arguments) { dynamodb::prepare(target, &mut child).await? } else { None };
-        kept = Some((forwarded, dynamodb, reached));
+        resources = Some((forwarded, dynamodb, environment));
     }
+
     // A signal's default action would leave the certificate's key in its file.
     let mut interrupts = signal(SignalKind::interrupt())?;
     let mut terminations = signal(SignalKind::terminate())?;
-    let ended = tokio::select! {
-        ended = child.status() => ended,
+    let status = tokio::select! {
+        status = child.status() => status,
         // Ctrl-C at the prompt ends a statement, and must not end the forwarding.
-        _ = interrupts.recv(), if command != "sql" => return Ok(ExitCode::from(130)),
-        _ = terminations.recv() => return Ok(ExitCode::from(143)),
+        _ = interrupts.recv(), if command != "sql" => return Ok(ExitCode::from(EXIT_SIGNALLED + SIGINT)),
+        _ = terminations.recv() => return Ok(ExitCode::from(EXIT_SIGNALLED + SIGTERM)),
     };
-    let ended = ended.map_err(|error| {
+    let status = status.map_err(|error| {
         Failure::Unavailable(format!(
             "{} can't be run ({error}): put the `dynamo` command beside this one or on the PATH",
             program.display()
         ))
     })?;
-    drop(kept);
+    drop(resources);
+
     // Commands for tables and for files of backups succeed without a certificate.
-    if let Some(note) = lacking
-        && !ended.success()
+    if let Some(note) = credentials_note
+        && !status.success()
     {
         dynamo_output::errln!("{note}");
     }
-    let code = ended.code().or(ended.signal().map(|signal| 128 + signal)).unwrap_or(3);
-    Ok(ExitCode::from(u8::try_from(code).unwrap_or(3)))
+    let code = status.code().or(status.signal().map(|signal| i32::from(EXIT_SIGNALLED) + signal));
+    Ok(ExitCode::from(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(EXIT_UNAVAILABLE)))
 }
 
+/// Whether a command talks to the DynamoDB API, so that it needs that port too.
 fn uses_the_api(command: &str, arguments: &[OsString]) -> bool {
     let names_table =
         arguments.iter().any(|word| word == "--table" || word.as_encoded_bytes().starts_with(b"--table="));
-    ["console", "table", "sql"].contains(&command)
-        || ["get", "put", "delete", "bench"].contains(&command) && names_table
-        || command == "region" && arguments.first().is_some_and(|word| word == "add" || word == "remove") && names_table
+    match command {
+        "console" | "table" | "sql" => true,
+        "get" | "put" | "delete" | "bench" => names_table,
+        "region" => names_table && arguments.first().is_some_and(|word| word == "add" || word == "remove"),
+        _ => false,
+    }
 }
 
 /// Whether an environment variable is set. An empty one counts as not set, as in `dynamo`.
@@ -73,23 +90,25 @@ pub fn is_set(variable: &str) -> bool {
 }
 
 /// How `dynamo` reaches the nodes.
-pub struct Reached {
+pub struct Environment {
     /// Its environment variables.
     pub variables: Vec<(&'static str, String)>,
     /// A note if the nodes demand credentials, and there are none.
-    pub lacking: Option<String>,
+    pub credentials_note: Option<String>,
     /// The files that the variables refer to. They are deleted when this is dropped.
     _folder: Option<TempDir>,
 }
 
 /// Prepares `dynamo` with these arguments for a forwarded port.
-pub async fn reach(target: &Target, port: u16, arguments: &[OsString]) -> Result<Reached, Failure> {
+pub async fn environment(target: &Target, port: u16, arguments: &[OsString]) -> Result<Environment, Failure> {
     let mut variables = vec![
         ("DYNAMO_ENDPOINT", format!("127.0.0.1:{port}")),
         // The nodes' own addresses can't be reached from here.
         ("DYNAMO_VIA_ENDPOINT", "true".to_owned()),
     ];
-    let Some(bundle) = bundle(target).await? else { return Ok(Reached { variables, lacking: None, _folder: None }) };
+    let Some(bundle) = bundle(target).await? else {
+        return Ok(Environment { variables, credentials_note: None, _folder: None });
+    };
     let folder = TempDir::with_prefix("kubectl-dynamo-")?;
     let file = folder.path().join(BUNDLE);
     fs::write(&file, bundle)?;
@@ -100,14 +119,15 @@ pub async fn reach(target: &Target, port: u16, arguments: &[OsString]) -> Result
     if !is_set("DYNAMO_TLS_SERVER_NAME") {
         variables.push(("DYNAMO_TLS_SERVER_NAME", target.service_host()));
     }
-    let mut lacking = None;
+
+    let mut credentials_note = None;
     if !credentials::are_given(arguments) {
         match credentials::certificate(target, folder.path()).await? {
             Some(certificate) => variables.extend(certificate),
-            None => lacking = credentials::note_if_needed(target),
+            None => credentials_note = credentials::note_if_needed(target),
         }
     }
-    Ok(Reached { variables, lacking, _folder: Some(folder) })
+    Ok(Environment { variables, credentials_note, _folder: Some(folder) })
 }
 
 /// The authorities to trust, in PEM. `None`: the nodes use plaintext.

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # A schedule backs up to S3, the cluster is deleted with its disks, a new one starts from the backup, and a drill runs.
 # subject: crates/kubernetes/operator/src/backups crates/kubernetes/operator/src/render/job.rs crates/kubernetes/operator-planner/src/backups.rs
-# subject: crates/kubernetes/operator/src/workloads
+# subject: crates/kubernetes/operator/src/workloads crates/kubernetes/operator/src/render/job
 # subject: e2e/lib/s3.sh
 
 is_gone() { # KINDS SELECTOR. For wait_for.

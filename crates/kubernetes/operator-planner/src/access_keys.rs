@@ -16,7 +16,7 @@ pub struct KeysView {
     pub next_is_loaded: Option<bool>,
     /// The previous key, if there is one: for how many more seconds it has to stay valid.
     pub overlap_left_s: Option<u64>,
-    /// The pods that may use the previous key. `None`: the operator has not looked.
+    /// The pods that may use the previous key. `None`: the operator has not searched for them.
     pub old_pods: Option<Vec<String>>,
     /// Whether the spec asks for a rotation for which no key was generated yet.
     pub is_rotation_asked: bool,
@@ -33,7 +33,7 @@ pub enum KeyStep {
     Publish,
     /// Wait until the overlap is over.
     AwaitOverlap,
-    /// Look for pods that may use the previous key, and decide again.
+    /// Search for pods that may use the previous key, and decide again.
     FindPods,
     /// Wait until these pods have restarted.
     AwaitPods(Vec<String>),

@@ -7,12 +7,12 @@ use crate::{
     decommission_proof::Cleared,
     disruption_slot::DisruptionSlot,
     names::{PodId, Uid, Version},
-    observed::{Founders, Mark},
+    observed::{Founders, Mark, SetView},
     why::Why,
 };
 
 /// A StatefulSet's partition that is above all pods. The controller then rolls nothing: a pod that restarts comes
-/// back from the revision that it had, and a template that somebody edits by hand restarts no pod.
+/// back from the revision that it had, and a template that a user edits by hand restarts no pod.
 pub const PARKED: u32 = i32::MAX as u32;
 
 /// What to do next.
@@ -39,6 +39,22 @@ impl Plan {
 
     pub(crate) fn act(&mut self, action: Action) {
         self.actions.push(action);
+    }
+
+    /// Whether this plan already writes to a StatefulSet. A second write would fail, because the first one changes
+    /// the version.
+    pub(crate) fn touches(&self, name: &str) -> bool {
+        self.actions.iter().any(|action| match action {
+            Action::CreateSet { set, .. }
+            | Action::RaiseSet { set, .. }
+            | Action::ShrinkSet { set, .. }
+            | Action::StopSet { set, .. }
+            | Action::DeleteSet { set, .. }
+            | Action::SetTemplate { set, .. }
+            | Action::LowerPartition { set, .. }
+            | Action::ParkPartition { set, .. } => set == name,
+            _ => false,
+        })
     }
 
     pub(crate) fn wait(&mut self, why: Why) {
@@ -228,6 +244,16 @@ pub enum Action {
 }
 
 impl Action {
+    /// Deletes a StatefulSet with its pods.
+    pub(crate) fn delete_set(set: &str, view: &SetView) -> Action {
+        Action::DeleteSet { set: set.to_owned(), uid: view.uid.clone(), version: view.version.clone(), orphan: false }
+    }
+
+    /// Deletes a StatefulSet and keeps its pods, so that the next plan creates it again around them.
+    pub(crate) fn recreate_set(set: &str, view: &SetView) -> Action {
+        Action::DeleteSet { set: set.to_owned(), uid: view.uid.clone(), version: view.version.clone(), orphan: true }
+    }
+
     /// The slot that this action belongs to. The operator reads the slot from the API server before it sends such an
     /// action (see [`crate::disruption_slot`]).
     pub fn under(&self) -> Option<u64> {
@@ -245,8 +271,14 @@ impl Action {
 
     /// Whether the action stops pods, moves data, deletes something, or prepares one of these.
     pub fn disrupts(&self) -> bool {
-        let sets = matches!(self, Action::DeleteSet { .. } | Action::SetTemplate { .. } | Action::TakeSlot { .. });
-        sets || self.under().is_some() || matches!(self, Action::CancelChange { .. })
+        self.under().is_some()
+            || matches!(
+                self,
+                Action::DeleteSet { .. }
+                    | Action::SetTemplate { .. }
+                    | Action::TakeSlot { .. }
+                    | Action::CancelChange { .. }
+            )
     }
 }
 

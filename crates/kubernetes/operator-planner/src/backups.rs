@@ -21,9 +21,12 @@ pub struct Timing {
 impl Timing {
     /// The scheduled time that still needs a run. One run makes up for all missed times.
     pub fn due(self) -> Option<u64> {
-        let scheduled = self.latest_s.filter(|latest| *latest > self.created_s);
-        let due = scheduled.or(self.immediate.then_some(self.created_s)).max(self.restored_s);
-        due.filter(|due| Some(*due) > self.last_run_s)
+        let mut due_s = self.latest_s.filter(|latest_s| *latest_s > self.created_s);
+        if due_s.is_none() && self.immediate {
+            due_s = Some(self.created_s);
+        }
+        // `None` is less than any time.
+        due_s.max(self.restored_s).filter(|due_s| Some(*due_s) > self.last_run_s)
     }
 }
 
@@ -34,7 +37,7 @@ pub enum Run {
     Active,
     /// It has not started, and the schedule was edited since. The edit may correct what it waits for.
     Outdated,
-    /// It is whole.
+    /// It has succeeded.
     Completed,
     /// It has ended without success.
     Failed,
@@ -52,10 +55,14 @@ pub struct SchedulePlan {
 /// Plans a schedule's backups. `runs` has its backup objects, the newest first. Failures have a history of their own,
 /// so they never displace the last complete backup.
 pub fn schedule(due: Option<u64>, runs: &[Run], history_limit: usize) -> SchedulePlan {
-    let all = |kind: Run| (0..runs.len()).filter(move |at| runs[*at] == kind);
-    let old = [Run::Completed, Run::Failed].into_iter().flat_map(|kind| all(kind).skip(history_limit));
+    let positions = |kind: Run| (0..runs.len()).filter(move |position| runs[*position] == kind);
+    let mut delete = Vec::new();
+    delete.extend(positions(Run::Completed).skip(history_limit));
+    delete.extend(positions(Run::Failed).skip(history_limit));
+    delete.extend(positions(Run::Outdated));
+
     let is_busy = runs.iter().any(|run| matches!(run, Run::Active | Run::Outdated));
-    SchedulePlan { start: due.filter(|_| !is_busy), delete: old.chain(all(Run::Outdated)).collect() }
+    SchedulePlan { start: if is_busy { None } else { due }, delete }
 }
 
 /// A drill fails if the archive's latest time is so much older than the drill. An archiver stores every ten seconds.

@@ -66,7 +66,7 @@ pub enum Step {
 }
 
 /// Whether the next step depends on what the nodes have loaded. The operator then has to ask each node itself.
-pub fn rests_on_nodes(observed: &Observed) -> bool {
+pub fn depends_on_nodes(observed: &Observed) -> bool {
     let Some(authorities) = &observed.authorities else { return false };
     matches!(authorities.next(observed), Ok(Some(Step::Sign(_) | Step::Distrust(_))))
 }
@@ -95,6 +95,7 @@ impl Authorities {
         self.signing.as_ref().is_some_and(|signing| !self.lifetimes.contains_key(signing))
     }
 
+    /// The next step, or what it waits for. `None`: no rotation is under way.
     fn next(&self, observed: &Observed) -> Result<Option<Step>, Why> {
         let Some(newest) = self.newest() else { return Ok(Some(Step::Make)) };
         if self.lifetimes[newest].followed_at_s() <= self.wall_s || self.rotate.as_ref() == Some(newest) {
@@ -103,7 +104,9 @@ impl Authorities {
         if !self.trusted.contains(newest) {
             return Ok(Some(Step::Trust(newest.clone())));
         }
+        // The first authority signs at once, because no node has a certificate yet.
         let Some(signing) = &self.signing else { return Ok(Some(Step::Sign(newest.clone()))) };
+
         if signing != newest {
             // Certificates by an expired authority are not accepted any more, so there is nothing to wait for.
             let has_ended = self.lifetimes.get(signing).is_some_and(|lifetime| lifetime.until_s <= self.wall_s);
@@ -115,9 +118,10 @@ impl Authorities {
             }
             return Ok(Some(Step::Sign(newest.clone())));
         }
+
         if let Some(old) = self.trusted.iter().find(|name| *name != newest) {
-            let shows_it = |node: &NodeView| node.signed_by.as_ref() == Some(newest);
-            all_have(observed, observed.pods.keys(), "a certificate by the new authority", shows_it)?;
+            let has_new_certificate = |node: &NodeView| node.signed_by.as_ref() == Some(newest);
+            all_have(observed, observed.pods.keys(), "a certificate by the new authority", has_new_certificate)?;
             return Ok(Some(Step::Distrust(old.clone())));
         }
         Ok(self.lifetimes.keys().find(|name| *name != newest).cloned().map(Step::Forget))

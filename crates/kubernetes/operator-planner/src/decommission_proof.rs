@@ -52,9 +52,10 @@ pub fn clear(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Result<Cleare
     if ring.concerns(pod) {
         return Err(Why::StillMember { pod: pod.clone() });
     }
+
     let cleared = |mark| Ok(Cleared { pod: pod.clone(), mark });
-    if !ring.nodes.get(pod).is_some_and(|node| node.up) {
-        return cleared(silent(wanted, observed, pod));
+    if !ring.is_up(pod) {
+        return cleared(mark_if_silent(wanted, observed, pod));
     }
     match observed.proofs.get(pod) {
         Some(proof) if proof.complete => {
@@ -69,7 +70,7 @@ pub fn clear(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Result<Cleare
 
 /// The mark for the disk of a node that does not answer: the one that was recorded before, or that the disk is lost,
 /// or else that the node never joined, because the ring does not know it.
-fn silent(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Mark {
+fn mark_if_silent(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Mark {
     let Some(claim) = observed.claims.get(pod) else { return Mark::NeverJoined };
     let given_up = wanted.maintenance.replace.get(pod) == Some(&claim.uid);
     let gone = claim.pinned_to.as_ref().is_some_and(|host| observed.is_gone(host));

@@ -16,7 +16,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::names::{PodId, Uid, Version};
+use crate::{
+    action::Action,
+    names::{PodId, Uid, Version, listed},
+};
 
 /// For how many seconds after reading the slot an action may still be sent.
 pub const VALID_S: u64 = 5;
@@ -37,6 +40,15 @@ pub struct SlotRecord {
     pub last: u64,
     /// The slot that is under way.
     pub current: Option<DisruptionSlot>,
+}
+
+impl SlotRecord {
+    /// The action that begins the next slot.
+    pub(crate) fn take(&self, work: Work, now_s: u64) -> Action {
+        // The clock keeps the number unique even if the object was deleted.
+        let slot = DisruptionSlot { id: now_s.max(self.last + 1), work };
+        Action::TakeSlot { version: self.version.clone(), slot }
+    }
 }
 
 /// A slot.
@@ -99,12 +111,12 @@ impl Work {
         }
     }
 
-    /// In words.
+    /// The work in words, for the status.
     pub fn in_words(&self) -> String {
         match self {
-            Work::Restart { pods, .. } => format!("restarting {}", crate::names::listed(pods.keys())),
+            Work::Restart { pods, .. } => format!("restarting {}", listed(pods.keys())),
             Work::Ring => "changing the ring".to_owned(),
-            Work::Shrink { pods } => format!("taking away {}", crate::names::listed(pods)),
+            Work::Shrink { pods } => format!("taking away {}", listed(pods)),
             Work::Replace { pod, .. } => format!("giving {pod} an empty disk"),
             Work::Hibernate => "stopping all pods for hibernation".to_owned(),
         }

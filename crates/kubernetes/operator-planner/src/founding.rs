@@ -32,17 +32,17 @@ pub fn is_founded(wanted: &Wanted, observed: &Observed, shape: &Shape, plan: &mu
 /// volume. These zones are needed whatever the spec says by now, because the first ring can't begin without its
 /// members. They then leave by a ring change. Rewriting the record instead could let two operators found two
 /// clusters, one by each record.
-pub fn unborn(observed: &Observed) -> impl Iterator<Item = &String> {
-    let unborn = observed.ring.is_none() && observed.claims.is_empty() && observed.pods.is_empty();
-    let founders = observed.founders.iter().filter(move |_| unborn);
-    founders.flat_map(|founders| founders.zones.keys())
+pub fn unstarted_zones(observed: &Observed) -> impl Iterator<Item = &String> {
+    let has_started = observed.ring.is_some() || !observed.claims.is_empty() || !observed.pods.is_empty();
+    let founders = if has_started { None } else { observed.founders.as_ref() };
+    founders.into_iter().flat_map(|founders| founders.zones.keys())
 }
 
 /// Lets founders start in another zone, if no machine of their own zone ever took them and the spec has dropped that
 /// zone since. Their StatefulSet is deleted, and created again without the zone's node selector. Once they have
 /// started, the first ring begins, and they leave it by a ring change. This stops no process and loses no data: none
 /// of these pods ever ran, and their disks stay.
-pub fn free(observed: &Observed, shape: &Shape, plan: &mut Plan) {
+pub fn untie_stranded(observed: &Observed, shape: &Shape, plan: &mut Plan) {
     let Some(founders) = &observed.founders else { return };
     let is_member = |set: &String| {
         let ring = observed.ring.as_ref();
@@ -51,10 +51,7 @@ pub fn free(observed: &Observed, shape: &Shape, plan: &mut Plan) {
     for (set, view) in observed.sets.iter().filter(|(set, _)| observed.stranded.contains(*set)) {
         let founded = founders.zones.contains_key(&view.zone) && is_member(set);
         if founded && shape.zone(set).is_none() && !plan.touches(set) {
-            let set = set.clone();
-            let uid = view.uid.clone();
-            let version = view.version.clone();
-            plan.act(Action::DeleteSet { set, uid, version, orphan: false });
+            plan.act(Action::delete_set(set, view));
         }
     }
 }

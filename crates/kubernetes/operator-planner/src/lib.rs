@@ -6,8 +6,11 @@
 //! `operator` observes, carries the actions out, and decides nothing. [`Plan`], [`Action`] and [`disruption_slot`]
 //! state the rules that it has to follow.
 //!
-//! There is one file for each subject, in the order in which [`plan`] calls them. docs/internals/OPERATOR.md lists the
-//! invariants, and where each is kept.
+//! There is one file for each subject, and [`plan`] calls them in order. docs/internals/OPERATOR.md lists the
+//! invariants, and where each is kept. `invariants.rs` asserts them for each plan.
+//!
+//! [`conditions`] computes the conditions that every cluster has. [`backups`], [`tables`] and [`access_keys`] have the
+//! decisions about the other resources.
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
@@ -20,6 +23,8 @@ mod decommission_proof;
 pub mod disruption_slot;
 mod founding;
 mod hibernation;
+mod inputs;
+mod invariants;
 mod memory;
 mod names;
 mod observed;
@@ -46,7 +51,7 @@ pub use action::{Action, Edit, PARKED, Plan};
 pub use decommission_proof::Cleared;
 pub use hibernation::suspends_api;
 pub use memory::{Fact, Memory};
-pub use names::{PodId, Uid, Version, listed, said_of};
+pub use names::{PodId, Uid, Version, listed, pluralize};
 pub use observed::{
     Archiver, ChangeView, ClaimView, Founders, HostView, LossView, Mark, NodeView, Observed, PodView, ProofView,
     RingView, SetView,

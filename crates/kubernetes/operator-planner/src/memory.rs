@@ -35,7 +35,7 @@ impl Memory {
         for fact in facts {
             self.since.entry(fact).or_insert(observed.now_s);
         }
-        self.forget_what_happened(observed);
+        self.forget_effective_refusals(observed);
     }
 
     /// For how many seconds the fact has been true. 0 if it is not.

@@ -33,7 +33,7 @@ pub type Uid = String;
 pub type Version = String;
 
 /// Picks the singular or the plural wording.
-pub fn said_of<'a>(count: usize, one: &'a str, several: &'a str) -> &'a str {
+pub fn pluralize<'a>(count: usize, one: &'a str, several: &'a str) -> &'a str {
     if count == 1 { one } else { several }
 }
 

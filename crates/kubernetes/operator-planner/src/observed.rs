@@ -56,7 +56,7 @@ pub struct Observed {
     pub proofs: BTreeMap<PodId, ProofView>,
     /// The cluster's own certificate authorities. `None`: TLS is off, or the certificates come from elsewhere.
     pub authorities: Option<Authorities>,
-    /// The cluster's archiver. It is looked at only for hibernation.
+    /// The cluster's archiver. It is observed only for hibernation.
     pub archiver: Archiver,
 }
 
@@ -284,6 +284,22 @@ impl Observed {
         self.ring.as_ref()?.nodes.get(pod)
     }
 
+    /// The ring, if a majority of its members has confirmed it.
+    pub(crate) fn confirmed_ring(&self) -> Option<&RingView> {
+        self.ring.as_ref().filter(|ring| ring.confirmed)
+    }
+
+    /// Whether a pod exists, is ready, and is not being deleted.
+    pub(crate) fn is_ready(&self, pod: &PodId) -> bool {
+        self.pods.get(pod).is_some_and(|view| view.ready && !view.deleting)
+    }
+
+    /// Whether a pod's claim was deleted, so that its disk lasts only as long as the pod. A claim whose finalizer a
+    /// user has removed is gone while its pod still runs.
+    pub(crate) fn loses_disk_with_pod(&self, pod: &PodId) -> bool {
+        self.claims.get(pod).is_none_or(|claim| claim.deleting)
+    }
+
     /// Pods of a StatefulSet, lowest first.
     pub fn pods_of(&self, set: &str) -> impl DoubleEndedIterator<Item = (&PodId, &PodView)> {
         self.pods.range(PodId::new(set, 0)..=PodId::new(set, u32::MAX))
@@ -296,6 +312,16 @@ impl Observed {
 }
 
 impl RingView {
+    /// Whether the other nodes reach a pod's node.
+    pub(crate) fn is_up(&self, pod: &PodId) -> bool {
+        self.nodes.get(pod).is_some_and(|node| node.up)
+    }
+
+    /// Whether a pod's node is up, and has all the data that it should have.
+    pub(crate) fn is_complete(&self, pod: &PodId) -> bool {
+        self.nodes.get(pod).is_some_and(|node| node.up && node.refilling == 0)
+    }
+
     /// Whether an incarnation of a pod's disk must not return. Incarnations count up, so all that are older than one
     /// that is gone are gone, too.
     pub fn is_gone(&self, pod: &PodId, incarnation: u64) -> bool {

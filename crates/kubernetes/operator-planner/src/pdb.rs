@@ -21,47 +21,55 @@ use crate::{
 /// pod it is, and no hint waits to be delivered. Pods that are not ready may always be evicted
 /// (`unhealthyPodEvictionPolicy: AlwaysAllow`), so that a broken node does not hold up a drain.
 pub fn plan(wanted: &Wanted, observed: &Observed, plan: &mut Plan) {
-    let held = held(wanted, observed, work(wanted, observed, plan));
-    let allowed = u32::from(held.is_none());
+    let held = why_held(wanted, observed, current_work(wanted, observed, plan));
     if let Some(because) = held {
         plan.wait(Why::EvictionsHeld { because });
     }
-    let stay = pods(wanted, observed, plan).saturating_sub(allowed);
+    let evictions = if held.is_some() { 0 } else { 1 };
+    let min_available = pod_count(wanted, observed, plan).saturating_sub(evictions);
+
     match observed.budget {
-        Some(now) if now == stay => {}
-        Some(now) if now > stay => plan.act(Action::SetBudget(stay)),
-        _ => plan.actions.insert(0, Action::SetBudget(stay)),
+        Some(present) if present == min_available => {}
+        // A lower number is the plan's last write, and a higher one its first.
+        Some(present) if present > min_available => plan.act(Action::SetBudget(min_available)),
+        _ => plan.actions.insert(0, Action::SetBudget(min_available)),
     }
 }
 
 /// Counts all pods that exist, and those that StatefulSets are creating or will create by this plan.
-fn pods(wanted: &Wanted, observed: &Observed, plan: &Plan) -> u32 {
-    let made = |action: &Action| match action {
-        Action::CreateSet { set, replicas, .. } => Some((set.clone(), *replicas)),
-        Action::RaiseSet { set, to, .. } => Some((set.clone(), *to)),
-        _ => None,
-    };
-    let planned = plan.actions.iter().filter(|_| !wanted.maintenance.plan_only).filter_map(made);
-    let wanted = observed.sets.iter().map(|(set, view)| (set.clone(), view.replicas)).chain(planned);
-    let wanted = wanted.flat_map(|(set, count)| (0..count).map(move |ordinal| PodId::new(&set, ordinal)));
-    let all: BTreeSet<PodId> = observed.pods.keys().cloned().chain(wanted).collect();
-    all.len() as u32
+fn pod_count(wanted: &Wanted, observed: &Observed, plan: &Plan) -> u32 {
+    let mut pods: BTreeSet<PodId> = observed.pods.keys().cloned().collect();
+    let mut add = |set: &str, replicas: u32| pods.extend((0..replicas).map(|ordinal| PodId::new(set, ordinal)));
+    for (set, view) in &observed.sets {
+        add(set, view.replicas);
+    }
+    if !wanted.maintenance.plan_only {
+        for action in &plan.actions {
+            if let Action::CreateSet { set, replicas, .. } | Action::RaiseSet { set, to: replicas, .. } = action {
+                add(set, *replicas);
+            }
+        }
+    }
+    pods.len() as u32
 }
 
 /// The work that is under way, or begins with this plan. Counting the latter means that no eviction slips in between
 /// two disruption slots that follow each other.
-fn work<'a>(wanted: &Wanted, observed: &'a Observed, plan: &'a Plan) -> Option<&'a Work> {
-    let begins = |action: &'a Action| match action {
+fn current_work<'a>(wanted: &Wanted, observed: &'a Observed, plan: &'a Plan) -> Option<&'a Work> {
+    if let Some(slot) = &observed.slot.current {
+        return Some(&slot.work);
+    }
+    if wanted.maintenance.plan_only || wanted.maintenance.paused {
+        return None;
+    }
+    plan.actions.iter().find_map(|action| match action {
         Action::TakeSlot { slot, .. } => Some(&slot.work),
         _ => None,
-    };
-    let withheld = wanted.maintenance.plan_only || wanted.maintenance.paused;
-    let next = plan.actions.iter().find_map(begins).filter(|_| !withheld);
-    observed.slot.current.as_ref().map(|slot| &slot.work).or(next)
+    })
 }
 
 /// Why no pod may be evicted, if so.
-fn held(wanted: &Wanted, observed: &Observed, work: Option<&Work>) -> Option<&'static str> {
+fn why_held(wanted: &Wanted, observed: &Observed, work: Option<&Work>) -> Option<&'static str> {
     let Some(ring) = &observed.ring else { return Some("no node answers") };
     // Pods that are not ready may be evicted whatever the budget says.
     let mut ready = observed.pods.iter().filter(|(_, pod)| pod.ready);
@@ -77,6 +85,8 @@ fn held(wanted: &Wanted, observed: &Observed, work: Option<&Work>) -> Option<&'s
     if ring.nodes.values().any(|node| node.up && node.hints > 0) {
         return Some("hints are not delivered yet");
     }
+
+    // The budget can't say which pod may go, so the quorums must hold without any one of them.
     let absent = quorum::absent(observed);
     let mut serving = ring.members.keys().filter(|pod| !absent.contains(*pod));
     let breaks = serving.any(|pod| {

@@ -16,8 +16,7 @@ pub fn absent(observed: &Observed) -> BTreeSet<PodId> {
 
 /// Whether a node serves, by both Kubernetes' and the ring's account. Before there is a ring, no node does.
 pub fn serves(observed: &Observed, pod: &PodId) -> bool {
-    let whole = observed.node(pod).is_some_and(|node| node.up && node.refilling == 0);
-    whole && observed.pods.get(pod).is_some_and(|pod| pod.ready && !pod.deleting)
+    observed.ring.as_ref().is_some_and(|ring| ring.is_complete(pod)) && observed.is_ready(pod)
 }
 
 /// How many of a range's replicas have to serve. If a bucket needs every replica, one replica may still be away,
@@ -35,7 +34,7 @@ pub fn keeps(ring: &RingView, absent: &BTreeSet<PodId>) -> bool {
 /// The members that do not serve, if the ring would lose its majority with the disk of this node. An empty disk has no
 /// vote until a majority admits it, so that ring could not change any more.
 pub fn lacking_voters(observed: &Observed, ring: &RingView, pod: &PodId) -> Option<Vec<PodId>> {
-    let votes = ring.members.contains_key(pod) && ring.nodes.get(pod).is_some_and(|node| node.up);
+    let votes = ring.members.contains_key(pod) && ring.is_up(pod);
     // A node that is being filled counts as absent, because its disk may not be admitted yet.
     let mut absent = absent(observed);
     absent.remove(pod);
@@ -46,12 +45,11 @@ pub fn lacking_voters(observed: &Observed, ring: &RingView, pod: &PodId) -> Opti
 /// Whether the other replicas have every acknowledged write of the ranges that a node is a replica of: enough of the
 /// other replicas are up and complete.
 pub fn has_sources_without(ring: &RingView, pod: &PodId) -> bool {
-    let whole =
-        |other: &&PodId| *other != pod && ring.nodes.get(*other).is_some_and(|node| node.up && node.refilling == 0);
-    let replicas = ring.replicas.iter().filter(|replicas| replicas.contains(pod));
-    replicas.map(|replicas| (replicas.len(), replicas.iter().filter(whole).count())).all(|(all, whole)| {
-        // If a range has fewer replicas than that, all others have to be complete, and there has to be at least one.
-        whole >= (ring.sources as usize).min(all.saturating_sub(1)).max(1)
+    ring.replicas.iter().filter(|replicas| replicas.contains(pod)).all(|replicas| {
+        let complete = replicas.iter().filter(|other| *other != pod && ring.is_complete(other)).count();
+        // If a range has too few replicas for `sources`, all others have to be complete, and there has to be one.
+        let others = replicas.len().saturating_sub(1);
+        complete >= (ring.sources as usize).min(others).max(1)
     })
 }
 
@@ -59,14 +57,12 @@ pub fn has_sources_without(ring: &RingView, pod: &PodId) -> bool {
 /// goes with the pod, and the other nodes can't do without that disk. If no node answers, they are taken to have
 /// everything as long as every other disk stays and N is more than 1.
 pub fn has_last_copy(wanted: &Wanted, observed: &Observed, pod: &PodId) -> bool {
-    // A claim whose finalizer somebody removed is gone while its pod still runs.
-    let goes = |pod: &PodId| observed.claims.get(pod).is_none_or(|claim| claim.deleting);
     let never_had_a_disk = observed.unbound.contains(pod) && observed.claims.get(pod).is_some_and(|claim| !claim.lost);
-    if !goes(pod) || never_had_a_disk {
+    if !observed.loses_disk_with_pod(pod) || never_had_a_disk {
         return false;
     }
     match &observed.ring {
         Some(ring) => !has_sources_without(ring, pod) || lacking_voters(observed, ring, pod).is_some(),
-        None => wanted.n == 1 || observed.pods.keys().any(|other| other != pod && goes(other)),
+        None => wanted.n == 1 || observed.pods.keys().any(|other| other != pod && observed.loses_disk_with_pod(other)),
     }
 }

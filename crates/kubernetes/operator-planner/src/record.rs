@@ -31,7 +31,7 @@ impl fmt::Display for RecordError {
 
 impl std::error::Error for RecordError {}
 
-fn wrong(what: &str, text: &str) -> RecordError {
+fn invalid(what: &str, text: &str) -> RecordError {
     RecordError(format!("{text:?} is no {what}"))
 }
 
@@ -39,10 +39,10 @@ impl FromStr for PodId {
     type Err = RecordError;
 
     fn from_str(text: &str) -> Result<PodId, RecordError> {
-        let (set, ordinal) = text.rsplit_once('-').ok_or_else(|| wrong("pod's name", text))?;
-        let ordinal = number(ordinal).map_err(|_| wrong("pod's name", text))?;
+        let (set, ordinal) = text.rsplit_once('-').ok_or_else(|| invalid("pod's name", text))?;
+        let ordinal = number(ordinal).map_err(|_| invalid("pod's name", text))?;
         if set.is_empty() || set.contains(char::is_whitespace) {
-            return Err(wrong("pod's name", text));
+            return Err(invalid("pod's name", text));
         }
         Ok(PodId { set: set.to_owned(), ordinal })
     }
@@ -50,8 +50,8 @@ impl FromStr for PodId {
 
 /// Parses a number, but only in the form in which it would be written again.
 fn number<T: FromStr + fmt::Display>(text: &str) -> Result<T, RecordError> {
-    let number: T = text.parse().map_err(|_| wrong("number", text))?;
-    if number.to_string() == text { Ok(number) } else { Err(wrong("number", text)) }
+    let number: T = text.parse().map_err(|_| invalid("number", text))?;
+    if number.to_string() == text { Ok(number) } else { Err(invalid("number", text)) }
 }
 
 impl fmt::Display for Mark {
@@ -74,7 +74,7 @@ impl FromStr for Mark {
             ["left", incarnation, "kept"] => Ok(Mark::Left { incarnation: number(incarnation)?, kept: true }),
             ["never-joined"] => Ok(Mark::NeverJoined),
             ["lost"] => Ok(Mark::Lost),
-            _ => Err(wrong("mark", text)),
+            _ => Err(invalid("mark", text)),
         }
     }
 }
@@ -132,22 +132,22 @@ pub fn slot_of_data(data: &Data) -> Result<(u64, Option<DisruptionSlot>), Record
     let names = || Ok::<_, RecordError>(get("pods")?.split(' ').filter(|name| !name.is_empty()));
     let work = match work.as_str() {
         "restart" => {
-            let pods = names()?.map(pair).collect::<Result<_, _>>()?;
+            let pods = names()?.map(pod_and_uid).collect::<Result<_, _>>()?;
             Work::Restart { pods, template: get("template")?.clone() }
         }
         "ring" => Work::Ring,
         "hibernate" => Work::Hibernate,
         "shrink" => Work::Shrink { pods: names()?.map(str::parse).collect::<Result<BTreeSet<_>, _>>()? },
         "replace" => {
-            let (pod, claim) = pair(get("pods")?)?;
+            let (pod, claim) = pod_and_uid(get("pods")?)?;
             Work::Replace { pod, claim, incarnation: number(get("incarnation")?)? }
         }
-        other => return Err(wrong("work of a turn", other)),
+        other => return Err(invalid("work of a turn", other)),
     };
     Ok((last, Some(DisruptionSlot { id: last, work })))
 }
 
-fn pair(text: &str) -> Result<(PodId, String), RecordError> {
-    let (pod, uid) = text.split_once('=').ok_or_else(|| wrong("pod with a uid", text))?;
+fn pod_and_uid(text: &str) -> Result<(PodId, String), RecordError> {
+    let (pod, uid) = text.split_once('=').ok_or_else(|| invalid("pod with a uid", text))?;
     Ok((pod.parse()?, uid.to_owned()))
 }

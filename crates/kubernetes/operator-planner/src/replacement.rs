@@ -8,11 +8,11 @@ use crate::{
     action::{Action, Plan},
     decommission_proof::Cleared,
     disruption_slot::{DisruptionSlot, Kind, Work},
-    memory::{Fact, Memory},
+    inputs::Inputs,
+    memory::Fact,
     names::PodId,
     observed::{ChangeView, Observed, RingView},
     quorum, restarts,
-    wanted::Wanted,
     why::Why,
     zones::Shape,
 };
@@ -31,7 +31,8 @@ const TIMEOUT_S: u64 = 600;
 ///
 /// # Errors
 /// The machine is gone, but not for long enough yet: the error says how many seconds are left.
-pub fn is_lost(wanted: &Wanted, observed: &Observed, memory: &Memory, pod: &PodId) -> Result<bool, Why> {
+pub fn is_lost(inputs: Inputs<'_>, pod: &PodId) -> Result<bool, Why> {
+    let Inputs { wanted, observed, .. } = inputs;
     let Some(claim) = observed.claims.get(pod) else { return Ok(true) };
     if claim.lost || claim.deleting || wanted.maintenance.replace.get(pod) == Some(&claim.uid) {
         return Ok(true);
@@ -40,45 +41,36 @@ pub fn is_lost(wanted: &Wanted, observed: &Observed, memory: &Memory, pod: &PodI
         return Ok(true);
     }
     let Some(host) = claim.pinned_to.as_ref().filter(|host| observed.is_gone(host)) else { return Ok(false) };
-    let gone_s = memory.age(&Fact::HostGone(host.clone()), observed.now_s);
+    let gone_s = inputs.age_s(&Fact::HostGone(host.clone()));
     if gone_s >= wanted.replace_after_s {
         return Ok(true);
     }
-    let pod = pod.clone();
-    let host = host.clone();
-    let left_s = wanted.replace_after_s - gone_s;
-    Err(Why::MachineGone { pod, host, left_s })
+    Err(Why::MachineGone { pod: pod.clone(), host: host.clone(), left_s: wanted.replace_after_s - gone_s })
 }
 
 /// Whether a node runs on a disk that left the ring. If the pod is wanted again, the disk is of no use: the node
 /// would empty it at its next start.
 fn has_left(observed: &Observed, pod: &PodId) -> bool {
-    let Some(ring) = observed.ring.as_ref().filter(|ring| ring.confirmed && !ring.concerns(pod)) else { return false };
-    ring.nodes.get(pod).is_some_and(|node| node.up && ring.is_gone(pod, node.incarnation))
+    let Some(ring) = observed.confirmed_ring() else { return false };
+    !ring.concerns(pod) && ring.nodes.get(pod).is_some_and(|node| node.up && ring.is_gone(pod, node.incarnation))
 }
 
 /// Picks the next disk to give up. Nodes that are down come first: the cluster does without them already.
-pub fn next(
-    wanted: &Wanted,
-    observed: &Observed,
-    memory: &Memory,
-    shape: &Shape,
-    ring: &RingView,
-    plan: &mut Plan,
-) -> Option<Work> {
+pub fn next(inputs: Inputs<'_>, shape: &Shape, ring: &RingView, plan: &mut Plan) -> Option<Work> {
+    let observed = inputs.observed;
     let mut claims = Vec::from_iter(&observed.claims);
-    claims.sort_by_key(|(pod, _)| ring.nodes.get(*pod).is_some_and(|node| node.up));
+    claims.sort_by_key(|(pod, _)| ring.is_up(pod));
     for (pod, claim) in claims {
         // If a disk is already being deleted and no pod uses it, there is nothing to do.
         let runs = observed.pods.get(pod).is_some_and(|pod| !pod.deleting);
-        let refused = memory.is_refused(Kind::Replace, Some(pod), observed.now_s);
+        let refused = inputs.is_refused(Kind::Replace, pod);
         if !shape.wants(pod) || (claim.deleting && !runs) || refused {
             continue;
         }
-        match is_lost(wanted, observed, memory, pod) {
+        match is_lost(inputs, pod) {
             Ok(false) => {}
             Err(why) => plan.wait(why),
-            Ok(true) => match check(observed, ring, pod) {
+            Ok(true) => match check_safety(observed, ring, pod) {
                 Ok(()) => {
                     let incarnation = ring.nodes.get(pod).map_or(0, |node| node.incarnation);
                     return Some(Work::Replace { pod: pod.clone(), claim: claim.uid.clone(), incarnation });
@@ -92,21 +84,24 @@ pub fn next(
 
 /// Checks that the other replicas have everything, and that the quorums and the ring's majority stay without this
 /// node.
-fn check(observed: &Observed, ring: &RingView, pod: &PodId) -> Result<(), Why> {
-    may_start_anew(ring, pod)?;
-    let goes = |pod: &PodId| observed.claims.get(pod).is_some_and(|claim| claim.deleting);
+fn check_safety(observed: &Observed, ring: &RingView, pod: &PodId) -> Result<(), Why> {
+    check_ring_change(ring, pod)?;
+
+    let is_deleting = |pod: &PodId| observed.claims.get(pod).is_some_and(|claim| claim.deleting);
     // Do not give up a healthy disk while another disk with the same data is being deleted.
-    let stays = !goes(pod) && ring.nodes.get(pod).is_some_and(|node| node.up);
+    let stays = !is_deleting(pod) && ring.is_up(pod);
     let beside_another =
-        stays && ring.replicas.iter().any(|replicas| replicas.contains(pod) && replicas.iter().any(goes));
+        stays && ring.replicas.iter().any(|replicas| replicas.contains(pod) && replicas.iter().any(is_deleting));
     if beside_another || !quorum::has_sources_without(ring, pod) {
         return Err(Why::OnlyCopies { pod: pod.clone() });
     }
+
     let mut absent = quorum::absent(observed);
     absent.insert(pod.clone());
     if !quorum::keeps(ring, &absent) {
         return Err(Why::ReplacementWouldBreakQuorum { pod: pod.clone() });
     }
+
     match quorum::lacking_voters(observed, ring, pod) {
         Some(absent) => Err(Why::ReplacementWouldBreakMajority { pod: pod.clone(), absent }),
         None => Ok(()),
@@ -116,12 +111,12 @@ fn check(observed: &Observed, ring: &RingView, pod: &PodId) -> Result<(), Why> {
 /// Checks that the ring does not need this disk at the moment. A node that joins is no replica yet, so no range relies
 /// on its disk. But while the change goes on, it may become a replica a moment later. A node that hands over may have
 /// the only copy of a hint, so it is waited for as long as it answers.
-fn may_start_anew(ring: &RingView, pod: &PodId) -> Result<(), Why> {
-    if ring.leavers.contains(pod) && ring.nodes.get(pod).is_some_and(|node| node.up) {
+fn check_ring_change(ring: &RingView, pod: &PodId) -> Result<(), Why> {
+    if ring.leavers.contains(pod) && ring.is_up(pod) {
         return Err(Why::HandsOver { pod: pod.clone() });
     }
-    let goes_on = |change: &&ChangeView| change.blocked_by.is_empty() && change.joins.contains(pod);
-    match ring.change.as_ref().filter(goes_on) {
+    let is_joining = |change: &&ChangeView| change.blocked_by.is_empty() && change.joins.contains(pod);
+    match ring.change.as_ref().filter(is_joining) {
         Some(change) => Err(Why::ChangeUnderWay { id: change.id, what: "an empty disk for a joining node" }),
         None => Ok(()),
     }
@@ -129,30 +124,33 @@ fn may_start_anew(ring: &RingView, pod: &PodId) -> Result<(), Why> {
 
 /// Plans the slot's actions. The claim is deleted first: it stays until its pod is gone, so that the next pod finds
 /// no old disk.
-pub fn act(
-    (wanted, observed, memory): (&Wanted, &Observed, &Memory),
-    ring: &RingView,
-    (slot, pod): (&DisruptionSlot, &PodId),
-    plan: &mut Plan,
-) {
-    let Work::Replace { claim: old, .. } = &slot.work else { return };
-    let Some(claim) = observed.claims.get(pod).filter(|claim| claim.uid == *old) else { return };
+pub fn act(inputs: Inputs<'_>, ring: &RingView, slot: &DisruptionSlot, plan: &mut Plan) {
+    let observed = inputs.observed;
+    let Work::Replace { pod, claim: old_uid, .. } = &slot.work else { return };
+    let Some(claim) = observed.claims.get(pod).filter(|claim| claim.uid == *old_uid) else { return };
     // An earlier slot left a partition lowered. Wait until it is parked.
-    if observed.sets.iter().any(|(set, view)| restarts::is_loose(observed, set, view)) {
+    if observed.sets.iter().any(|(set, view)| restarts::is_rolling(observed, set, view)) {
         return;
     }
-    let under = slot.id;
-    if let Err(why) = check(observed, ring, pod) {
+
+    // The slot was taken on an earlier observation, so everything is checked again.
+    if let Err(why) = check_safety(observed, ring, pod) {
         plan.wait(why);
         return;
     }
-    if !is_lost(wanted, observed, memory, pod).is_ok_and(|lost| lost) {
+    if is_lost(inputs, pod) != Ok(true) {
         return;
     }
+
+    let under = slot.id;
     if !claim.deleting {
-        let uid = claim.uid.clone();
-        let version = claim.version.clone();
-        plan.act(Action::DeleteClaim { pod: pod.clone(), uid, version, cleared: Cleared::given_up(pod), under });
+        plan.act(Action::DeleteClaim {
+            pod: pod.clone(),
+            uid: claim.uid.clone(),
+            version: claim.version.clone(),
+            cleared: Cleared::given_up(pod),
+            under,
+        });
     }
     if let Some(view) = observed.pods.get(pod).filter(|pod| !pod.deleting) {
         plan.act(Action::DeletePod { pod: pod.clone(), uid: view.uid.clone(), under });
@@ -161,21 +159,18 @@ pub fn act(
 
 /// Whether the slot is over: the ring knows a new incarnation of the pod's disk, or there is nothing left to give up.
 /// The slot does not last until the disk is filled, because a node that is not complete counts as absent anyway.
-pub fn is_over((wanted, observed, memory): (&Wanted, &Observed, &Memory), slot: &DisruptionSlot) -> bool {
-    let Work::Replace { pod, claim: old, incarnation } = &slot.work else { return true };
-    if memory.is_refused(Kind::Replace, Some(pod), observed.now_s) {
+pub fn is_over(inputs: Inputs<'_>, slot: &DisruptionSlot) -> bool {
+    let observed = inputs.observed;
+    let Work::Replace { pod, claim: old_uid, incarnation } = &slot.work else { return true };
+    // The timeout ends the wait for a pod on a machine that does not answer.
+    if inputs.is_refused(Kind::Replace, pod) || inputs.slot_age_s(slot) > TIMEOUT_S {
         return true;
     }
-    match observed.claims.get(pod) {
-        Some(claim) if claim.uid == *old => {
-            let lost = is_lost(wanted, observed, memory, pod).is_ok_and(|lost| lost);
-            let late = memory.age(&Fact::Slot(slot.id), observed.now_s) > TIMEOUT_S;
-            // The slot does not wait for what is not allowed now, nor for a pod on a machine that does not answer.
-            !lost || late || observed.ring.as_ref().is_none_or(|ring| check(observed, ring, pod).is_err())
-        }
-        _ => {
-            let new = observed.node(pod).is_some_and(|node| node.up && node.incarnation != *incarnation);
-            new || memory.age(&Fact::Slot(slot.id), observed.now_s) > TIMEOUT_S
-        }
+    let has_old_claim = observed.claims.get(pod).is_some_and(|claim| claim.uid == *old_uid);
+    if !has_old_claim {
+        return observed.node(pod).is_some_and(|node| node.up && node.incarnation != *incarnation);
     }
+    // The slot does not wait for what is not allowed now.
+    let is_safe = observed.ring.as_ref().is_some_and(|ring| check_safety(observed, ring, pod).is_ok());
+    is_lost(inputs, pod) != Ok(true) || !is_safe
 }

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use crate::{
     action::{Action, Edit, Plan},
     disruption_slot::DisruptionSlot,
-    memory::{Fact, Memory},
+    inputs::Inputs,
+    memory::Fact,
     names::PodId,
-    observed::{ChangeView, Observed, RingView},
-    quorum, room,
-    wanted::Wanted,
+    observed::{ChangeView, RingView},
+    quorum, replacement, room,
     why::Why,
     zones::Shape,
 };
@@ -21,24 +21,19 @@ const JOIN_TIMEOUT_S: u64 = 300;
 /// How long a change may be refused before other work gets a disruption slot.
 const REFUSED_S: u64 = 120;
 
-/// The inputs of these decisions.
-pub struct Needs<'a> {
-    /// What is wanted.
-    pub wanted: &'a Wanted,
-    /// What was seen.
-    pub observed: &'a Observed,
-    /// For how long something has been so.
-    pub memory: &'a Memory,
+/// Compares the ring with the wanted shape.
+pub struct RingPlanner<'a> {
+    pub inputs: Inputs<'a>,
     /// The zones, and how many nodes each is to have.
     pub shape: &'a Shape,
     /// The ring.
     pub ring: &'a RingView,
 }
 
-impl Needs<'_> {
-    /// Looks after the ring change that is under way. The change is cancelled if nothing of it is wanted any more, or
+impl RingPlanner<'_> {
+    /// Follows the ring change that is under way. The change is cancelled if nothing of it is wanted any more, or
     /// if it is stuck and a part of it is not wanted.
-    pub fn reconcile(&self, plan: &mut Plan) {
+    pub fn follow_change(&self, plan: &mut Plan) {
         let Some(change) = &self.ring.change else { return };
         for reason in &change.blocked_by {
             plan.wait(Why::ChangeBlocked { id: change.id, reason: reason.clone() });
@@ -59,24 +54,30 @@ impl Needs<'_> {
     /// The edits that the ring needs now. Empty if there is nothing to change, or if other nodes have to be ready
     /// first.
     pub fn edits(&self, plan: &mut Plan) -> Vec<Edit> {
-        let Some(joins) = self.joins(plan) else { return Vec::new() };
-        let mut edits = joins;
+        let Some(mut edits) = self.joins(plan) else { return Vec::new() };
+
+        // A removal goes without leaves. Those follow in the next change.
         if let Some(removal) = self.removal(plan) {
             edits.push(removal);
         } else {
+            let n = self.inputs.wanted.n;
             let leaves = self.leaves(&edits, plan);
-            let stay = self.ring.members.len() + edits.len() - leaves.len();
-            if leaves.is_empty() || stay >= self.ring.members.len().min(self.wanted.n as usize) {
+            let staying = self.ring.members.len() + edits.len() - leaves.len();
+            if leaves.is_empty() || staying >= self.ring.members.len().min(n as usize) {
                 edits.extend(leaves);
             } else {
-                plan.wait(Why::TooFewWouldStay { members: stay, n: self.wanted.n });
+                plan.wait(Why::TooFewWouldStay { members: staying, n });
             }
         }
-        let weighs = |(pod, weight): (&PodId, &u32)| {
-            let zone = self.shape.zone(&pod.set).filter(|zone| zone.weight != *weight)?;
-            self.shape.wants(pod).then(|| Edit::Reweigh { pod: pod.clone(), weight: zone.weight })
-        };
-        edits.extend(self.ring.members.iter().filter_map(weighs));
+
+        for (pod, weight) in &self.ring.members {
+            if let Some(zone) = self.shape.zone(&pod.set)
+                && zone.weight != *weight
+                && self.shape.wants(pod)
+            {
+                edits.push(Edit::Reweigh { pod: pod.clone(), weight: zone.weight });
+            }
+        }
         edits
     }
 
@@ -88,12 +89,10 @@ impl Needs<'_> {
             for pod in (0..zone.count).map(|ordinal| PodId::new(&zone.set, ordinal)) {
                 if self.ring.members.contains_key(&pod) {
                     self.unmark(&pod, plan);
-                    continue;
-                }
-                match self.is_new(&pod, plan) {
-                    true => joins.push(Edit::Join { pod, weight: zone.weight }),
-                    false if self.is_awaited(&pod) => awaited.push(pod),
-                    false => {}
+                } else if self.may_join(&pod, plan) {
+                    joins.push(Edit::Join { pod, weight: zone.weight });
+                } else if self.is_awaited(&pod) {
+                    awaited.push(pod);
                 }
             }
         }
@@ -106,11 +105,13 @@ impl Needs<'_> {
 
     /// Whether a node is up and can join on its disk. A disk that left the ring can't. If the claim still has the
     /// mark of an earlier incarnation, the mark is removed first, because the claims of members have none.
-    fn is_new(&self, pod: &PodId, plan: &mut Plan) -> bool {
-        let node = self.ring.nodes.get(pod).filter(|node| node.up && node.incarnation > 0);
-        let ready = self.observed.pods.get(pod).is_some_and(|pod| pod.ready && !pod.deleting);
-        let claim = self.observed.claims.get(pod).filter(|claim| !claim.deleting);
-        let (Some(node), true, Some(claim)) = (node, ready, claim) else { return false };
+    fn may_join(&self, pod: &PodId, plan: &mut Plan) -> bool {
+        let observed = self.inputs.observed;
+        let Some(node) = self.ring.nodes.get(pod) else { return false };
+        let Some(claim) = observed.claims.get(pod) else { return false };
+        if !node.up || node.incarnation == 0 || !observed.is_ready(pod) || claim.deleting {
+            return false;
+        }
         if self.ring.is_gone(pod, node.incarnation) {
             plan.wait(Why::DiskLeft { pod: pod.clone() });
             return false;
@@ -120,27 +121,28 @@ impl Needs<'_> {
     }
 
     fn unmark(&self, pod: &PodId, plan: &mut Plan) {
-        if let Some(claim) = self.observed.claims.get(pod).filter(|claim| claim.mark.is_some() && !claim.deleting) {
-            let pod = pod.clone();
-            let version = claim.version.clone();
-            plan.act(Action::MarkClaim { pod, version, mark: None, under: None });
+        if let Some(claim) =
+            self.inputs.observed.claims.get(pod).filter(|claim| claim.mark.is_some() && !claim.deleting)
+        {
+            plan.act(Action::MarkClaim { pod: pod.clone(), version: claim.version.clone(), mark: None, under: None });
         }
     }
 
+    /// Whether the nodes that are ready wait for this one, to join in the same change.
     fn is_awaited(&self, pod: &PodId) -> bool {
-        let Some(set) = self.observed.sets.get(&pod.set) else { return true };
+        let Some(set) = self.inputs.observed.sets.get(&pod.set) else { return true };
         if pod.ordinal >= set.replicas {
             // If a volume already exists, it may hold the pod up for long, so the others do not wait for it.
-            return !self.observed.claims.contains_key(pod);
+            return !self.inputs.observed.claims.contains_key(pod);
         }
-        self.memory.age(&Fact::Unjoined(pod.clone()), self.observed.now_s) < JOIN_TIMEOUT_S
+        self.inputs.age_s(&Fact::Unjoined(pod.clone())) < JOIN_TIMEOUT_S
     }
 
     /// The nodes that can leave now. None does unless the data fits on those that stay or join.
     fn leaves(&self, joins: &[Edit], plan: &mut Plan) -> Vec<Edit> {
         let mut leaves = Vec::new();
         for pod in self.unwanted() {
-            if self.is_up(pod) {
+            if self.ring.is_up(pod) {
                 leaves.push(Edit::Leave { pod: pod.clone() });
             } else {
                 plan.wait(Why::LeaverIsDown { pod: pod.clone() });
@@ -149,10 +151,11 @@ impl Needs<'_> {
         if leaves.is_empty() {
             return leaves;
         }
+
         let joining = joins.iter().filter_map(|edit| if let Edit::Join { pod, .. } = edit { Some(pod) } else { None });
         let staying: Vec<&PodId> =
             self.ring.members.keys().filter(|pod| self.shape.wants(pod)).chain(joining).collect();
-        let pods = room::overfilled(self.shape, self.ring, self.wanted.n, &staying);
+        let pods = room::overfilled(self.shape, self.ring, self.inputs.wanted.n, &staying);
         if pods.is_empty() {
             return leaves;
         }
@@ -164,19 +167,18 @@ impl Needs<'_> {
         self.ring.members.keys().filter(|pod| !self.shape.wants(pod))
     }
 
-    fn is_up(&self, pod: &PodId) -> bool {
-        self.ring.nodes.get(pod).is_some_and(|node| node.up)
-    }
-
     /// Removes one node that can't leave by itself, because its disk is gone, if the other replicas have everything.
     /// Also ends the wait for a node that left and lost what it had to hand over.
     fn removal(&self, plan: &mut Plan) -> Option<Edit> {
-        let alone = |pod: &&PodId| !self.observed.claims.contains_key(*pod) && !self.observed.pods.contains_key(*pod);
-        let given_up = self.ring.leavers.iter().filter(|pod| !self.is_up(pod)).find(alone);
+        let has_nothing = |pod: &&PodId| {
+            !self.inputs.observed.claims.contains_key(*pod) && !self.inputs.observed.pods.contains_key(*pod)
+        };
+        let given_up = self.ring.leavers.iter().filter(|pod| !self.ring.is_up(pod)).find(has_nothing);
         if let Some(pod) = given_up {
             return Some(Edit::Remove { pod: pod.clone() });
         }
-        let gone = self.unwanted().find(|pod| !self.is_up(pod) && self.has_no_disk(pod))?;
+
+        let gone = self.unwanted().find(|pod| !self.ring.is_up(pod) && self.has_no_disk(pod))?;
         if quorum::has_sources_without(self.ring, gone) {
             return Some(Edit::Remove { pod: gone.clone() });
         }
@@ -188,8 +190,8 @@ impl Needs<'_> {
     /// found for it.
     fn has_no_disk(&self, pod: &PodId) -> bool {
         let never_ran = self.ring.nodes.get(pod).is_none_or(|node| node.incarnation == 0)
-            && self.observed.pods.get(pod).is_none_or(|pod| pod.host.is_none());
-        never_ran || crate::replacement::is_lost(self.wanted, self.observed, self.memory, pod).is_ok_and(|lost| lost)
+            && self.inputs.observed.pods.get(pod).is_none_or(|pod| pod.host.is_none());
+        never_ran || replacement::is_lost(self.inputs, pod) == Ok(true)
     }
 
     /// Plans the slot's action.
@@ -200,14 +202,14 @@ impl Needs<'_> {
         }
         let zones: BTreeSet<&String> =
             self.shape.zones.iter().filter(|zone| zone.count > 0).map(|zone| &zone.name).collect();
-        let fewer_zones = zones.len() < self.wanted.n as usize;
+        let fewer_zones = zones.len() < self.inputs.wanted.n as usize;
         plan.act(Action::ChangeRing { version: self.ring.version, edits, fewer_zones, under });
     }
 
     /// Whether the slot is over. A ring change excludes other work by itself, so the slot ends once the change has
     /// begun.
     pub fn is_over(&self, slot: &DisruptionSlot) -> bool {
-        let refused = self.memory.age(&Fact::Slot(slot.id), self.observed.now_s) > REFUSED_S;
+        let refused = self.inputs.slot_age_s(slot) > REFUSED_S;
         self.ring.change.is_some() || refused || self.edits(&mut Plan::default()).is_empty()
     }
 }

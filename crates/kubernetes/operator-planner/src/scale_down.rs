@@ -8,10 +8,10 @@ use crate::{
     action::{Action, Plan},
     decommission_proof::{Cleared, clear},
     disruption_slot::{DisruptionSlot, Kind, Work},
-    memory::{Fact, Memory},
+    inputs::Inputs,
     names::PodId,
     observed::{ClaimView, Mark, Observed, SetView},
-    scale_up::floor,
+    scale_up::pod_floor,
     wanted::{Reclaim, Wanted},
     why::Why,
     zones::Shape,
@@ -21,11 +21,13 @@ use crate::{
 const TIMEOUT_S: u64 = 120;
 
 /// Picks the pods and disks that can be removed now.
-pub fn next((wanted, observed, memory): (&Wanted, &Observed, &Memory), shape: &Shape, plan: &mut Plan) -> Option<Work> {
-    let is_refused = |pod: &PodId| memory.is_refused(Kind::Shrink, Some(pod), observed.now_s);
+pub fn next(inputs: Inputs<'_>, shape: &Shape, plan: &mut Plan) -> Option<Work> {
+    let Inputs { wanted, observed, .. } = inputs;
+    let is_refused = |pod: &PodId| inputs.is_refused(Kind::Shrink, pod);
+
     let mut pods = Vec::new();
     for (set, view) in &observed.sets {
-        for ordinal in (shape.count(set).max(floor(observed, set))..view.replicas).rev() {
+        for ordinal in (shape.count(set).max(pod_floor(observed, set))..view.replicas).rev() {
             match clear(wanted, observed, &PodId::new(set, ordinal)) {
                 // A StatefulSet can only remove its highest pods.
                 Ok(cleared) if is_refused(cleared.pod()) => break,
@@ -36,12 +38,14 @@ pub fn next((wanted, observed, memory): (&Wanted, &Observed, &Memory), shape: &S
                 }
             }
         }
-        if floor(observed, set) > shape.count(set) {
-            tell(wanted, observed, shape, set, plan);
+        if pod_floor(observed, set) > shape.count(set) {
+            report_leavers(wanted, observed, shape, set, plan);
         }
     }
+
+    // The claims whose pods are gone, and that still have to be marked or deleted.
     let disks = observed.claims.iter().filter(|(pod, claim)| {
-        is_past(observed, shape, pod)
+        is_scaled_away(observed, shape, pod)
             && !observed.pods.contains_key(*pod)
             && !is_refused(pod)
             && (is_unmarked(shape, pod, claim) || is_deletable(wanted, shape, pod, claim))
@@ -52,8 +56,8 @@ pub fn next((wanted, observed, memory): (&Wanted, &Observed, &Memory), shape: &S
 }
 
 /// Reports what the nodes that are to be removed still have to do.
-fn tell(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, plan: &mut Plan) {
-    for ordinal in shape.count(set)..floor(observed, set) {
+fn report_leavers(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, plan: &mut Plan) {
+    for ordinal in shape.count(set)..pod_floor(observed, set) {
         if let Err(why) = clear(wanted, observed, &PodId::new(set, ordinal)) {
             plan.wait(why);
         }
@@ -62,7 +66,7 @@ fn tell(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, plan: &m
 
 /// Whether a pod's number is above those that its StatefulSet keeps. A missing pod with a lower number may be on its
 /// way back.
-fn is_past(observed: &Observed, shape: &Shape, pod: &PodId) -> bool {
+fn is_scaled_away(observed: &Observed, shape: &Shape, pod: &PodId) -> bool {
     match observed.sets.get(&pod.set) {
         Some(view) => pod.ordinal >= view.replicas,
         None => shape.zone(&pod.set).is_none(),
@@ -78,50 +82,55 @@ fn is_unmarked(shape: &Shape, pod: &PodId, claim: &ClaimView) -> bool {
 /// if its pod is wanted again, because it could not come back.
 fn is_deletable(wanted: &Wanted, shape: &Shape, pod: &PodId, claim: &ClaimView) -> bool {
     let delete = wanted.storage.on_scale_down == Reclaim::Delete;
-    !claim.deleting
-        && match claim.mark {
-            None => false,
-            Some(Mark::Left { kept, .. }) => !kept,
-            Some(Mark::NeverJoined) => delete && !shape.wants(pod),
-            Some(Mark::Lost) => delete || shape.wants(pod),
-        }
+    if claim.deleting {
+        return false;
+    }
+    match claim.mark {
+        None => false,
+        Some(Mark::Left { kept, .. }) => !kept,
+        Some(Mark::NeverJoined) => delete && !shape.wants(pod),
+        Some(Mark::Lost) => delete || shape.wants(pod),
+    }
 }
 
 /// Plans the slot's actions. It checks everything again: a pod that is wanted again, or has no proof any more,
 /// stays.
-pub fn act(
-    (wanted, observed, memory): (&Wanted, &Observed, &Memory),
-    shape: &Shape,
-    slot: &DisruptionSlot,
-    plan: &mut Plan,
-) {
+pub fn act(inputs: Inputs<'_>, shape: &Shape, slot: &DisruptionSlot, plan: &mut Plan) {
+    let Inputs { wanted, observed, .. } = inputs;
     let Work::Shrink { pods } = &slot.work else { return };
-    let goes = |pod: &PodId| pods.contains(pod) && !memory.is_refused(Kind::Shrink, Some(pod), observed.now_s);
+    let is_in_slot = |pod: &PodId| pods.contains(pod) && !inputs.is_refused(Kind::Shrink, pod);
+
     for (set, view) in &observed.sets {
-        let mut going = Vec::new();
+        let mut removable = Vec::new();
         for pod in (0..view.replicas).rev().map(|ordinal| PodId::new(set, ordinal)) {
             match clear(wanted, observed, &pod) {
-                Ok(cleared) if goes(&pod) && !shape.wants(&pod) => going.push(cleared),
+                Ok(cleared) if is_in_slot(&pod) && !shape.wants(&pod) => removable.push(cleared),
                 _ => break,
             }
         }
-        shrink(observed, (set, view), going, slot.id, plan);
+        shrink(observed, set, view, removable, slot.id, plan);
     }
-    let past = |pod: &&PodId| is_past(observed, shape, pod) && !observed.pods.contains_key(*pod) && goes(pod);
-    for pod in pods.iter().filter(past) {
+
+    let is_removed =
+        |pod: &&PodId| is_scaled_away(observed, shape, pod) && !observed.pods.contains_key(*pod) && is_in_slot(pod);
+    for pod in pods.iter().filter(is_removed) {
         let (Some(claim), Ok(cleared)) = (observed.claims.get(pod), clear(wanted, observed, pod)) else { continue };
         if is_unmarked(shape, pod, claim) {
             mark(claim, &cleared, slot.id, plan);
         } else if is_deletable(wanted, shape, pod, claim) {
-            let pod = pod.clone();
-            let uid = claim.uid.clone();
-            let version = claim.version.clone();
-            plan.act(Action::DeleteClaim { pod, uid, version, cleared, under: slot.id });
+            plan.act(Action::DeleteClaim {
+                pod: pod.clone(),
+                uid: claim.uid.clone(),
+                version: claim.version.clone(),
+                cleared,
+                under: slot.id,
+            });
         }
     }
 }
 
-fn shrink(observed: &Observed, (set, view): (&String, &SetView), cleared: Vec<Cleared>, under: u64, plan: &mut Plan) {
+/// Marks the claims of these pods, which come highest first. Removes the pods once all marks are observed.
+fn shrink(observed: &Observed, set: &str, view: &SetView, cleared: Vec<Cleared>, under: u64, plan: &mut Plan) {
     let Some(lowest) = cleared.last().map(|cleared| cleared.pod().ordinal) else { return };
     let mut marked = true;
     for cleared in &cleared {
@@ -131,32 +140,33 @@ fn shrink(observed: &Observed, (set, view): (&String, &SetView), cleared: Vec<Cl
         }
     }
     if marked && !plan.touches(set) {
-        let set = set.clone();
-        let version = view.version.clone();
-        plan.act(Action::ShrinkSet { set, to: lowest, version, cleared, under });
+        plan.act(Action::ShrinkSet { set: set.to_owned(), to: lowest, version: view.version.clone(), cleared, under });
     }
 }
 
 fn mark(claim: &ClaimView, cleared: &Cleared, under: u64, plan: &mut Plan) {
-    let pod = cleared.pod().clone();
-    let version = claim.version.clone();
-    plan.act(Action::MarkClaim { pod, version, mark: Some(cleared.mark()), under: Some(under) });
+    plan.act(Action::MarkClaim {
+        pod: cleared.pod().clone(),
+        version: claim.version.clone(),
+        mark: Some(cleared.mark()),
+        under: Some(under),
+    });
 }
 
 /// Whether the slot is over: nothing is left to do, and the pods are gone or have had their time.
-pub fn is_over(inputs: (&Wanted, &Observed, &Memory), shape: &Shape, slot: &DisruptionSlot, plan: &mut Plan) -> bool {
-    let (_, observed, memory) = inputs;
+pub fn is_over(inputs: Inputs<'_>, shape: &Shape, slot: &DisruptionSlot, plan: &mut Plan) -> bool {
+    let observed = inputs.observed;
     let Work::Shrink { pods } = &slot.work else { return true };
-    let mut left = Plan::default();
-    act(inputs, shape, slot, &mut left);
-    if !left.actions.is_empty() {
+    let mut trial = Plan::default();
+    act(inputs, shape, slot, &mut trial);
+    if !trial.actions.is_empty() {
         return false;
     }
-    let going = |pod: &&PodId| is_past(observed, shape, pod) && observed.pods.contains_key(*pod);
-    let going: Vec<PodId> = pods.iter().filter(going).cloned().collect();
-    if going.is_empty() {
+    let terminating = |pod: &&PodId| is_scaled_away(observed, shape, pod) && observed.pods.contains_key(*pod);
+    let terminating: Vec<PodId> = pods.iter().filter(terminating).cloned().collect();
+    if terminating.is_empty() {
         return true;
     }
-    plan.wait(Why::PodsGo { pods: going });
-    memory.age(&Fact::Slot(slot.id), observed.now_s) > TIMEOUT_S
+    plan.wait(Why::PodsGo { pods: terminating });
+    inputs.slot_age_s(slot) > TIMEOUT_S
 }

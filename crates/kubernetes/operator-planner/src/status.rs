@@ -1,8 +1,11 @@
-//! The conditions in the resource's status, from what was observed and what the plan waits for.
+//! The conditions that every cluster has, from what was observed and what the plan waits for.
+//!
+//! To add one, write a function like `available`, list it in [`conditions`], and add its type to `ConditionKind` in
+//! the crate `crd`. The header of `operator/src/status/mod.rs` has the other kinds of conditions.
 
 use crate::{
     action::Plan,
-    names::{PodId, listed, said_of},
+    names::{PodId, listed, pluralize},
     observed::{LossView, Observed},
     quorum,
     why::Why,
@@ -52,13 +55,13 @@ pub fn conditions(observed: &Observed, plan: &Plan) -> Vec<Condition> {
         available(observed),
         progressing(observed, plan),
         degraded(observed, plan),
-        settled(observed),
-        safe(observed),
+        ring_settled(observed),
+        data_safe(observed),
     ];
     if let Some(why) = plan.hibernation() {
         // Nodes that are meant to be away are no fault. A refused write still is one.
-        let asks = plan.waits.iter().any(|why| matches!(why, Why::Refused { .. }));
-        for condition in all.iter_mut().filter(|condition| condition.kind != "Degraded" || !asks) {
+        let has_refusal = plan.waits.iter().any(|why| matches!(why, Why::Refused { .. }));
+        for condition in all.iter_mut().filter(|condition| condition.kind != "Degraded" || !has_refusal) {
             let holds = condition.kind == "Progressing" && *why == Why::Hibernating;
             *condition = Condition::new(condition.kind, holds, &why.name(), why.to_string());
         }
@@ -66,6 +69,7 @@ pub fn conditions(observed: &Observed, plan: &Plan) -> Vec<Condition> {
     all
 }
 
+/// Whether every range has its quorum.
 fn available(observed: &Observed) -> Condition {
     let Some(ring) = &observed.ring else {
         return Condition::new("Available", false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
@@ -78,6 +82,7 @@ fn available(observed: &Observed) -> Condition {
     Condition::new("Available", false, QUORUM_LOST, message)
 }
 
+/// Whether work is under way or waits.
 fn progressing(observed: &Observed, plan: &Plan) -> Condition {
     if let Some(why) = plan.waits.iter().find(|why| !why.is_notice()) {
         return Condition::new("Progressing", true, &why.name(), why.to_string());
@@ -92,29 +97,31 @@ fn progressing(observed: &Observed, plan: &Plan) -> Condition {
         return Condition::new("Progressing", true, "Acting", action.to_string());
     }
     let absent = quorum::absent(observed);
-    let message = match absent.is_empty() {
-        true => "everything is as it is wanted".to_owned(),
-        false => format!("nothing is left to do but to wait for {}", listed(&absent)),
+    let message = if absent.is_empty() {
+        "everything is as it is wanted".to_owned()
+    } else {
+        format!("nothing is left to do but to wait for {}", listed(&absent))
     };
     Condition::new("Progressing", false, "Settled", message)
 }
 
+/// Whether a person has to act, or nodes do not serve.
 fn degraded(observed: &Observed, plan: &Plan) -> Condition {
-    let asks = plan.waits.iter().find(|why| why.wants_a_person());
-    if let Some(why) = asks {
+    if let Some(why) = plan.waits.iter().find(|why| why.wants_a_person()) {
         return Condition::new("Degraded", true, &why.name(), why.to_string());
     }
     if observed.ring.is_none() {
         return Condition::new("Degraded", true, NODES_ABSENT, "no node answers".to_owned());
     }
     let absent = quorum::absent(observed);
-    match absent.is_empty() {
-        true => Condition::new("Degraded", false, "AllServe", "all nodes serve".to_owned()),
-        false => Condition::new("Degraded", true, NODES_ABSENT, format!("{} can't serve", listed(&absent))),
+    if absent.is_empty() {
+        return Condition::new("Degraded", false, "AllServe", "all nodes serve".to_owned());
     }
+    Condition::new("Degraded", true, NODES_ABSENT, format!("{} can't serve", listed(&absent)))
 }
 
-fn settled(observed: &Observed) -> Condition {
+/// Whether no ring change is under way.
+fn ring_settled(observed: &Observed) -> Condition {
     let kind = "RingSettled";
     let Some(ring) = &observed.ring else {
         return Condition::new(kind, false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
@@ -129,7 +136,7 @@ fn settled(observed: &Observed) -> Condition {
 }
 
 /// Whether no write may be lost, every replica of every range is up and complete, and no node holds data for others.
-fn safe(observed: &Observed) -> Condition {
+fn data_safe(observed: &Observed) -> Condition {
     let kind = "DataSafe";
     let Some(ring) = &observed.ring else {
         return Condition::new(kind, false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
@@ -138,26 +145,17 @@ fn safe(observed: &Observed) -> Condition {
         let why = Why::PossibleLoss { id, summary };
         return Condition::new(kind, false, &why.name(), why.to_string());
     }
-    let whole = |pod: &&PodId| ring.nodes.get(*pod).is_some_and(|node| node.up && node.refilling == 0);
-    let lacking: Vec<&PodId> = ring.members.keys().filter(|pod| !whole(pod)).collect();
+    let lacking: Vec<&PodId> = ring.members.keys().filter(|pod| !ring.is_complete(pod)).collect();
     if !lacking.is_empty() {
-        return Condition::new(
-            kind,
-            false,
-            REPLICAS_MISSING,
-            format!(
-                "{} {} should",
-                listed(&lacking),
-                said_of(lacking.len(), "has not all that it", "have not all that they")
-            ),
-        );
+        let has_not = pluralize(lacking.len(), "has not all that it", "have not all that they");
+        return Condition::new(kind, false, REPLICAS_MISSING, format!("{} {has_not} should", listed(&lacking)));
     }
     let hints: u64 = ring.nodes.values().map(|node| node.hints).sum();
     if hints > 0 {
         return Condition::new(kind, false, HINTS_UNDELIVERED, format!("{} hints are not delivered yet", about(hints)));
     }
     if !ring.leavers.is_empty() {
-        let hand_over = said_of(ring.leavers.len(), "has left and still hands over", "have left and still hand over");
+        let hand_over = pluralize(ring.leavers.len(), "has left and still hands over", "have left and still hand over");
         let message = format!("{} {hand_over}", listed(&ring.leavers));
         return Condition::new(kind, false, HANDING_OVER, message);
     }

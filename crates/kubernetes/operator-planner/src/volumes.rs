@@ -30,32 +30,25 @@ pub fn plan(wanted: &Wanted, observed: &Observed, shape: &Shape, plan: &mut Plan
         }
         plan.wait(Why::VolumesGrow { pods: small.iter().map(|(pod, _)| (*pod).clone()).collect() });
         for (pod, claim) in small {
-            let to_bytes = size(pod);
-            let pod = pod.clone();
-            let version = claim.version.clone();
-            plan.act(Action::GrowClaim { pod, version, to_bytes });
+            plan.act(Action::GrowClaim { pod: pod.clone(), version: claim.version.clone(), to_bytes: size(pod) });
         }
         return;
     }
-    remake(wanted, observed, shape, plan);
+    recreate_sets(wanted, observed, shape, plan);
 }
 
 /// Deletes StatefulSets with a smaller claim template, so that they are created again. A new StatefulSet has no
 /// memory of an earlier template, so this waits until no rollout is under way.
-fn remake(wanted: &Wanted, observed: &Observed, shape: &Shape, plan: &mut Plan) {
+fn recreate_sets(wanted: &Wanted, observed: &Observed, shape: &Shape, plan: &mut Plan) {
     let size = |set: &String| shape.zone(set).map_or(0, |zone| zone.storage_bytes);
     let small = observed.sets.iter().filter(|(set, view)| view.storage_bytes < size(set));
     for (set, view) in small {
-        let pods = observed.pods_of(set);
-        let old = pods.filter(|(_, pod)| pod.template != wanted.template || pod.deleting).count();
-        let quiet = view.rolled && old == 0 && view.template == wanted.template && observed.slot.current.is_none();
-        if !quiet {
+        let is_updated = observed.pods_of(set).all(|(_, pod)| pod.template == wanted.template && !pod.deleting);
+        let is_idle = view.rolled && is_updated && view.template == wanted.template && observed.slot.current.is_none();
+        if !is_idle {
             plan.wait(Why::GrowthWaitsForRollout { set: set.clone() });
         } else if !plan.touches(set) {
-            let set = set.clone();
-            let uid = view.uid.clone();
-            let version = view.version.clone();
-            plan.act(Action::DeleteSet { set, uid, version, orphan: true });
+            plan.act(Action::recreate_set(set, view));
         }
     }
 }

@@ -1,10 +1,13 @@
 //! The reasons why work waits. Each has a name for programs and a sentence for people. The status and `kubectl dynamo
 //! why` show both.
+//!
+//! A variant's name is its reason, which users see and alerts match. So it must not be renamed, and a new one needs an
+//! entry in docs/reference/CONDITIONS.md.
 
 use std::fmt;
 
 use crate::{
-    names::{PodId, listed, said_of},
+    names::{PodId, listed, pluralize},
     room::FULL_PERCENT,
     words::{about, quantity, within},
 };
@@ -132,18 +135,13 @@ impl fmt::Display for Why {
                 name it in spec.zones to have nodes there"
             ),
             Why::VolumesElsewhere { pods } => {
-                let runs = said_of(pods.len(), "runs", "run");
-                let its = said_of(
-                    pods.len(),
-                    "its volume \
-                    is",
-                    "their volumes are",
-                );
-                let moves = said_of(pods.len(), "it", "each of them");
+                let runs = pluralize(pods.len(), "runs", "run");
+                let volumes_are = pluralize(pods.len(), "its volume is", "their volumes are");
+                let moves = pluralize(pods.len(), "it", "each of them");
                 write!(
                     f,
-                    "{} {runs} outside of the zone, since {its} there: `kubectl dynamo replace` gives {moves} an \
-                    empty volume in the zone, and the other replicas fill it",
+                    "{} {runs} outside of the zone, since {volumes_are} there: `kubectl dynamo replace` gives {moves} \
+                    an empty volume in the zone, and the other replicas fill it",
                     listed(pods)
                 )
             }
@@ -159,28 +157,19 @@ impl fmt::Display for Why {
             Why::RingNotConfirmed => {
                 f.write_str("no majority of the members confirms the ring: nothing that depends on its members is done")
             }
-            Why::PodsNotReady { pods } => write!(
-                f,
-                "waiting for {} to be ready, to let all new nodes join at \
-                once",
-                listed(pods)
-            ),
-            Why::ChangeUnderWay { id, what } => write!(
-                f,
-                "change {id} of the ring is under way: {what} waits for its \
-                end"
-            ),
+            Why::PodsNotReady { pods } => {
+                write!(f, "waiting for {} to be ready, to let all new nodes join at once", listed(pods))
+            }
+            Why::ChangeUnderWay { id, what } => {
+                write!(f, "change {id} of the ring is under way: {what} waits for its end")
+            }
             Why::ChangeBlocked { id, reason } => write!(f, "change {id} of the ring does not go on: {reason}"),
-            Why::DiskLeft { pod } => write!(
-                f,
-                "{pod} has the disk that left the ring with it: it joins once it runs \
-                on an empty one"
-            ),
-            Why::DiskGoes { pod } => write!(
-                f,
-                "the volume of the earlier {pod} is being deleted before there is \
-                another {pod}"
-            ),
+            Why::DiskLeft { pod } => {
+                write!(f, "{pod} has the disk that left the ring with it: it joins once it runs on an empty one")
+            }
+            Why::DiskGoes { pod } => {
+                write!(f, "the volume of the earlier {pod} is being deleted before there is another {pod}")
+            }
             Why::LeaverIsDown { pod } => write!(
                 f,
                 "{pod} is to leave and does not answer: start it, so that it hands \
@@ -190,7 +179,7 @@ impl fmt::Display for Why {
                 f,
                 "{members} {} would stay, and each key has {n} replicas: \
                 leaving waits for those that are to join",
-                said_of(*members, "node", "nodes")
+                pluralize(*members, "node", "nodes")
             ),
             Why::DataWouldNotFit { pods } => write!(
                 f,
@@ -210,8 +199,7 @@ impl fmt::Display for Why {
             Why::PodsGo { pods } => write!(f, "waiting for {} to be gone", listed(pods)),
             Why::MachineGone { pod, host, left_s } => write!(
                 f,
-                "the volume of {pod} is on machine {host}, which is \
-                gone: its disk is given up within {}",
+                "the volume of {pod} is on machine {host}, which is gone: its disk is given up within {}",
                 within(*left_s)
             ),
             Why::OnlyCopies { pod } => write!(
@@ -234,45 +222,34 @@ impl fmt::Display for Why {
                  node that stays down first",
                 listed(absent)
             ),
-            Why::Refilling { pods } => write!(
-                f,
-                "{} {} replicas",
-                listed(pods),
-                said_of(
-                    pods.len(),
-                    "is being filled \
-                from its",
-                    "are being filled from their"
-                )
-            ),
-            Why::HintsUndelivered { hints } => write!(
-                f,
-                "{} hints are not delivered yet: restarts wait for \
-                them",
-                about(*hints)
-            ),
+            Why::Refilling { pods } => {
+                let is_filled = pluralize(pods.len(), "is being filled from its", "are being filled from their");
+                write!(f, "{} {is_filled} replicas", listed(pods))
+            }
+            Why::HintsUndelivered { hints } => {
+                write!(f, "{} hints are not delivered yet: restarts wait for them", about(*hints))
+            }
             Why::NodesBehind { pods } => write!(
                 f,
-                "{} {} not heard of the present ring yet: restarts wait for \
-                {}",
+                "{} {} not heard of the present ring yet: restarts wait for {}",
                 listed(pods),
-                said_of(pods.len(), "has", "have"),
-                said_of(pods.len(), "it", "them")
+                pluralize(pods.len(), "has", "have"),
+                pluralize(pods.len(), "it", "them")
             ),
             Why::UpdatedNotReady { pods } => {
-                let were = said_of(pods.len(), "was", "were");
-                let are = said_of(pods.len(), "is", "are");
+                let were = pluralize(pods.len(), "was", "were");
+                let are = pluralize(pods.len(), "is", "are");
                 write!(
                     f,
                     "{} {were} restarted for the present template and {are} not ready: no other node is \
-                    restarted; look at {} logs, and correct or revert the \
-                    spec",
+                    restarted; look at {} logs, and correct or revert the spec",
                     listed(pods),
-                    said_of(pods.len(), "its", "their")
+                    pluralize(pods.len(), "its", "their")
                 )
             }
             Why::UpdatedOutOfMemory { pods } => {
-                let (were, they) = (said_of(pods.len(), "was", "were"), said_of(pods.len(), "it was", "they were"));
+                let were = pluralize(pods.len(), "was", "were");
+                let they = pluralize(pods.len(), "it was", "they were");
                 write!(
                     f,
                     "{} {were} killed for lack of memory since {they} restarted for the present template: no \
@@ -280,71 +257,48 @@ impl fmt::Display for Why {
                     listed(pods)
                 )
             }
-            Why::RestartWouldBreakQuorum { pod, down } => write!(
-                f,
-                "restarting {pod} would leave ranges without their \
-                quorum while {} can't serve",
-                listed(down)
-            ),
-            Why::TurnBegins { what } => write!(
-                f,
-                "{what}: begins in some seconds, once nothing of an earlier turn can \
-                be under way any more"
-            ),
+            Why::RestartWouldBreakQuorum { pod, down } => {
+                write!(f, "restarting {pod} would leave ranges without their quorum while {} can't serve", listed(down))
+            }
+            Why::TurnBegins { what } => {
+                write!(f, "{what}: begins in some seconds, once nothing of an earlier turn can be under way any more")
+            }
             Why::InTurn { what } => write!(f, "{what}"),
             Why::VolumesCannotGrow => f.write_str(
                 "the volumes' storage class does not allow them to grow: set \
                 allowVolumeExpansion in the class, or set spec.storage.size back",
             ),
-            Why::VolumesGrow { pods } => write!(
-                f,
-                "the {} asked to \
-                grow",
-                said_of(
-                    pods.len(),
-                    &format!(
-                        "volume of {} \
-                    is",
-                        listed(pods)
-                    ),
-                    &format!("volumes of {} are", listed(pods))
-                )
-            ),
+            Why::VolumesGrow { pods } => {
+                let volumes = pluralize(pods.len(), "volume", "volumes");
+                let are = pluralize(pods.len(), "is", "are");
+                write!(f, "the {volumes} of {} {are} asked to grow", listed(pods))
+            }
             Why::GrowthWaitsForRollout { set } => write!(
                 f,
                 "StatefulSet {set} is recreated with larger claims once its rollout is done and \
                  nothing else is under way"
             ),
-            Why::DiskRefuses { pods } => write!(
-                f,
-                "the {} no writes (full or failing): raise spec.storage.size, or \
-                replace the disk",
-                said_of(
-                    pods.len(),
-                    &format!(
-                        "disk of {} \
-                    takes",
-                        listed(pods)
-                    ),
-                    &format!("disks of {} take", listed(pods))
+            Why::DiskRefuses { pods } => {
+                let disks = pluralize(pods.len(), "disk", "disks");
+                let take = pluralize(pods.len(), "takes", "take");
+                write!(
+                    f,
+                    "the {disks} of {} {take} no writes (full or failing): raise spec.storage.size, or replace the \
+                     disk",
+                    listed(pods)
                 )
-            ),
-            Why::CertificatesNotLoaded { pods, what } => write!(
-                f,
-                "{} {} not loaded {what} \
-                yet",
-                listed(pods),
-                said_of(pods.len(), "has", "have")
-            ),
+            }
+            Why::CertificatesNotLoaded { pods, what } => {
+                write!(f, "{} {} not loaded {what} yet", listed(pods), pluralize(pods.len(), "has", "have"))
+            }
             Why::SigningKeyLost => f.write_str(
                 "the key of the certificate authority is gone from the Secret <cluster>-ca: nodes with an empty disk \
                  start when a new authority signs, which all running nodes have to load first",
             ),
             Why::MemoryShort { limit_bytes, needed_bytes } => write!(
                 f,
-                "spec.resources.limits.memory is {}, and under \
-                load a node with these settings takes up to {}: raise the limit, or it is \
-                killed",
+                "spec.resources.limits.memory is {}, and under load a node with these settings takes up to {}: raise \
+                 the limit, or it is killed",
                 quantity(*limit_bytes),
                 quantity(*needed_bytes)
             ),

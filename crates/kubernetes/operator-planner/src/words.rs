@@ -5,7 +5,7 @@ use std::fmt;
 use crate::{
     action::{Action, Edit},
     certificates::Step,
-    names::{listed, said_of},
+    names::{listed, pluralize},
     observed::Mark,
 };
 
@@ -13,7 +13,7 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Action::RecordZones(zones) => {
-                write!(f, "note that the {} {}", said_of(zones.len(), "zone is", "zones are"), listed(zones))
+                write!(f, "note that the {} {}", pluralize(zones.len(), "zone is", "zones are"), listed(zones))
             }
             Action::CreateFounders(founders) => {
                 let counts = founders.zones.iter().map(|(zone, count)| format!("{count} in {zone}"));
@@ -56,13 +56,14 @@ impl fmt::Display for Action {
 /// Bytes as Kubernetes writes them, with the largest binary unit that is exact.
 pub fn quantity(bytes: u64) -> String {
     let units = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
+    // Each unit is ten bits more than the one before.
     let exact = (bytes.trailing_zeros() / 10) as usize;
     let unit = if bytes == 0 { 0 } else { exact.min(units.len() - 1) };
     format!("{}{}", bytes >> (10 * unit), units[unit])
 }
 
 fn pods(count: u32) -> String {
-    format!("{count} {}", said_of(count as usize, "pod", "pods"))
+    format!("{count} {}", pluralize(count as usize, "pod", "pods"))
 }
 
 fn of_disk(mark: &Option<Mark>) -> &'static str {
@@ -109,7 +110,7 @@ pub(crate) fn about(number: u64) -> String {
     format!("up to {bound}")
 }
 
-/// A time that runs out, as roughly, for the same reason.
+/// An upper bound for a time that runs out. It is rough for the same reason as [`about`].
 pub(crate) fn within(seconds: u64) -> String {
     match seconds {
         0..=60 => "a minute".to_owned(),
@@ -155,8 +156,8 @@ mod tests {
             [1, 10, 11, u64::MAX].map(about),
             ["up to 10", "up to 10", "up to 100", &format!("up to {}", u64::MAX)]
         );
-        let told = [0, 60, 61, 600, 601, 3601, 86_400, 86_401].map(within);
+        let reported = [0, 60, 61, 600, 601, 3601, 86_400, 86_401].map(within);
         let words = ["a minute", "a minute", "ten minutes", "ten minutes", "an hour", "2 hours", "24 hours", "2 days"];
-        assert_eq!(told, words);
+        assert_eq!(reported, words);
     }
 }

@@ -59,7 +59,7 @@ impl Shape {
         others.extend(observed.pods.keys().map(|pod| &pod.set));
         others.extend(observed.claims.keys().map(|pod| &pod.set));
         others.extend(observed.ring.iter().flat_map(|ring| ring.members.keys()).map(|pod| &pod.set));
-        let founders = founding::unborn(observed).map(|zone| set_of(&self.cluster, zone)).collect::<Vec<_>>();
+        let founders = founding::unstarted_zones(observed).map(|zone| set_of(&self.cluster, zone)).collect::<Vec<_>>();
         others.extend(&founders);
         for set in others {
             if !sets.contains(set) {
@@ -72,35 +72,37 @@ impl Shape {
 
 /// Decides on the zones. `None`: there are none yet.
 pub fn decide(wanted: &Wanted, observed: &Observed, plan: &mut Plan) -> Option<Shape> {
-    let named = match &wanted.zones {
+    let zones_wanted = match &wanted.zones {
         Some(zones) => zones.clone(),
         None => {
             let names = discovered(&wanted.cluster, observed);
             names.into_iter().map(|name| ZoneWanted { name, weight: 1, storage_bytes: None }).collect()
         }
     };
-    if named.is_empty() {
+    if zones_wanted.is_empty() {
         plan.wait(Why::NoZone);
         return None;
     }
-    let names: Vec<String> = named.iter().map(|zone| zone.name.clone()).collect();
-    tell(wanted, observed, &names, plan);
+    let names: Vec<String> = zones_wanted.iter().map(|zone| zone.name.clone()).collect();
+    report_machines(wanted, observed, &names, plan);
     if observed.recorded_zones != names {
         plan.act(Action::RecordZones(names));
     }
-    let share = |at: usize| {
-        let at = at as u32;
-        let zones = named.len() as u32;
-        wanted.replicas / zones + u32::from(at < wanted.replicas % zones)
+
+    // The nodes are spread evenly, and the first zones get those that are left over.
+    let node_count = |position: usize| {
+        let position = position as u32;
+        let zones = zones_wanted.len() as u32;
+        wanted.replicas / zones + u32::from(position < wanted.replicas % zones)
     };
-    let zone = |(at, zone): (usize, &ZoneWanted)| Zone {
+    let zone = |(position, zone): (usize, &ZoneWanted)| Zone {
         set: set_of(&wanted.cluster, &zone.name),
         name: zone.name.clone(),
         weight: zone.weight,
-        count: share(at),
+        count: node_count(position),
         storage_bytes: zone.storage_bytes.unwrap_or(wanted.storage.size_bytes),
     };
-    Some(Shape { cluster: wanted.cluster.clone(), zones: named.iter().enumerate().map(zone).collect() })
+    Some(Shape { cluster: wanted.cluster.clone(), zones: zones_wanted.iter().enumerate().map(zone).collect() })
 }
 
 /// The name of a zone's StatefulSet.
@@ -108,28 +110,30 @@ fn set_of(cluster: &str, zone: &str) -> String {
     format!("{cluster}-{zone}")
 }
 
-/// The zones of a cluster whose spec names none. These are the zones that its status records. If that record was
-/// lost, because the resource was deleted without its objects and created again, these are the zones with a
-/// StatefulSet, a pod or a volume in use. If there is no StatefulSet at all, pods and volumes may be missing, too, so
-/// the zones of the first ring are added. A cluster that is not founded yet takes the zones of the machines that take
-/// its pods, because the first ring begins only when all members have started. If no machine takes them, their pool
-/// may be scaled to zero. An autoscaler acts only on pods that wait, so the cluster then takes the zones of all
-/// machines.
+/// The zones of a cluster whose spec names none. Normally these are the zones that its status records.
 pub fn discovered(cluster: &str, observed: &Observed) -> Vec<String> {
     if !observed.recorded_zones.is_empty() {
         return observed.recorded_zones.clone();
     }
+
+    // The record is lost if the resource was deleted without its objects, and created again. The zones are then those
+    // with a StatefulSet, a pod or a volume in use.
     let pods = observed.pods.iter().filter(|(_, pod)| !pod.deleting).map(|(pod, _)| pod);
     let claims = observed.claims.iter().filter(|(_, claim)| claim.mark.is_none() && !claim.deleting);
     let of_set = |pod: &PodId| pod.set.strip_prefix(&format!("{cluster}-")).map(str::to_owned);
     let mut zones: BTreeSet<String> = observed.sets.values().map(|set| set.zone.clone()).collect();
     zones.extend(pods.chain(claims.map(|(pod, _)| pod)).filter_map(of_set));
     if observed.sets.is_empty() {
+        // Pods and volumes may be missing, too.
         zones.extend(observed.founders.iter().flat_map(|founders| founders.zones.keys().cloned()));
     }
+
+    // A new cluster takes the zones of the machines that take its pods, because the first ring begins only when all
+    // members have started.
     if zones.is_empty() && observed.founders.is_none() {
         zones = of_hosts(observed, is_open);
         if zones.is_empty() {
+            // Their pool may be scaled to zero, and an autoscaler acts only on pods that wait.
             zones = of_hosts(observed, |_| true);
         }
     }
@@ -146,7 +150,8 @@ fn of_hosts(observed: &Observed, counts: impl Fn(&HostView) -> bool) -> BTreeSet
     hosts.filter_map(|host| host.zone.clone()).collect()
 }
 
-fn tell(wanted: &Wanted, observed: &Observed, names: &[String], plan: &mut Plan) {
+/// Reports where the machines and the volumes do not fit the zones.
+fn report_machines(wanted: &Wanted, observed: &Observed, names: &[String], plan: &mut Plan) {
     let is_wanted = |pod: &&PodId| names.iter().any(|name| set_of(&wanted.cluster, name) == pod.set);
     let elsewhere: Vec<PodId> = observed.elsewhere.iter().filter(is_wanted).cloned().collect();
     if !elsewhere.is_empty() {
@@ -155,12 +160,12 @@ fn tell(wanted: &Wanted, observed: &Observed, names: &[String], plan: &mut Plan)
     if observed.hosts.is_none() {
         return;
     }
-    let there = of_hosts(observed, |_| true);
+    let with_machines = of_hosts(observed, |_| true);
     let open = of_hosts(observed, is_open);
     // If a zone's only machine is cordoned while its pods keep running, nothing is missing yet.
     let runs = |zone: &str| observed.pods_of(&set_of(&wanted.cluster, zone)).any(|(_, pod)| pod.host.is_some());
     for zone in names.iter().filter(|name| !open.contains(*name)) {
-        if !there.contains(zone) {
+        if !with_machines.contains(zone) {
             plan.wait(Why::NoHostIn { zone: zone.clone() });
         } else if !runs(zone) {
             plan.wait(Why::ZoneClosed { zone: zone.clone() });

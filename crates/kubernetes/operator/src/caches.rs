@@ -43,8 +43,8 @@ use crate::{
     settings::Settings,
 };
 
-/// How many clusters may wait to be looked at. If the queue is full, the watch that would add one waits.
-const QUEUE: usize = 1024;
+/// How many clusters may wait for a reconcile. If the queue is full, the watch that would add one waits.
+const QUEUE_CAPACITY: usize = 1024;
 
 /// The cache of one kind. Clones share the same content.
 #[derive(Clone)]
@@ -57,23 +57,24 @@ pub trait Kind: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + 
 
 impl<K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static> Kind for K {}
 
+/// The part of a cache that one watch feeds.
 #[derive(Clone)]
 struct Scope<K: Kind> {
     /// The namespace that is watched. `None`: all of them.
     namespace: Option<String>,
     store: Store<K>,
-    error: CacheError,
+    status: SharedStatus,
 }
 
-/// Why a cache can't be relied on. `None`: it can.
-type CacheError = Arc<Mutex<Option<Missing>>>;
+/// Why a cache can't be relied on. `None`: it can. Its watch sets this.
+type SharedStatus = Arc<Mutex<Option<Missing>>>;
 
 /// A kind whose objects are not known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Missing {
     /// The API server has not listed them yet.
     #[error("the API server has not listed {0} yet: nothing was done")]
-    Unheard(String),
+    NotListed(String),
     /// The operator lacks the right to list them.
     #[error("{0}: nothing was done; give the operator's ServiceAccount that right")]
     Forbidden(String),
@@ -113,8 +114,10 @@ impl<K: Kind> Cache<K> {
     /// All objects by name, for a kind that is in no namespace. `None`: the operator can't see them.
     pub fn all(&self) -> Option<BTreeMap<String, Arc<K>>> {
         let [scope] = self.scopes.as_slice() else { return None };
-        let seen = scope.missing().is_none();
-        seen.then(|| scope.store.state().into_iter().map(|object| (object.name_any(), object)).collect())
+        if scope.missing().is_some() {
+            return None;
+        }
+        Some(scope.store.state().into_iter().map(|object| (object.name_any(), object)).collect())
     }
 
     /// Whether the objects in this namespace are known.
@@ -122,8 +125,10 @@ impl<K: Kind> Cache<K> {
     /// # Errors
     /// The reason why they are not.
     pub fn is_known(&self, namespace: &str) -> Result<(), Missing> {
-        let missing = self.scope(namespace).and_then(Scope::missing);
-        missing.map_or(Ok(()), Err)
+        match self.scope(namespace).and_then(Scope::missing) {
+            Some(missing) => Err(missing),
+            None => Ok(()),
+        }
     }
 
     fn scope(&self, namespace: &str) -> Option<&Scope<K>> {
@@ -133,7 +138,7 @@ impl<K: Kind> Cache<K> {
 
 impl<K: Kind> Scope<K> {
     fn missing(&self) -> Option<Missing> {
-        self.error.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -141,15 +146,15 @@ impl<K: Kind> Scope<K> {
 pub struct Caches {
     /// The resources themselves.
     pub clusters: Cache<DynamoCluster>,
-    /// Backups. No cluster depends on this kind, which may not be installed yet.
+    /// Backups. No cluster depends on this kind or on the next four, which may not be installed yet.
     pub backups: Cache<DynamoBackup>,
-    /// Schedules of backups. The same holds for them.
+    /// Schedules of backups.
     pub schedules: Cache<DynamoBackupSchedule>,
-    /// Tables. The same holds for them.
+    /// Tables.
     pub tables: Cache<DynamoTable>,
-    /// Access keys. The same holds for them.
+    /// Access keys.
     pub keys: Cache<DynamoAccessKey>,
-    /// Triggers. The same holds for them.
+    /// Triggers.
     pub triggers: Cache<DynamoTrigger>,
     /// StatefulSets: one for each zone.
     pub sets: Cache<StatefulSet>,
@@ -181,54 +186,59 @@ pub struct Caches {
 pub struct Watches {
     client: Client,
     tasks: JoinSet<()>,
+    /// The namespaces that are watched. `None`: all of them.
     scopes: Vec<Option<String>>,
-    wakes: Vec<mpsc::Sender<ObjectRef<DynamoCluster>>>,
+    /// The sending end of each scope's queue.
+    triggers: Vec<mpsc::Sender<ObjectRef<DynamoCluster>>>,
     queues: Vec<Queue>,
 }
 
-/// The clusters of one namespace, or of all, that have to be looked at.
+/// The clusters of one namespace, or of all, that wait for a reconcile.
 pub struct Queue {
     /// The cache of these clusters.
     pub store: Store<DynamoCluster>,
-    /// The clusters that have to be looked at.
-    pub wakes: mpsc::Receiver<ObjectRef<DynamoCluster>>,
+    /// A cluster arrives here when it or one of its objects changes.
+    pub triggers: mpsc::Receiver<ObjectRef<DynamoCluster>>,
 }
 
 impl Caches {
     /// Starts the watches.
     pub fn start(client: &Client, settings: &Settings) -> (Caches, Watches) {
         let scopes = settings.scopes();
-        let (wakes, receivers): (Vec<_>, Vec<_>) = scopes.iter().map(|_| mpsc::channel(QUEUE)).unzip();
-        let mut watches = Watches { client: client.clone(), tasks: JoinSet::new(), scopes, wakes, queues: Vec::new() };
-        let clusters = watches.keep("", false, |cluster: &DynamoCluster| Some(ObjectRef::from_obj(cluster)));
+        let (triggers, receivers): (Vec<_>, Vec<_>) = scopes.iter().map(|_| mpsc::channel(QUEUE_CAPACITY)).unzip();
+        let mut watches =
+            Watches { client: client.clone(), tasks: JoinSet::new(), scopes, triggers, queues: Vec::new() };
+        let clusters =
+            watches.watch(None, ManagedFields::Keep, |cluster: &DynamoCluster| Some(ObjectRef::from_obj(cluster)));
         let stores = clusters.scopes.iter().map(|scope| scope.store.clone());
-        watches.queues = stores.zip(receivers).map(|(store, wakes)| Queue { store, wakes }).collect();
+        watches.queues = stores.zip(receivers).map(|(store, triggers)| Queue { store, triggers }).collect();
+
         let sees_machines = settings.sees_machines();
-        let machines = if sees_machines { watches.machines(&clusters) } else { Cache::none() };
+        let machines = if sees_machines { watches.watch_machines(&clusters) } else { Cache::none() };
         let caches = Caches {
-            backups: watches.keep("", true, |_| None),
-            schedules: watches.keep("", true, |_| None),
-            tables: watches.keep("", true, |_| None),
-            keys: watches.keep("", true, |_| None),
-            triggers: watches.keep("", true, |_| None),
-            sets: watches.parts(false),
-            pods: watches.parts(true),
-            claims: watches.parts(false),
-            config_maps: watches.parts(false),
-            secrets: watches.parts(false),
-            services: watches.parts(false),
-            accounts: watches.parts(false),
-            budgets: watches.parts(false),
-            policies: watches.parts(false),
+            backups: watches.watch_dependents(),
+            schedules: watches.watch_dependents(),
+            tables: watches.watch_dependents(),
+            keys: watches.watch_dependents(),
+            triggers: watches.watch_dependents(),
+            sets: watches.watch_owned(ManagedFields::Keep),
+            pods: watches.watch_owned(ManagedFields::Strip),
+            claims: watches.watch_owned(ManagedFields::Keep),
+            config_maps: watches.watch_owned(ManagedFields::Keep),
+            secrets: watches.watch_owned(ManagedFields::Keep),
+            services: watches.watch_owned(ManagedFields::Keep),
+            accounts: watches.watch_owned(ManagedFields::Keep),
+            budgets: watches.watch_owned(ManagedFields::Keep),
+            policies: watches.watch_owned(ManagedFields::Keep),
             machines,
-            volumes: if sees_machines { watches.quietly() } else { Cache::none() },
-            classes: if sees_machines { watches.quietly() } else { Cache::none() },
+            volumes: if sees_machines { watches.watch_passively() } else { Cache::none() },
+            classes: if sees_machines { watches.watch_passively() } else { Cache::none() },
             clusters,
         };
         (caches, watches)
     }
 
-    /// Whether everything is known by which a cluster of this namespace is judged.
+    /// Checks that all kinds are listed on which the decisions about a cluster of this namespace depend.
     ///
     /// # Errors
     /// The kind that is not known.
@@ -248,20 +258,20 @@ impl Caches {
 impl Live for Caches {
     fn get(&self, kind: render::Kind, namespace: &str, name: &str) -> Option<Value> {
         match kind {
-            render::Kind::ConfigMap => self.config_maps.get(namespace, name).map(written),
-            render::Kind::ServiceAccount => self.accounts.get(namespace, name).map(written),
-            render::Kind::Service => self.services.get(namespace, name).map(written),
-            render::Kind::NetworkPolicy => self.policies.get(namespace, name).map(written),
+            render::Kind::ConfigMap => self.config_maps.get(namespace, name).map(to_json),
+            render::Kind::ServiceAccount => self.accounts.get(namespace, name).map(to_json),
+            render::Kind::Service => self.services.get(namespace, name).map(to_json),
+            render::Kind::NetworkPolicy => self.policies.get(namespace, name).map(to_json),
             render::Kind::ServiceMonitor => None,
         }
     }
 
     fn of(&self, kind: render::Kind, namespace: &str, cluster: &str) -> Vec<Value> {
         match kind {
-            render::Kind::ConfigMap => all_written(self.config_maps.of(namespace, cluster)),
-            render::Kind::ServiceAccount => all_written(self.accounts.of(namespace, cluster)),
-            render::Kind::Service => all_written(self.services.of(namespace, cluster)),
-            render::Kind::NetworkPolicy => all_written(self.policies.of(namespace, cluster)),
+            render::Kind::ConfigMap => all_to_json(self.config_maps.of(namespace, cluster)),
+            render::Kind::ServiceAccount => all_to_json(self.accounts.of(namespace, cluster)),
+            render::Kind::Service => all_to_json(self.services.of(namespace, cluster)),
+            render::Kind::NetworkPolicy => all_to_json(self.policies.of(namespace, cluster)),
             render::Kind::ServiceMonitor => Vec::new(),
         }
     }
@@ -279,141 +289,171 @@ impl Live for Caches {
     }
 }
 
-fn written<K: Serialize>(object: Arc<K>) -> Value {
+fn to_json<K: Serialize>(object: Arc<K>) -> Value {
     serde_json::to_value(&*object).expect("what was read can be written")
 }
 
-fn all_written<K: Serialize>(objects: BTreeMap<String, Arc<K>>) -> Vec<Value> {
-    objects.into_values().map(written).collect()
+fn all_to_json<K: Serialize>(objects: BTreeMap<String, Arc<K>>) -> Vec<Value> {
+    objects.into_values().map(to_json).collect()
 }
 
 impl Watches {
-    /// Takes the queues of clusters that have to be looked at, one for each watched namespace. Only the first call
-    /// gets them.
+    /// Takes the queues, one for each watched namespace. Only the first call gets them.
     pub fn queues(&mut self) -> Vec<Queue> {
         std::mem::take(&mut self.queues)
     }
 
     /// Watches a kind whose objects each belong to the cluster that their label names.
-    fn parts<K: Kind + Resource<Scope = NamespaceResourceScope>>(&mut self, slim: bool) -> Cache<K> {
-        self.keep(LABEL_CLUSTER, slim, |object: &K| {
+    fn watch_owned<K: Kind + Resource<Scope = NamespaceResourceScope>>(&mut self, fields: ManagedFields) -> Cache<K> {
+        self.watch(Some(LABEL_CLUSTER), fields, |object: &K| {
             let cluster = object.labels().get(LABEL_CLUSTER)?;
             let namespace = object.meta().namespace.as_ref()?;
             Some(ObjectRef::new(cluster).within(namespace))
         })
     }
 
-    fn keep<K: Kind + Resource<Scope = NamespaceResourceScope>>(
+    /// Watches a resource that names a cluster. It triggers nothing, because its own loop polls the cache.
+    fn watch_dependents<K: Kind + Resource<Scope = NamespaceResourceScope>>(&mut self) -> Cache<K> {
+        self.watch(None, ManagedFields::Strip, |_| None)
+    }
+
+    /// Starts one watch for each scope. A change of an object triggers a reconcile of the cluster `cluster_of` it.
+    fn watch<K: Kind + Resource<Scope = NamespaceResourceScope>>(
         &mut self,
-        labels: &str,
-        slim: bool,
-        whose: impl Fn(&K) -> Option<ObjectRef<DynamoCluster>> + Copy + Send + Sync + 'static,
+        label_selector: Option<&'static str>,
+        managed_fields: ManagedFields,
+        cluster_of: impl Fn(&K) -> Option<ObjectRef<DynamoCluster>> + Copy + Send + Sync + 'static,
     ) -> Cache<K> {
-        let mut kept = Vec::new();
-        for (namespace, wake) in self.scopes.clone().into_iter().zip(self.wakes.clone()) {
+        let mut scopes = Vec::new();
+        for (namespace, trigger) in self.scopes.clone().into_iter().zip(self.triggers.clone()) {
             let api: Api<K> = match &namespace {
                 Some(namespace) => Api::namespaced(self.client.clone(), namespace),
                 None => Api::all(self.client.clone()),
             };
-            let touched: Touched<K> = Box::new(move |object| whose(object).into_iter().collect());
-            kept.push(self.spawn(api, (labels, slim), namespace, (touched, wake)));
+            let affected: AffectedClusters<K> = Box::new(move |object| cluster_of(object).into_iter().collect());
+            let watch = Watch { status: not_listed::<K>(), label_selector, managed_fields, affected, trigger };
+            scopes.push(self.spawn(api, namespace, watch));
         }
-        Cache { scopes: kept }
+        Cache { scopes }
     }
 
-    /// Watches the machines. If one comes, goes, or gets the out-of-service taint, all clusters are looked at.
-    fn machines(&mut self, clusters: &Cache<DynamoCluster>) -> Cache<Node> {
+    /// Watches the machines. If one comes, goes, or gets the out-of-service taint, all clusters are reconciled.
+    fn watch_machines(&mut self, clusters: &Cache<DynamoCluster>) -> Cache<Node> {
         let stores: Vec<_> = clusters.scopes.iter().map(|scope| scope.store.clone()).collect();
-        let known = Mutex::new(BTreeMap::new());
-        self.cluster_wide(Box::new(move |machine: &Node| {
-            // Cordons, other taints and labels wake no cluster. They are seen at its next reconcile.
+        let last_views = Mutex::new(BTreeMap::new());
+        self.watch_cluster_wide(Box::new(move |machine: &Node| {
+            // A change that leaves this view as it is triggers nothing. A cluster sees it at its next reconcile.
             let view = (host_view(machine, &PodOverrides::default(), 0), machine.meta().deletion_timestamp.is_some());
-            let before = known.lock().unwrap_or_else(PoisonError::into_inner).insert(machine.name_any(), view.clone());
-            let all = || stores.iter().flat_map(|store| store.state()).map(|cluster| ObjectRef::from_obj(&*cluster));
-            if before == Some(view) { Vec::new() } else { all().collect() }
+            let before =
+                last_views.lock().unwrap_or_else(PoisonError::into_inner).insert(machine.name_any(), view.clone());
+            if before == Some(view) {
+                return Vec::new();
+            }
+            stores.iter().flat_map(|store| store.state()).map(|cluster| ObjectRef::from_obj(&*cluster)).collect()
         }))
     }
 
-    fn quietly<K: Kind + Resource<Scope = ClusterResourceScope>>(&mut self) -> Cache<K> {
-        self.cluster_wide(Box::new(|_: &K| Vec::new()))
+    /// Watches a kind that is in no namespace, and triggers nothing.
+    fn watch_passively<K: Kind + Resource<Scope = ClusterResourceScope>>(&mut self) -> Cache<K> {
+        self.watch_cluster_wide(Box::new(|_: &K| Vec::new()))
     }
 
-    fn cluster_wide<K: Kind + Resource<Scope = ClusterResourceScope>>(&mut self, touched: Touched<K>) -> Cache<K> {
-        let Some(wake) = self.wakes.first().cloned() else { return Cache::none() };
-        let api = Api::all(self.client.clone());
-        Cache { scopes: vec![self.spawn(api, ("", true), None, (touched, wake))] }
-    }
-
-    fn spawn<K: Kind>(
+    fn watch_cluster_wide<K: Kind + Resource<Scope = ClusterResourceScope>>(
         &mut self,
-        api: Api<K>,
-        (labels, slim): (&str, bool),
-        namespace: Option<String>,
-        (touched, wake): (Touched<K>, mpsc::Sender<ObjectRef<DynamoCluster>>),
-    ) -> Scope<K> {
+        affected: AffectedClusters<K>,
+    ) -> Cache<K> {
+        // Only an operator for all namespaces watches these kinds, and it has a single queue.
+        let Some(trigger) = self.triggers.first().cloned() else { return Cache::none() };
+        let api = Api::all(self.client.clone());
+        let watch = Watch {
+            status: not_listed::<K>(),
+            label_selector: None,
+            managed_fields: ManagedFields::Strip,
+            affected,
+            trigger,
+        };
+        Cache { scopes: vec![self.spawn(api, None, watch)] }
+    }
+
+    fn spawn<K: Kind>(&mut self, api: Api<K>, namespace: Option<String>, watch: Watch<K>) -> Scope<K> {
         let (store, writer) = reflector::store();
-        let missing = Missing::Unheard(K::plural(&()).into_owned());
-        let error: CacheError = Arc::new(Mutex::new(Some(missing)));
-        let config =
-            if labels.is_empty() { watcher::Config::default() } else { watcher::Config::default().labels(labels) };
-        let watched = Watched { error: Arc::clone(&error), touched, wake, slim };
-        self.tasks.spawn(watched.run(api, config, writer));
-        Scope { namespace, store, error }
+        let status = Arc::clone(&watch.status);
+        self.tasks.spawn(watch.run(api, writer));
+        Scope { namespace, store, status }
     }
 }
 
-/// The clusters that an object is about.
-type Touched<K> = Box<dyn Fn(&K) -> Vec<ObjectRef<DynamoCluster>> + Send + Sync>;
-
-struct Watched<K: Kind> {
-    error: CacheError,
-    touched: Touched<K>,
-    wake: mpsc::Sender<ObjectRef<DynamoCluster>>,
-    /// Whether to drop the list of who manages which field.
-    slim: bool,
+/// The status of a cache before its first list.
+fn not_listed<K: Kind>() -> SharedStatus {
+    Arc::new(Mutex::new(Some(Missing::NotListed(K::plural(&()).into_owned()))))
 }
 
-impl<K: Kind> Watched<K> {
-    async fn run(self, api: Api<K>, config: watcher::Config, mut writer: Writer<K>) {
-        let slim = self.slim;
+/// Whether cached objects keep their `managedFields`, the list of who wrote which field.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ManagedFields {
+    Keep,
+    Strip,
+}
+
+/// The clusters to reconcile when an object changes.
+type AffectedClusters<K> = Box<dyn Fn(&K) -> Vec<ObjectRef<DynamoCluster>> + Send + Sync>;
+
+/// The task that feeds one [`Scope`].
+struct Watch<K: Kind> {
+    status: SharedStatus,
+    label_selector: Option<&'static str>,
+    managed_fields: ManagedFields,
+    affected: AffectedClusters<K>,
+    trigger: mpsc::Sender<ObjectRef<DynamoCluster>>,
+}
+
+impl<K: Kind> Watch<K> {
+    async fn run(self, api: Api<K>, mut writer: Writer<K>) {
+        let mut config = watcher::Config::default();
+        if let Some(selector) = self.label_selector {
+            config = config.labels(selector);
+        }
+        let managed_fields = self.managed_fields;
         let strip = move |object: &mut K| {
-            if slim {
+            if managed_fields == ManagedFields::Strip {
                 object.managed_fields_mut().clear();
             }
         };
+
         let events = watcher(api, config).default_backoff().modify(strip);
         pin_mut!(events);
         while let Some(event) = events.next().await {
             match event {
-                Ok(event) => self.heard(&mut writer, &event).await,
-                Err(error) => self.failed(&error),
+                Ok(event) => self.on_event(&mut writer, &event).await,
+                Err(error) => self.on_error(&error),
             }
         }
     }
 
-    async fn heard(&self, writer: &mut Writer<K>, event: &watcher::Event<K>) {
+    async fn on_event(&self, writer: &mut Writer<K>, event: &watcher::Event<K>) {
         writer.apply_watcher_event(event);
-        let touched = match event {
-            watcher::Event::Apply(object) | watcher::Event::Delete(object) => (self.touched)(object),
+        let affected = match event {
+            watcher::Event::Apply(object) | watcher::Event::Delete(object) => (self.affected)(object),
+            // The store shows the objects of a list only once that is complete.
             watcher::Event::InitApply(_) | watcher::Event::Init => return,
             watcher::Event::InitDone => {
                 let all = writer.as_reader().state();
-                let mut all: Vec<_> = all.iter().flat_map(|object| (self.touched)(object)).collect();
+                let mut all: Vec<_> = all.iter().flat_map(|object| (self.affected)(object)).collect();
                 all.sort_by_key(ToString::to_string);
                 all.dedup();
                 all
             }
         };
-        *self.error.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        for cluster in touched {
+        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        for cluster in affected {
             // If the receiver is gone, the operator is about to end.
-            let _ = self.wake.send(cluster).await;
+            let _ = self.trigger.send(cluster).await;
         }
     }
 
-    /// Handles an error of a watch. If the operator lost the right to look, the cache is marked as unknown. After any
-    /// other error it stays in use, because writes name the versions that they are based on.
-    fn failed(&self, error: &watcher::Error) {
+    /// Handles an error of a watch. If the operator lost the permission to list, the cache is marked as unknown. After
+    /// any other error it stays in use, because writes name the versions that they are based on.
+    fn on_error(&self, error: &watcher::Error) {
         let kind = K::plural(&());
         let status = match error {
             watcher::Error::InitialListFailed(kube::Error::Api(status))
@@ -429,7 +469,7 @@ impl<K: Kind> Watched<K> {
         }
         if let Some(status) = status.filter(|status| status.is_forbidden()) {
             let missing = Missing::Forbidden(status.message.clone());
-            *self.error.lock().unwrap_or_else(PoisonError::into_inner) = Some(missing);
+            *self.status.lock().unwrap_or_else(PoisonError::into_inner) = Some(missing);
         }
     }
 }

@@ -25,6 +25,9 @@ use crate::{
     settings::Settings,
 };
 
+/// The first minor version of Kubernetes that knows a Service's `trafficDistribution`.
+const TRAFFIC_DISTRIBUTION_MINOR: u32 = 31;
+
 /// The shared parts of one operator.
 pub struct Context {
     /// The client for the API server. It never repeats a write that failed, because a late write may be wrong.
@@ -85,7 +88,7 @@ impl Context {
 
     /// Asks the API server whether this very resource exists and is not being deleted. A cache would report its
     /// deletion late. An object that is written for a deleted resource may outlive it, or be deleted although
-    /// somebody wanted to keep it.
+    /// a user wanted to keep it.
     ///
     /// # Errors
     /// The API server refuses, or was not reached.
@@ -105,12 +108,14 @@ impl Context {
     pub async fn discover_kinds(&self) {
         if let Ok(version) = self.client.apiserver_version().await {
             let minor = version.minor.trim_end_matches('+').parse::<u32>();
-            self.traffic_distribution.store(minor.is_ok_and(|minor| minor >= 31), Ordering::Relaxed);
+            self.traffic_distribution
+                .store(minor.is_ok_and(|minor| minor >= TRAFFIC_DISTRIBUTION_MINOR), Ordering::Relaxed);
         }
+
         let served = match self.client.list_api_group_resources("monitoring.coreos.com/v1").await {
             Ok(list) => list.resources.iter().any(|resource| resource.kind == "ServiceMonitor"),
             Err(kube::Error::Api(status)) if status.is_not_found() => false,
-            // Keep the last response.
+            // Without a response, the last result stays.
             Err(_) => return,
         };
         self.service_monitors.store(served, Ordering::Relaxed);
@@ -124,8 +129,7 @@ impl Context {
 pub async fn is_wanted(client: &Client, cluster: &DynamoCluster) -> Result<bool, kube::Error> {
     let (namespace, name) = id_of(cluster);
     let found = Api::<DynamoCluster>::namespaced(client.clone(), &namespace).get_opt(&name).await?;
-    let stays = |found: &DynamoCluster| found.metadata.deletion_timestamp.is_none();
-    Ok(found.is_some_and(|found| found.uid() == cluster.uid() && stays(&found)))
+    Ok(found.is_some_and(|found| found.uid() == cluster.uid() && found.metadata.deletion_timestamp.is_none()))
 }
 
 /// A clock that starts at the wall clock's time, and does not jump after that.
@@ -168,83 +172,86 @@ pub fn id_of(cluster: &DynamoCluster) -> ClusterId {
     (cluster.namespace().unwrap_or_default(), cluster.name_any())
 }
 
-/// What is remembered of each cluster: since when something has been so, and how many looks in a row have failed.
+/// What is remembered of each cluster: since when something has been so, and how many reconciles in a row have failed.
 #[derive(Debug, Default)]
 pub struct Memories {
-    kept: Mutex<BTreeMap<ClusterId, Kept>>,
+    clusters: Mutex<BTreeMap<ClusterId, ClusterMemory>>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct ClusterMemory {
     /// The resource's uid. A resource that was created again starts with an empty memory.
     uid: String,
     /// The spec's generation. An edit may have done what a refusal asked for, so refusals are forgotten then.
     generation: Option<i64>,
-    memory: Memory,
+    planner: Memory,
     rivals: Rivals,
     edited: Edited,
     /// Pods that StatefulSets should have but that do not exist, and since when.
-    missing: BTreeMap<PodId, u64>,
+    missing_since: BTreeMap<PodId, u64>,
+    /// How many reconciles have failed in a row.
     failures: u32,
 }
 
 impl Memories {
-    /// Runs `what` on the planner's memory of a cluster.
-    pub fn with<T>(&self, cluster: &DynamoCluster, what: impl FnOnce(&mut Memory) -> T) -> T {
-        self.kept(cluster, |kept| what(&mut kept.memory))
+    /// Runs `action` on the planner's memory of a cluster.
+    pub fn with<T>(&self, cluster: &DynamoCluster, action: impl FnOnce(&mut Memory) -> T) -> T {
+        self.with_entry(cluster, |entry| action(&mut entry.planner))
     }
 
-    /// Runs `look` on what is known of other installations that reconcile this cluster.
-    pub fn rivals<T>(&self, cluster: &DynamoCluster, look: impl FnOnce(&mut Rivals) -> T) -> T {
-        self.kept(cluster, |kept| look(&mut kept.rivals))
+    /// Runs `action` on what is known of other installations that reconcile this cluster.
+    pub fn rivals<T>(&self, cluster: &DynamoCluster, action: impl FnOnce(&mut Rivals) -> T) -> T {
+        self.with_entry(cluster, |entry| action(&mut entry.rivals))
     }
 
-    /// Runs `look` on the recent edits with kubectl.
-    pub fn edited<T>(&self, cluster: &DynamoCluster, look: impl FnOnce(&mut Edited) -> T) -> T {
-        self.kept(cluster, |kept| look(&mut kept.edited))
+    /// Runs `action` on the recent edits with kubectl.
+    pub fn edited<T>(&self, cluster: &DynamoCluster, action: impl FnOnce(&mut Edited) -> T) -> T {
+        self.with_entry(cluster, |entry| action(&mut entry.edited))
     }
 
-    /// For how many seconds each of these pods has been missing.
-    pub fn missing(&self, cluster: &DynamoCluster, pods: Vec<PodId>, now_s: u64) -> BTreeMap<PodId, u64> {
-        self.kept(cluster, |kept| {
-            let since = |pod: PodId| {
-                let since = kept.missing.get(&pod).copied().unwrap_or(now_s);
-                (pod, since)
-            };
-            kept.missing = pods.into_iter().map(since).collect();
-            kept.missing.iter().map(|(pod, since)| (pod.clone(), now_s.saturating_sub(*since))).collect()
+    /// Notes which pods are missing now, and returns for how many seconds each has been.
+    pub fn missing_for_s(&self, cluster: &DynamoCluster, pods: Vec<PodId>, now_s: u64) -> BTreeMap<PodId, u64> {
+        self.with_entry(cluster, |entry| {
+            let before = std::mem::take(&mut entry.missing_since);
+            let mut durations_s = BTreeMap::new();
+            for pod in pods {
+                let since_s = before.get(&pod).copied().unwrap_or(now_s);
+                entry.missing_since.insert(pod.clone(), since_s);
+                durations_s.insert(pod, now_s.saturating_sub(since_s));
+            }
+            durations_s
         })
     }
 
-    /// Notes a failed look, and returns how many have failed in a row.
+    /// Notes a failed reconcile, and returns how many have failed in a row.
     pub fn failed(&self, cluster: &DynamoCluster) -> u32 {
-        self.kept(cluster, |kept| {
-            kept.failures = kept.failures.saturating_add(1);
-            kept.failures
+        self.with_entry(cluster, |entry| {
+            entry.failures = entry.failures.saturating_add(1);
+            entry.failures
         })
     }
 
     /// Notes a reconcile that succeeded.
     pub fn succeeded(&self, cluster: &DynamoCluster) {
-        self.kept(cluster, |kept| kept.failures = 0);
+        self.with_entry(cluster, |entry| entry.failures = 0);
     }
 
     /// Forgets a cluster whose resource is gone, and returns the resource's uid.
     pub fn forget(&self, id: &ClusterId) -> Option<String> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).remove(id).map(|kept| kept.uid)
+        self.clusters.lock().unwrap_or_else(PoisonError::into_inner).remove(id).map(|entry| entry.uid)
     }
 
-    fn kept<T>(&self, cluster: &DynamoCluster, what: impl FnOnce(&mut Kept) -> T) -> T {
-        let mut all = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let kept = all.entry(id_of(cluster)).or_default();
+    fn with_entry<T>(&self, cluster: &DynamoCluster, action: impl FnOnce(&mut ClusterMemory) -> T) -> T {
+        let mut all = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
+        let entry = all.entry(id_of(cluster)).or_default();
         let uid = cluster.uid().unwrap_or_default();
-        if kept.uid != uid {
-            *kept = Kept { uid, ..Kept::default() };
+        if entry.uid != uid {
+            *entry = ClusterMemory { uid, ..ClusterMemory::default() };
         }
-        if kept.generation != cluster.metadata.generation {
-            kept.generation = cluster.metadata.generation;
-            kept.memory.forget_refusals();
+        if entry.generation != cluster.metadata.generation {
+            entry.generation = cluster.metadata.generation;
+            entry.planner.forget_refusals();
         }
-        what(kept)
+        action(entry)
     }
 }

@@ -1,5 +1,5 @@
-//! The control loop. It observes each cluster that has changed, plans, acts, and reports in the status. The code calls
-//! one such reconciliation a *look*. Two reconciles of the same cluster never overlap.
+//! The control loop. It observes each cluster that has changed, plans, acts, and reports in the status. Two reconciles
+//! of the same cluster never overlap.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -17,19 +17,21 @@ use kube::{
         reflector::ObjectRef,
     },
 };
-
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    act::{self, ActError, Done, right_that_lacks},
+    act::{self, ActError, Execution},
+    api_errors::{api_message, missing_permission},
     apply::{self, ApplyError},
     authority::AuthorityError,
     backups::{self, restore::Record},
     caches::{Missing, Queue, Watches},
     context::{Context, id_of},
-    declared, losses,
+    declared,
+    dependent::reported_error,
+    losses,
     metrics::{self, Ended},
-    observe::{self, ObserveError, Seen},
+    observe::{self, Observation, ObserveError},
     old_release,
     render::RenderInputs,
     report,
@@ -40,19 +42,26 @@ use crate::{
 };
 
 /// How long a reconcile waits after the event that causes it, so that a burst of events leads to one reconcile. Later
-/// events do not extend this time. Otherwise a large cluster whose pods change all the time would never be looked at.
-const GATHER: Duration = Duration::from_millis(300);
-/// How many clusters are looked at at once.
-const AT_ONCE: u16 = 32;
+/// events do not extend this time. Otherwise a large cluster whose pods change all the time would never be reconciled.
+const DEBOUNCE: Duration = Duration::from_millis(300);
+/// How many clusters are reconciled at once.
+const CONCURRENCY: u16 = 32;
 /// If an observation is older than this, the operator observes again before it decides.
-const FRESH: Duration = Duration::from_secs(2);
-/// How long to wait for the next reconcile, depending on what is under way.
-const AGAIN: Duration = Duration::from_secs(1);
-const IN_SLOT: Duration = Duration::from_secs(2);
-const WAITING: Duration = Duration::from_secs(10);
-const SETTLED: Duration = Duration::from_secs(60);
+const OBSERVATION_AGE_MAX: Duration = Duration::from_secs(2);
+/// The plan was dropped, or the resource was edited.
+const REQUEUE_SOON: Duration = Duration::from_secs(1);
+/// A disruption is under way, or something was written.
+const REQUEUE_IN_SLOT: Duration = Duration::from_secs(2);
+/// The cluster waits for something that no watch reports.
+const REQUEUE_POLLING: Duration = Duration::from_secs(5);
+/// Work waits, or there is a problem.
+const REQUEUE_WAITING: Duration = Duration::from_secs(10);
+/// Nothing is to be done.
+const REQUEUE_SETTLED: Duration = Duration::from_secs(60);
+/// How long the first reconcile waits for the discovery of optional kinds.
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often to check which optional kinds the API server knows.
-const KINDS: Duration = Duration::from_secs(600);
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(600);
 /// The longest pause after failures. Each failure doubles the pause.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
 
@@ -75,7 +84,7 @@ pub enum ReconcileError {
     #[error("the time of the founding was not recorded, so no node starts: {0}")]
     Founding(kube::Error),
     /// The spec has no size.
-    #[error("spec.replicas is not set and could not be filled in, so nothing was done: {}", act::said(.0))]
+    #[error("spec.replicas is not set and could not be filled in, so nothing was done: {}", api_message(.0))]
     Size(kube::Error),
     /// The status could not be written.
     #[error("the status was not written: {0}")]
@@ -84,18 +93,19 @@ pub enum ReconcileError {
 
 /// Reconciles all clusters until it is dropped.
 pub async fn run(context: Arc<Context>, mut watches: Watches) {
-    // Otherwise each start would take a field from the Services, and give it back.
-    timeout(WAITING, context.discover_kinds()).await.ok();
+    // Discover first. Otherwise each start would remove `trafficDistribution` from the Services, and add it again.
+    timeout(DISCOVERY_TIMEOUT, context.discover_kinds()).await.ok();
+
     let queues = watches.queues().into_iter().map(|queue| reconcile_all(&context, queue).boxed());
     let mut outcomes = stream::select_all(queues);
-    let kinds = async {
+    let discovery = async {
         loop {
-            sleep(KINDS).await;
+            sleep(DISCOVERY_INTERVAL).await;
             context.discover_kinds().await;
         }
     };
     tokio::select! {
-        () = kinds => {}
+        () = discovery => {}
         () = backups::run(&context).boxed() => {}
         () = declared::run(&context).boxed() => {}
         () = context.gauges.forget_deleted(&context.caches) => {}
@@ -105,19 +115,20 @@ pub async fn run(context: Arc<Context>, mut watches: Watches) {
     drop(watches);
 }
 
+/// Reconciles the clusters of one queue, for as long as the stream is polled.
 fn reconcile_all(context: &Arc<Context>, queue: Queue) -> impl stream::Stream<Item = ()> + Send + 'static {
-    let Queue { store, wakes } = queue;
-    let wakes = stream::unfold(wakes, async |mut wakes| {
-        let cluster: ObjectRef<DynamoCluster> = wakes.recv().await?;
-        Some((Ok::<_, std::convert::Infallible>(cluster), wakes))
+    let Queue { store, triggers } = queue;
+    let triggers = stream::unfold(triggers, async |mut triggers| {
+        let cluster: ObjectRef<DynamoCluster> = triggers.recv().await?;
+        Some((Ok::<_, std::convert::Infallible>(cluster), triggers))
     });
-    let config = controller::Config::default().concurrency(AT_ONCE);
+    let config = controller::Config::default().concurrency(CONCURRENCY);
     let outcomes = applier(
-        spawned,
-        |cluster, error, context| failed(&cluster, error, &context),
+        reconcile_debounced,
+        |cluster, error, context| error_policy(&cluster, error, &context),
         Arc::clone(context),
         store,
-        wakes,
+        triggers,
         config,
     );
     let context = Arc::clone(context);
@@ -129,9 +140,13 @@ fn reconcile_all(context: &Arc<Context>, queue: Queue) -> impl stream::Stream<It
     })
 }
 
-fn spawned(cluster: Arc<DynamoCluster>, context: Arc<Context>) -> BoxFuture<'static, Result<Action, ReconcileError>> {
+fn reconcile_debounced(
+    cluster: Arc<DynamoCluster>,
+    context: Arc<Context>,
+) -> BoxFuture<'static, Result<Action, ReconcileError>> {
     async move {
-        sleep(GATHER).await;
+        sleep(DEBOUNCE).await;
+        // The resource may have changed during the pause.
         let (namespace, name) = id_of(&cluster);
         match context.caches.clusters.get(&namespace, &name) {
             Some(cluster) => reconcile(&context, &cluster).await,
@@ -141,7 +156,7 @@ fn spawned(cluster: Arc<DynamoCluster>, context: Arc<Context>) -> BoxFuture<'sta
     .boxed()
 }
 
-fn failed(cluster: &DynamoCluster, error: &ReconcileError, context: &Context) -> Action {
+fn error_policy(cluster: &DynamoCluster, error: &ReconcileError, context: &Context) -> Action {
     let failures = context.memories.failed(cluster);
     let (namespace, name) = id_of(cluster);
     let pause = context.clock.pause(back_off(failures));
@@ -150,106 +165,127 @@ fn failed(cluster: &DynamoCluster, error: &ReconcileError, context: &Context) ->
 }
 
 fn back_off(failures: u32) -> Duration {
-    (AGAIN * 2u32.saturating_pow(failures.saturating_sub(1).min(10))).min(BACK_OFF_MAX)
+    let factor = 2u32.saturating_pow(failures.saturating_sub(1));
+    REQUEUE_SOON.saturating_mul(factor).min(BACK_OFF_MAX)
 }
 
-/// Looks at a cluster once, and does what can be done now.
+/// Reconciles a cluster once: does what can be done now, and says when to come back.
 ///
 /// # Errors
-/// A reconcile failed, and looking again at once would not help. The status says why.
+/// The reconcile failed, and repeating it at once would not help. The status says why.
 pub async fn reconcile(context: &Context, cluster: &DynamoCluster) -> Result<Action, ReconcileError> {
     if cluster.meta().deletion_timestamp.is_some() {
         // Its objects are deleted through their owner references.
         context.forget(&id_of(cluster));
         return Ok(Action::await_change());
     }
-    let rival = match stands(context, cluster) {
-        Verdict::Reconciles(rival) => rival,
-        Verdict::Waits(for_s) => return Ok(Action::requeue(context.clock.pause(Duration::from_secs(for_s)))),
-        Verdict::Claims(for_s) => {
-            if let Err(error) = report::claims(context, cluster).await {
+
+    let requeue_after_s = |seconds| Action::requeue(context.clock.pause(Duration::from_secs(seconds)));
+    match verdict(context, cluster) {
+        Verdict::Reconciles(rival) => reconcile_managed(context, cluster, rival).await,
+        Verdict::Waits(seconds) => Ok(requeue_after_s(seconds)),
+        Verdict::Claims(seconds) => {
+            if let Err(error) = report::sign(context, cluster).await {
                 // The other installation's signature is still there, and does not tell whether that operator is gone.
                 context.memories.rivals(cluster, |rivals| *rivals = Rivals::default());
                 return Err(ReconcileError::Status(error));
             }
-            return Ok(Action::requeue(context.clock.pause(Duration::from_secs(for_s))));
+            Ok(requeue_after_s(seconds))
         }
         Verdict::StepsBack(other) => {
             report::steps_back(context, cluster, &other).await;
-            return Ok(Action::requeue(AGAIN));
+            Ok(Action::requeue(REQUEUE_SOON))
         }
-    };
+    }
+}
+
+/// Reconciles a cluster that this installation manages. `rival` names another one that wants to.
+async fn reconcile_managed(
+    context: &Context,
+    cluster: &DynamoCluster,
+    rival: Option<String>,
+) -> Result<Action, ReconcileError> {
     let began = Instant::now();
+    // While an upgrade has to wait, all steps work on a copy of the resource that has the present image.
     let without_upgrade = undecided::without_upgrade(context, cluster);
     let cluster = without_upgrade.as_ref().unwrap_or(cluster);
+
     let mut outcome = match fill_in_size(context, cluster).await {
-        Ok(true) => return Ok(Action::requeue(AGAIN)),
+        // The edit has made `cluster` outdated.
+        Ok(true) => return Ok(Action::requeue(REQUEUE_SOON)),
         Ok(false) => observe_and_act(context, cluster, rival).await,
         Err(error) => Err(error),
     };
-    if let Ok(looked) = &mut outcome
+    if let Ok(reconciled) = &mut outcome
         && without_upgrade.is_some()
     {
-        looked.errors.push(undecided::upgrade_waits());
+        reconciled.errors.push(undecided::upgrade_waits());
     }
     metrics::reconciled(ended(&outcome), began.elapsed());
-    if let Err(ReconcileError::Observe(ObserveError::Missing(Missing::Unheard(kind)))) = &outcome {
-        tracing::debug!(kind, "nothing is done until the API server answers");
-        return Ok(Action::requeue(AGAIN));
-    }
-    let told = match &outcome {
-        Ok(looked) => {
-            let Reconciled { seen, plan, done, errors } = looked;
-            report::looked(context, cluster, (seen, plan), done, errors).await
+
+    match outcome {
+        Ok(reconciled) => {
+            report::reconciled(context, cluster, &reconciled).await.map_err(ReconcileError::Status)?;
+            context.memories.succeeded(cluster);
+            Ok(Action::requeue(context.clock.pause(requeue_delay(cluster, &reconciled))))
+        }
+        // The caches are still filling. That is no problem of the cluster, so its status stays.
+        Err(ReconcileError::Observe(ObserveError::Missing(Missing::NotListed(kind)))) => {
+            tracing::debug!(kind, "nothing is done until the API server answers");
+            Ok(Action::requeue(REQUEUE_SOON))
         }
         Err(error) => {
-            metrics::failed(reason(error));
-            let problem = ReportedError { reason: reason(error).to_owned(), message: error.to_string() };
-            report::failed(context, cluster, &problem).await
+            // If the status can't be written either, the first error is the one to log.
+            report::failed(context, cluster, &count_error(&error)).await.ok();
+            Err(error)
         }
-    };
-    let looked = outcome?;
-    told.map_err(ReconcileError::Status)?;
-    context.memories.succeeded(cluster);
-    Ok(Action::requeue(context.clock.pause(next_reconcile(cluster, &looked))))
+    }
+}
+
+/// Counts an error in the metrics, and returns it as the status shows it.
+fn count_error(error: &ReconcileError) -> ReportedError {
+    metrics::failed(reason(error));
+    reported_error(reason(error), error.to_string())
 }
 
 fn ended(outcome: &Result<Reconciled, ReconcileError>) -> Ended {
     match outcome {
         Err(_) => Ended::Failed,
-        Ok(looked) if looked.done.refused > 0 || !looked.errors.is_empty() => Ended::Failed,
-        Ok(looked) if looked.done.written > 0 => Ended::Acted,
-        Ok(looked) if looked.plan.waits.is_empty() => Ended::Settled,
+        Ok(reconciled) if reconciled.execution.refused > 0 || !reconciled.errors.is_empty() => Ended::Failed,
+        Ok(reconciled) if reconciled.execution.written > 0 => Ended::Acted,
+        Ok(reconciled) if reconciled.plan.waits.is_empty() => Ended::Settled,
         Ok(_) => Ended::Waits,
     }
 }
 
-struct Reconciled {
-    seen: Seen,
-    plan: Plan,
-    done: Done,
+/// What a reconcile has observed, planned and done, for the report.
+pub(crate) struct Reconciled {
+    pub observation: Observation,
+    pub plan: Plan,
+    pub execution: Execution,
     /// What could not be written of the objects that need no plan, and other problems to report.
-    errors: Vec<ReportedError>,
+    pub errors: Vec<ReportedError>,
 }
 
 /// Whether this operator or another installation reconciles the cluster.
-fn stands(context: &Context, cluster: &DynamoCluster) -> Verdict {
-    let me = context.settings.installation();
+fn verdict(context: &Context, cluster: &DynamoCluster) -> Verdict {
+    let installation = context.settings.installation();
     let signed = match cluster.status.as_ref().and_then(|status| status.operator.as_deref()) {
         None => Signed::Not,
-        Some(operator) if operator == me => Signed::Mine,
+        Some(operator) if operator == installation => Signed::Mine,
         Some(operator) => Signed::By(operator),
     };
     if matches!(signed, Signed::By(_)) && old_release::check_status(cluster).is_err() {
         // The other operator may be the one that takes this cluster to 0.5.
-        return Verdict::Waits(SETTLED.as_secs());
+        return Verdict::Waits(REQUEUE_SETTLED.as_secs());
     }
-    context.memories.rivals(cluster, |rivals| rivals.reconcile_once(&me, signed, context.clock.now_s()))
+    context.memories.rivals(cluster, |rivals| rivals.decide(&installation, signed, context.clock.now_s()))
 }
 
 /// Returns whether the resource had to be edited.
 async fn fill_in_size(context: &Context, cluster: &DynamoCluster) -> Result<bool, ReconcileError> {
-    context.caches.are_known(&id_of(cluster).0).map_err(ObserveError::Missing)?;
+    let (namespace, _) = id_of(cluster);
+    context.caches.are_known(&namespace).map_err(ObserveError::Missing)?;
     size::fill_in(context, cluster).await.map_err(ReconcileError::Size)
 }
 
@@ -259,96 +295,124 @@ async fn observe_and_act(
     rival: Option<String>,
 ) -> Result<Reconciled, ReconcileError> {
     let id = id_of(cluster);
-    context.rings.set_name(&id, founded_as(context, cluster));
-    let mut seen = observe::observe(context, cluster).await?;
-    let (pods_may_come, errors) = beside(context, cluster, &seen).await;
-    if seen.taken.elapsed() >= FRESH {
+    context.rings.set_name(&id, recorded_cluster_name(context, cluster));
+    let mut observation = observe::observe(context, cluster).await?;
+
+    let applied = apply_unplanned(context, cluster, &observation).await;
+    if observation.started_at.elapsed() >= OBSERVATION_AGE_MAX {
         // An admission webhook that does not answer costs seconds for each object, and an old observation must not be
         // acted on.
-        seen = observe::observe(context, cluster).await?;
+        observation = observe::observe(context, cluster).await?;
     }
+
     let mut plan = context.memories.with(cluster, |memory| {
-        memory.observe(&seen.observed);
-        plan(&seen.wanted, &seen.observed, memory)
+        memory.observe(&observation.observed);
+        plan(&observation.wanted, &observation.observed, memory)
     });
-    let done = act::carry_out(context, cluster, &seen, &plan, pods_may_come).await?;
-    if suspends_api(&seen.wanted, &seen.observed) {
-        context.rings.nodes(id.clone(), seen.targets.clone(), seen.security.clone()).suspend_api().await;
+
+    let execution = act::carry_out(context, cluster, &observation, &plan, applied.pods_may_start).await?;
+    if suspends_api(&observation.wanted, &observation.observed) {
+        observation.nodes(context, cluster).suspend_api().await;
     }
+
+    // The status also shows which writes were refused, and which edits with kubectl were undone.
     let now_s = context.clock.now_s();
-    context.memories.with(cluster, |memory| memory.tell_refusals(&mut plan, now_s));
-    let sets = seen.objects.sets.iter().map(|(name, set)| (name, &**set));
-    plan.waits.extend(context.memories.edited(cluster, |edited| edited.reconcile(sets, now_s)));
-    let problems = errors.iter().map(|error| {
-        metrics::failed(reason(error));
-        ReportedError { reason: reason(error).to_owned(), message: error.to_string() }
-    });
-    let errors = problems.chain(done.not_mended.iter().map(ReportedError::from));
-    let problems = errors.chain(rival.as_deref().map(report::another_operator));
-    let foreign_nodes = context.rings.foreign_nodes(&id);
-    let strangers = foreign_nodes.map(|message| ReportedError { reason: "AnotherCluster".to_owned(), message });
-    let errors = problems.chain(strangers).collect();
-    Ok(Reconciled { seen, plan, done, errors })
+    context.memories.with(cluster, |memory| memory.report_refusals(&mut plan, now_s));
+    let sets = observation.objects.sets.iter().map(|(name, set)| (name, &**set));
+    plan.waits.extend(context.memories.edited(cluster, |edited| edited.update(sets, now_s)));
+
+    let mut errors: Vec<ReportedError> = applied.errors.iter().map(count_error).collect();
+    errors.extend(execution.repair_errors.iter().map(ReportedError::from));
+    if let Some(rival) = rival {
+        errors.push(report::another_operator(&rival));
+    }
+    if let Some(message) = context.rings.foreign_nodes(&id) {
+        errors.push(reported_error("AnotherCluster", message));
+    }
+    Ok(Reconciled { observation, plan, execution, errors })
 }
 
 /// The nodes' name for their cluster, as it was recorded when the cluster was founded.
-fn founded_as(context: &Context, cluster: &DynamoCluster) -> Option<String> {
+fn recorded_cluster_name(context: &Context, cluster: &DynamoCluster) -> Option<String> {
     let (namespace, name) = id_of(cluster);
     let founders = context.caches.config_maps.get(&namespace, &names::founders(&name))?;
     founders.annotations().get(observe::ANNOTATION_NAME).cloned()
 }
 
+/// The result of [`apply_unplanned`].
+struct ApplyOutcome {
+    /// Whether everything exists that pods refer to.
+    pods_may_start: bool,
+    errors: Vec<ReconcileError>,
+}
+
 /// Applies the objects that need no decision, once the founders are recorded. A refusal is reported, and does not
 /// stop anything else, except that no pods are created which would refer to a missing object.
-async fn beside(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> (bool, Vec<ReconcileError>) {
-    if cluster.spec.maintenance.plan_only || seen.observed.founders.is_none() {
-        return (true, Vec::new());
+async fn apply_unplanned(context: &Context, cluster: &DynamoCluster, observation: &Observation) -> ApplyOutcome {
+    if cluster.spec.maintenance.plan_only || observation.observed.founders.is_none() {
+        return ApplyOutcome { pods_may_start: true, errors: Vec::new() };
     }
-    let mended = context.authority.mend(cluster, &seen.authority).await;
+    let repaired = context.authority.repair(cluster, &observation.authority).await;
+
     let inputs = RenderInputs {
         service_monitors: context.service_monitors.load(Ordering::Relaxed),
         traffic_distribution: context.traffic_distribution.load(Ordering::Relaxed),
-        ..seen.inputs(cluster)
+        ..observation.inputs(cluster)
     };
-    let applied = apply::beside(&context.client, &context.caches, &inputs).await;
+    let applied = apply::apply_all(&context.client, &context.caches, &inputs).await;
     tracing::trace!(changed = ?applied.changed, "applied");
-    let adopted = losses::record_earlier_founding(context, cluster, seen).await.map_err(ReconcileError::Founding);
-    let pods_may_come = applied.pods_may_come && mended.is_ok() && adopted.is_ok();
-    // The Secrets that applications connect with.
+
+    let recorded = losses::record_earlier_founding(context, cluster, observation).await;
+    let pods_may_start = applied.pods_may_start && repaired.is_ok() && recorded.is_ok();
+
+    // Only applications need these Secrets, so the nodes do not wait for them.
     let now_s = context.clock.now_s();
-    let connected = context.authority.connect((cluster, inputs.name), &seen.authority, now_s).await;
-    let errors =
-        [mended.err(), connected.err()].into_iter().flatten().map(ReconcileError::Authority).chain(adopted.err());
-    (pods_may_come, errors.chain(applied.failed.into_iter().map(ReconcileError::Apply)).collect())
+    let secrets = context.authority.ensure_client_secrets(cluster, inputs.name, &observation.authority, now_s).await;
+
+    let mut errors = Vec::new();
+    errors.extend(repaired.err().map(ReconcileError::Authority));
+    errors.extend(secrets.err().map(ReconcileError::Authority));
+    errors.extend(recorded.err().map(ReconcileError::Founding));
+    errors.extend(applied.failed.into_iter().map(ReconcileError::Apply));
+    ApplyOutcome { pods_may_start, errors }
 }
 
-fn next_reconcile(cluster: &DynamoCluster, looked: &Reconciled) -> Duration {
-    let Reconciled { seen, plan, done, errors } = looked;
-    if done.dropped.is_some() {
-        return AGAIN;
+/// When to reconcile again, unless a watch reports a change before.
+fn requeue_delay(cluster: &DynamoCluster, reconciled: &Reconciled) -> Duration {
+    let Reconciled { observation, plan, execution, errors } = reconciled;
+    if execution.dropped.is_some() {
+        return REQUEUE_SOON;
     }
-    // A watch reports what was written.
-    let waits = plan.waits.iter().any(|why| !why.is_notice());
-    match () {
-        () if seen.observed.slot.current.is_some() || done.written > 0 => IN_SLOT,
-        () if plan.hibernation() == Some(&Why::Hibernated) => SETTLED,
-        // Nodes do not report by themselves that they serve or are complete.
-        () if done.certificates_load || !is_well(&seen.observed, plan) => WAITING / 2,
-        // The Job of a restore is not watched.
-        () if seen.restore == Record::Pending => WAITING / 2,
-        // A replicator that has stopped reporting changes no object.
-        () if cluster.spec.region.is_some() => WAITING,
-        () if waits || !plan.waits.is_empty() || !errors.is_empty() => WAITING,
-        () => SETTLED,
+    if observation.observed.slot.current.is_some() || execution.written > 0 {
+        return REQUEUE_IN_SLOT;
     }
+    if plan.hibernation() == Some(&Why::Hibernated) {
+        return REQUEUE_SETTLED;
+    }
+    // Nodes do not report by themselves that they serve or are complete, and the Job of a restore is not watched.
+    if execution.certificates_pending
+        || !is_healthy(&observation.observed, plan)
+        || observation.restore == Record::Pending
+    {
+        return REQUEUE_POLLING;
+    }
+    // A region's replicator that has stopped reporting changes no object.
+    if cluster.spec.region.is_some() || !plan.waits.is_empty() || !errors.is_empty() {
+        return REQUEUE_WAITING;
+    }
+    REQUEUE_SETTLED
 }
 
 /// Whether all nodes serve, the ring is settled, and every replica is complete.
-pub(crate) fn is_well(observed: &Observed, plan: &Plan) -> bool {
-    let good = |kind| ["Available", "RingSettled", "DataSafe"].contains(&kind);
-    conditions(observed, plan).iter().all(|condition| condition.holds || !good(condition.kind))
+pub(crate) fn is_healthy(observed: &Observed, plan: &Plan) -> bool {
+    const REQUIRED: [&str; 3] = ["Available", "RingSettled", "DataSafe"];
+    conditions(observed, plan)
+        .iter()
+        .filter(|condition| REQUIRED.contains(&condition.kind))
+        .all(|condition| condition.holds)
 }
 
+/// The reason under which the status and the metrics show an error.
 fn reason(error: &ReconcileError) -> &'static str {
     match error {
         ReconcileError::Observe(ObserveError::Missing(Missing::Forbidden(_))) => "Forbidden",
@@ -361,11 +425,11 @@ fn reason(error: &ReconcileError) -> &'static str {
         ReconcileError::Act(error) => error.reason(),
         ReconcileError::Apply(error) => error.reason(),
         ReconcileError::Authority(error) | ReconcileError::Observe(ObserveError::Authority(error)) => match error {
-            AuthorityError::Api { source, .. } if right_that_lacks(source).is_some() => "Forbidden",
+            AuthorityError::Api { source, .. } if missing_permission(source).is_some() => "Forbidden",
             AuthorityError::NotOurs { .. } => "NotOurs",
             _ => "Certificates",
         },
-        ReconcileError::Size(error) if right_that_lacks(error).is_some() => "Forbidden",
+        ReconcileError::Size(error) if missing_permission(error).is_some() => "Forbidden",
         ReconcileError::Size(_) => "NotApplied",
         ReconcileError::Founding(_) => "FoundingNotRecorded",
         ReconcileError::Status(_) => "StatusNotWritten",
@@ -400,9 +464,9 @@ mod tests {
         let template = String::new();
         let view = PodView { uid, host: None, ready: true, template, deleting: false };
         let mut observed = Observed { ring: Some(ring), pods: [(pod.clone(), view)].into(), ..Observed::default() };
-        assert!(is_well(&observed, &Plan::default()));
+        assert!(is_healthy(&observed, &Plan::default()));
         observed.ring.as_mut().unwrap().nodes.get_mut(&pod).unwrap().up = false;
-        assert!(!is_well(&observed, &Plan::default()));
-        assert!(!is_well(&Observed::default(), &Plan::default()), "no node has answered");
+        assert!(!is_healthy(&observed, &Plan::default()));
+        assert!(!is_healthy(&Observed::default(), &Plan::default()), "no node has answered");
     }
 }

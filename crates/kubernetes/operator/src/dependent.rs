@@ -1,4 +1,5 @@
-//! What the resources share that name a cluster: backups, schedules, tables and access keys.
+//! What the resources share that name a cluster: backups, schedules, tables, access keys and triggers. That is to find
+//! the cluster, to write and delete objects, and to build conditions with [`Conditions`], which clusters use too.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +17,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::{
-    act::{right_that_lacks, said},
+    api_errors::{api_message, is_stale, missing_permission},
     caches::Kind,
     context::Context,
     status::{ReportedError, cut, time},
@@ -24,10 +25,15 @@ use crate::{
 
 /// The longest time for one object, so that a request without a response does not stop the others for good.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// The longest message of a condition, in characters.
+const MESSAGE_MAX: usize = 2048;
 
+/// Runs the work for one object, and fails if it takes longer than [`TIMEOUT`].
 pub async fn with_timeout<T>(work: impl Future<Output = Result<T, ReportedError>>) -> Result<T, ReportedError> {
-    let late = |_| Err(reported_error("Unreached", "the API server did not answer in time: the operator tries again"));
-    timeout(TIMEOUT, work).await.unwrap_or_else(late)
+    match timeout(TIMEOUT, work).await {
+        Ok(outcome) => outcome,
+        Err(_) => Err(reported_error("Unreached", "the API server did not answer in time: the operator tries again")),
+    }
 }
 
 /// Whether this operator now reconciles the resources that name a cluster: no other installation manages that cluster.
@@ -41,20 +47,21 @@ pub fn is_mine(context: &Context, namespace: &str, cluster: &str) -> bool {
 /// The cluster that a resource names.
 pub fn cluster_of(context: &Context, object: &impl Kind, name: &str) -> Result<Arc<DynamoCluster>, ReportedError> {
     let found = context.caches.clusters.get(&object.namespace().unwrap_or_default(), name);
-    let missing =
-        || reported_error("ClusterNotFound", format!("waiting for DynamoCluster {name}, which does not exist"));
-    found.filter(|cluster| cluster.metadata.deletion_timestamp.is_none()).ok_or_else(missing)
+    match found {
+        Some(cluster) if cluster.metadata.deletion_timestamp.is_none() => Ok(cluster),
+        _ => Err(reported_error("ClusterNotFound", format!("waiting for DynamoCluster {name}, which does not exist"))),
+    }
 }
 
-/// The API of a kind, in the namespace of `beside`.
-pub fn api<K: Kind + Resource<Scope = NamespaceResourceScope>>(context: &Context, beside: &impl Kind) -> Api<K> {
-    Api::namespaced(context.client.clone(), &beside.namespace().unwrap_or_default())
+/// The API of a kind, in the namespace of `neighbour`.
+pub fn api<K: Kind + Resource<Scope = NamespaceResourceScope>>(context: &Context, neighbour: &impl Kind) -> Api<K> {
+    Api::namespaced(context.client.clone(), &neighbour.namespace().unwrap_or_default())
 }
 
-/// The result of a write. `None`: the object has changed, come or gone meanwhile, and the next pass sees that.
+/// The result of a write. `None`: the object has changed, come or gone meanwhile, and the next reconcile sees that.
 pub fn unless_stale<T>(written: Result<T, kube::Error>) -> Result<Option<T>, ReportedError> {
     match written {
-        Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(None),
+        Err(error) if is_stale(&error) => Ok(None),
         written => Ok(Some(written?)),
     }
 }
@@ -65,13 +72,15 @@ where
     K: Kind + Resource<Scope = NamespaceResourceScope>,
 {
     let params = DeleteParams::background().preconditions(Preconditions { uid: object.uid(), resource_version: None });
-    unless_stale(api::<K>(context, object).delete(&object.name_any(), &params).await).map(drop)
+    unless_stale(api::<K>(context, object).delete(&object.name_any(), &params).await)?;
+    Ok(())
 }
 
 pub fn is_owned_by(object: &impl Kind, owner: &impl Kind) -> bool {
-    object.owner_references().iter().any(|found| Some(&found.uid) == owner.meta().uid.as_ref())
+    object.owner_references().iter().any(|reference| Some(&reference.uid) == owner.meta().uid.as_ref())
 }
 
+/// A time as seconds since 1970.
 pub fn seconds(time: &Time) -> u64 {
     u64::try_from(time.0.as_second()).unwrap_or_default()
 }
@@ -84,6 +93,7 @@ pub fn reported_error(reason: &str, message: impl Into<String>) -> ReportedError
     ReportedError { reason: reason.to_owned(), message: message.into() }
 }
 
+/// The error for an object that has a name which the operator needs.
 pub fn name_is_taken<K: Kind>(name: &str) -> ReportedError {
     let kind = K::kind(&());
     reported_error(
@@ -94,33 +104,45 @@ pub fn name_is_taken<K: Kind>(name: &str) -> ReportedError {
 
 impl From<kube::Error> for ReportedError {
     fn from(error: kube::Error) -> ReportedError {
-        match (right_that_lacks(&error), &error) {
+        match (missing_permission(&error), &error) {
             (Some(right), _) => {
                 reported_error("Forbidden", format!("{right}: give the operator's ServiceAccount that right"))
             }
-            (None, kube::Error::Api(_)) => reported_error("Refused", said(&error)),
-            (None, _) => reported_error("Unreached", said(&error)),
+            (None, kube::Error::Api(_)) => reported_error("Refused", api_message(&error)),
+            (None, _) => reported_error("Unreached", api_message(&error)),
         }
     }
 }
 
 /// Builds the conditions of one object. A condition keeps its transition time while its status stays.
 pub struct Conditions<'a> {
+    /// The conditions in the object's present status.
     pub before: &'a [Condition],
+    /// The generation of the spec that was reconciled.
     pub generation: Option<i64>,
     pub now_s: u64,
 }
 
-impl Conditions<'_> {
+impl<'a> Conditions<'a> {
+    /// Builds the conditions of a cluster.
+    pub fn of_cluster(cluster: &'a DynamoCluster, now_s: u64) -> Self {
+        let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+        Conditions { before, generation: cluster.metadata.generation, now_s }
+    }
+
     /// A condition. `holds` is `None` if that is not known yet.
     pub fn make(&self, kind: &str, holds: Option<bool>, reason: &str, message: &str) -> Condition {
-        let status = holds.map_or("Unknown", |holds| if holds { "True" } else { "False" });
+        let status = match holds {
+            Some(true) => "True",
+            Some(false) => "False",
+            None => "Unknown",
+        };
         let former = find(self.before, kind).filter(|former| former.status == status);
         Condition {
             type_: kind.to_owned(),
             status: status.to_owned(),
             reason: reason.to_owned(),
-            message: cut(message, 2048),
+            message: cut(message, MESSAGE_MAX),
             observed_generation: self.generation,
             last_transition_time: former.map_or_else(|| time(self.now_s), |former| former.last_transition_time.clone()),
         }
@@ -137,6 +159,7 @@ impl Conditions<'_> {
     }
 }
 
+/// The condition of this type.
 pub fn find<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition> {
     conditions.iter().find(|condition| condition.type_ == kind)
 }

@@ -11,24 +11,30 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use crate::observe::owns_template;
 
 /// How long an edit that was undone is reported.
-const TOLD_S: u64 = 600;
+const REPORTED_S: u64 = 600;
 /// What `kubectl rollout restart` writes into the template.
 const RESTARTED: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// Recent edits by StatefulSet: whether a restart was meant, and when the edit was seen.
+/// The recent edits, by StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Edited(BTreeMap<String, (bool, u64)>);
+pub struct Edited(BTreeMap<String, Edit>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Edit {
+    is_restart: bool,
+    observed_s: u64,
+}
 
 impl Edited {
     /// Notes the present edits, and returns what to report.
-    pub fn reconcile<'a>(&mut self, sets: impl Iterator<Item = (&'a String, &'a StatefulSet)>, now_s: u64) -> Vec<Why> {
+    pub fn update<'a>(&mut self, sets: impl Iterator<Item = (&'a String, &'a StatefulSet)>, now_s: u64) -> Vec<Why> {
         for (name, set) in sets {
             if set.metadata.managed_fields.iter().flatten().any(owns_template) {
-                self.0.insert(name.clone(), (is_restart(set), now_s));
+                self.0.insert(name.clone(), Edit { is_restart: is_restart(set), observed_s: now_s });
             }
         }
-        self.0.retain(|_, (_, seen)| now_s < *seen + TOLD_S);
-        self.0.iter().map(|(set, (restart, _))| Why::SetEdited { set: set.clone(), restart: *restart }).collect()
+        self.0.retain(|_, edit| now_s < edit.observed_s + REPORTED_S);
+        self.0.iter().map(|(set, edit)| Why::SetEdited { set: set.clone(), restart: edit.is_restart }).collect()
     }
 }
 
@@ -58,17 +64,17 @@ mod tests {
         let name = "c-a".to_owned();
         let mut edited = Edited::default();
         let ours = set("dynamo-operator", &json!({}));
-        assert_eq!(edited.reconcile([(&name, &ours)].into_iter(), 1), []);
-        let theirs = set("kubectl-rollout", &restarted);
+        assert_eq!(edited.update([(&name, &ours)].into_iter(), 1), []);
+        let foreign = set("kubectl-rollout", &restarted);
         let why = Why::SetEdited { set: name.clone(), restart: true };
-        assert_eq!(edited.reconcile([(&name, &theirs)].into_iter(), 1), std::slice::from_ref(&why));
+        assert_eq!(edited.update([(&name, &foreign)].into_iter(), 1), std::slice::from_ref(&why));
         assert!(why.to_string().contains("`kubectl dynamo restart`") && why.is_notice(), "{why}");
         // The operator undid the edit.
-        assert_eq!(edited.reconcile([(&name, &ours)].into_iter(), 500), [why]);
-        assert_eq!(edited.reconcile([(&name, &ours)].into_iter(), 601), []);
+        assert_eq!(edited.update([(&name, &ours)].into_iter(), 500), [why]);
+        assert_eq!(edited.update([(&name, &ours)].into_iter(), 601), []);
         let image = set("kubectl-set", &json!({"f:spec": {}}));
         assert_eq!(
-            edited.reconcile([(&name, &image)].into_iter(), 601),
+            edited.update([(&name, &image)].into_iter(), 601),
             [Why::SetEdited { set: name.clone(), restart: false }]
         );
     }

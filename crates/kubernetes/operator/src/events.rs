@@ -20,7 +20,7 @@ use dynamo_operator_planner::{
 };
 use k8s_openapi::{
     api::events::v1::{Event, EventSeries},
-    apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta},
+    apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, ObjectMeta},
     jiff::Timestamp,
 };
 use kube::{
@@ -29,14 +29,16 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::{caches::Kind, status::STARTING};
+use crate::{api_errors::is_not_found, caches::Kind, status::STARTING};
 
 /// How long a repeated event raises the count of the existing one.
-const SERIES: Duration = Duration::from_secs(600);
+const SERIES_WINDOW: Duration = Duration::from_secs(600);
 /// How many sent events are remembered.
 const REMEMBERED_MAX: usize = 1024;
 /// The longest note that Kubernetes accepts, in bytes.
 const NOTE_MAX: usize = 1024;
+/// The longest name of a reporting instance, in bytes.
+const INSTANCE_MAX: usize = 128;
 
 /// Shortens a text to at most so many bytes, with an ellipsis if something is missing.
 fn cut(text: &str, bytes: usize) -> String {
@@ -44,14 +46,14 @@ fn cut(text: &str, bytes: usize) -> String {
     if text.len() <= bytes {
         return text.to_owned();
     }
-    let kept = &text[..text.floor_char_boundary(bytes - MORE.len())];
-    format!("{kept}{MORE}")
+    let shortened = &text[..text.floor_char_boundary(bytes - MORE.len())];
+    format!("{shortened}{MORE}")
 }
 
 /// An event to send.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Notice {
-    /// Whether somebody should look at it.
+    /// Whether its type is `Warning`.
     pub warning: bool,
     /// The reason, in one CamelCase word.
     pub reason: String,
@@ -60,12 +62,17 @@ pub struct Notice {
 }
 
 impl Notice {
-    fn normal(reason: &str, note: impl Into<String>) -> Notice {
+    pub(crate) fn normal(reason: &str, note: impl Into<String>) -> Notice {
         Notice { warning: false, reason: reason.to_owned(), note: note.into() }
     }
 
-    fn warning(reason: &str, note: impl Into<String>) -> Notice {
+    pub(crate) fn warning(reason: &str, note: impl Into<String>) -> Notice {
         Notice { warning: true, ..Notice::normal(reason, note) }
+    }
+
+    /// The event that repeats a condition's reason and message.
+    pub(crate) fn of_condition(condition: &Condition, warning: bool) -> Notice {
+        Notice { warning, reason: condition.reason.clone(), note: condition.message.clone() }
     }
 }
 
@@ -107,57 +114,92 @@ pub fn of_bucket(name: &str) -> Notice {
     Notice::normal("BucketCreated", format!("bucket {name} was created"))
 }
 
+/// A condition whose changes cause events.
+struct Transition {
+    kind: ConditionKind,
+    /// The event's reason when the condition turns true.
+    on_true: &'static str,
+    /// The event's reason when it turns false.
+    on_false: &'static str,
+    /// Whether it means a problem if it is true.
+    true_is_bad: bool,
+}
+
+const TRANSITIONS: [Transition; 3] = [
+    Transition { kind: ConditionKind::Available, on_true: "Available", on_false: "Unavailable", true_is_bad: false },
+    Transition { kind: ConditionKind::DataSafe, on_true: "DataSafe", on_false: "DataAtRisk", true_is_bad: false },
+    Transition { kind: ConditionKind::Degraded, on_true: "Degraded", on_false: "Recovered", true_is_bad: true },
+];
+
 /// The events for the changes between two statuses. The first status of a cluster causes none. `work` is that of the
 /// disruption slot. What it is meant to cause is no warning.
 pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus, work: Option<&Work>) -> Vec<Notice> {
-    let restarts = |node: &NodeStatus| match work {
-        Some(Work::Restart { pods, .. }) => node.name.parse().is_ok_and(|pod| pods.contains_key(&pod)),
-        _ => false,
-    };
-    let is_away = |node: &&NodeStatus| matches!(node.state, NodeState::Down | NodeState::Suspect) || node.receiving > 0;
-    let only_restarts = after.nodes.iter().any(restarts) && after.nodes.iter().filter(is_away).all(restarts);
-    // While a new cluster starts, it is normal that its nodes come one by one and everything waits for them.
-    let starts = [before, after].into_iter().any(is_starting);
-    let is_planned = |kind| match after.condition(kind).map(|condition| condition.reason.as_str()) {
-        Some(REPLICAS_MISSING) if starts => true,
-        Some(NODES_ABSENT | REPLICAS_MISSING | QUORUM_LOST) if only_catch_up(before, after) => true,
-        Some(NODES_ABSENT | REPLICAS_MISSING) => only_restarts,
-        // These follow a leave, or the absence of a node, which had its own event.
-        Some(HANDING_OVER | HINTS_UNDELIVERED) => true,
-        _ => false,
-    };
-    let turned = |kind, holds, fails, bad| {
-        let notice = turned(before, after, kind, holds, fails, bad)?;
-        Some(Notice { warning: notice.warning && !is_planned(kind), ..notice })
-    };
     let mut notices = Vec::new();
     notices.extend(loss(before, after));
-    let available = after.condition(ConditionKind::Available);
-    if let Some(available) =
-        available.filter(|condition| [HIBERNATING, HIBERNATED].contains(&condition.reason.as_str()))
+
+    if let Some(available) = after.condition(ConditionKind::Available)
+        && [HIBERNATING, HIBERNATED].contains(&available.reason.as_str())
     {
-        // The nodes are meant to be away.
-        let is_news = before.condition(ConditionKind::Available).is_some_and(|former| former.reason != HIBERNATED);
-        notices.extend(
-            (is_news && available.reason == HIBERNATED).then(|| Notice::normal(HIBERNATED, &available.message)),
-        );
+        // The nodes are meant to be away, so the only news is that all have stopped.
+        let was_awake = before.condition(ConditionKind::Available).is_some_and(|former| former.reason != HIBERNATED);
+        if was_awake && available.reason == HIBERNATED {
+            notices.push(Notice::normal(HIBERNATED, &available.message));
+        }
         return notices;
     }
-    notices.extend(turned(ConditionKind::Available, "Available", "Unavailable", false));
-    notices.extend(turned(ConditionKind::DataSafe, "DataSafe", "DataAtRisk", false));
-    notices.extend(turned(ConditionKind::Degraded, "Degraded", "Recovered", true));
+
+    for transition in &TRANSITIONS {
+        if let Some(mut notice) = transition.notice(before, after) {
+            notice.warning &= !is_expected(transition.kind, before, after, work);
+            notices.push(notice);
+        }
+    }
     notices.extend(certificates(before, after));
-    if starts {
+
+    // While a new cluster starts, it is normal that its nodes come one by one and everything waits for them.
+    if is_starting(before) || is_starting(after) {
         return notices;
     }
     notices.extend(ring(before, after));
     for node in &after.nodes {
         if let Some(former) = before.nodes.iter().find(|former| former.name == node.name) {
-            notices.extend(of_node(former, node, restarts(node)));
+            notices.extend(node_state(former, node, is_restarting(node, work)));
+            notices.extend(disk_state(former, node));
         }
     }
     notices.extend(waits(before, after));
     notices
+}
+
+/// Whether a condition has turned bad for a reason that needs no attention.
+fn is_expected(
+    kind: ConditionKind,
+    before: &DynamoClusterStatus,
+    after: &DynamoClusterStatus,
+    work: Option<&Work>,
+) -> bool {
+    match after.condition(kind).map(|condition| condition.reason.as_str()) {
+        Some(REPLICAS_MISSING) if is_starting(before) || is_starting(after) => true,
+        Some(NODES_ABSENT | REPLICAS_MISSING | QUORUM_LOST) if only_catch_up(before, after) => true,
+        Some(NODES_ABSENT | REPLICAS_MISSING) => only_restarts(after, work),
+        // These follow a leave, or the absence of a node, which had its own event.
+        Some(HANDING_OVER | HINTS_UNDELIVERED) => true,
+        _ => false,
+    }
+}
+
+/// Whether the disruption slot restarts this node.
+fn is_restarting(node: &NodeStatus, work: Option<&Work>) -> bool {
+    let Some(Work::Restart { pods, .. }) = work else { return false };
+    node.name.parse().is_ok_and(|pod| pods.contains_key(&pod))
+}
+
+/// Whether a restart is under way that explains each absent node.
+fn only_restarts(status: &DynamoClusterStatus, work: Option<&Work>) -> bool {
+    let is_absent =
+        |node: &&NodeStatus| matches!(node.state, NodeState::Down | NodeState::Suspect) || node.receiving > 0;
+    status.nodes.iter().any(|node| is_restarting(node, work))
+        && status.nodes.iter().filter(is_absent).all(|node| is_restarting(node, work))
 }
 
 fn loss(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
@@ -183,75 +225,78 @@ fn is_starting(status: &DynamoClusterStatus) -> bool {
     status.condition(ConditionKind::Available).is_some_and(|available| available.reason == STARTING)
 }
 
-/// The event for a condition that changed. If the condition is bad when it holds, a new reason counts as a change,
-/// too.
-fn turned(
-    before: &DynamoClusterStatus,
-    after: &DynamoClusterStatus,
-    kind: ConditionKind,
-    holds: &str,
-    fails: &str,
-    bad: bool,
-) -> Option<Notice> {
-    let former = before.condition(kind)?;
-    let now = after.condition(kind)?;
-    let is = now.status == "True";
-    if former.status == now.status && !(bad && is && former.reason != now.reason) {
-        return None;
+impl Transition {
+    /// The event if the condition has changed. While a bad condition holds, a new reason counts as a change, too.
+    fn notice(&self, before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
+        let former = before.condition(self.kind)?;
+        let now = after.condition(self.kind)?;
+        let holds = now.status == "True";
+        let is_new_problem = self.true_is_bad && holds && former.reason != now.reason;
+        if former.status == now.status && !is_new_problem {
+            return None;
+        }
+        let reason = if holds { self.on_true } else { self.on_false };
+        Some(Notice { warning: holds == self.true_is_bad, reason: reason.to_owned(), note: now.message.clone() })
     }
-    let reason = if is { holds } else { fails };
-    Some(if is == bad { Notice::warning(reason, &now.message) } else { Notice::normal(reason, &now.message) })
 }
 
+/// The event for a ring change that has ended, or has just become blocked.
 fn ring(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
-    let former = before.ring.as_ref()?;
-    let now = after.ring.as_ref()?;
-    let ended = former.change.as_ref().filter(|_| now.change.is_none());
-    if let Some(change) = ended {
-        let note = if change.cancelled { "was taken back" } else { "is done" };
+    let former_change = before.ring.as_ref()?.change.as_ref();
+    let ring = after.ring.as_ref()?;
+    let Some(change) = &ring.change else {
+        let ended = former_change?;
+        let how = if ended.cancelled { "was taken back" } else { "is done" };
         return Some(Notice::normal(
             "RingSettled",
-            format!("ring change ({}) {note}: epoch {}", change.what, now.epoch),
+            format!("ring change ({}) {how}: epoch {}", ended.what, ring.epoch),
         ));
+    };
+    let was_blocked = former_change.is_some_and(|former| !former.waits_for.is_empty());
+    if was_blocked {
+        return None;
     }
-    let (change, blocked) = (now.change.as_ref()?, former.change.as_ref().map(|change| !change.waits_for.is_empty()));
-    let why = change.waits_for.first().filter(|_| blocked != Some(true))?;
+    let why = change.waits_for.first()?;
     Some(Notice::warning("RingChangeBlocked", format!("ring change ({}) is blocked: {why}", change.what)))
 }
 
-fn of_node(former: &NodeStatus, node: &NodeStatus, restarts: bool) -> Vec<Notice> {
-    let mut notices = Vec::new();
+fn node_state(former: &NodeStatus, node: &NodeStatus, is_restarting: bool) -> Option<Notice> {
     let name = &node.name;
-    let away = |reason, note: String| match restarts {
-        true => Notice::normal(reason, format!("{name} restarts, as planned: others stand in for it")),
-        false => Notice::warning(reason, note),
+    let absent = |reason, note: String| {
+        if is_restarting {
+            Notice::normal(reason, format!("{name} restarts, as planned: others stand in for it"))
+        } else {
+            Notice::warning(reason, note)
+        }
     };
     match (former.state, node.state) {
         // A node that has left has nothing to stand in for. One that fails on its way holds up a step of the plan.
-        (NodeState::Leaving | NodeState::Left, NodeState::Down) => {}
+        (NodeState::Leaving | NodeState::Left, NodeState::Down) => None,
         (before, NodeState::Down) if before != NodeState::Down => {
-            notices.push(away("NodeDown", format!("no node reaches {name}: others stand in for it")));
+            Some(absent("NodeDown", format!("no node reaches {name}: others stand in for it")))
         }
         (before, NodeState::Suspect) if ![NodeState::Down, NodeState::Suspect].contains(&before) => {
-            notices.push(away("NodeSuspect", format!("some nodes do not reach {name}: it is not relied on")));
+            Some(absent("NodeSuspect", format!("some nodes do not reach {name}: it is not relied on")))
         }
         (NodeState::Down | NodeState::Suspect, NodeState::Serving) => {
-            notices.push(Notice::normal("NodeBack", format!("{name} serves again")));
+            Some(Notice::normal("NodeBack", format!("{name} serves again")))
         }
-        (NodeState::Joining, NodeState::Serving) => {
-            notices.push(Notice::normal("NodeJoined", format!("{name} has joined")));
-        }
+        (NodeState::Joining, NodeState::Serving) => Some(Notice::normal("NodeJoined", format!("{name} has joined"))),
         (NodeState::Leaving, NodeState::Left) => {
-            notices.push(Notice::normal("NodeLeft", format!("{name} has left: all it had is on other nodes")));
+            Some(Notice::normal("NodeLeft", format!("{name} has left: all it had is on other nodes")))
         }
-        _ => {}
+        _ => None,
     }
+}
+
+fn disk_state(former: &NodeStatus, node: &NodeStatus) -> Option<Notice> {
+    let name = &node.name;
     match (former.disk, node.disk) {
-        (before, DiskState::Full) if before != DiskState::Full => notices.push(Notice::warning(
+        (before, DiskState::Full) if before != DiskState::Full => Some(Notice::warning(
             "DiskFull",
             format!("the volume of {name} is full: it refuses writes and goes on reading; raise spec.storage.size"),
         )),
-        (before, DiskState::Failing) if before != DiskState::Failing => notices.push(Notice::warning(
+        (before, DiskState::Failing) if before != DiskState::Failing => Some(Notice::warning(
             "DiskFailing",
             format!(
                 "the volume of {name} fails: `kubectl dynamo replace {name}` gives it an empty one, filled from \
@@ -259,11 +304,10 @@ fn of_node(former: &NodeStatus, node: &NodeStatus, restarts: bool) -> Vec<Notice
             ),
         )),
         (DiskState::Full | DiskState::Failing, DiskState::Ok) => {
-            notices.push(Notice::normal("DiskOk", format!("the volume of {name} takes writes again")));
+            Some(Notice::normal("DiskOk", format!("the volume of {name} takes writes again")))
         }
-        _ => {}
+        _ => None,
     }
-    notices
 }
 
 /// The events for steps of the plan that wait now and did not wait before.
@@ -273,13 +317,15 @@ fn waits(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Notic
         plan.steps.into_iter().map(|step| (step.what, step.waits_for)).collect()
     };
     let former = steps(before);
-    let is_new = |(what, waits): (String, Vec<String>)| {
-        let first = waits.first()?.clone();
-        // The same step still waits. The status says what for.
-        let waited = former.get(&what).is_some_and(|waits| !waits.is_empty());
-        (!waited).then(|| Notice::normal("Waiting", format!("{what}: {first}")))
-    };
-    steps(after).into_iter().filter_map(is_new).collect()
+    let mut notices = Vec::new();
+    for (what, waits_for) in steps(after) {
+        // A step that still waits causes no further event. The status says what it waits for.
+        let has_waited = former.get(&what).is_some_and(|waits_for| !waits_for.is_empty());
+        if !has_waited && let Some(first) = waits_for.first() {
+            notices.push(Notice::normal("Waiting", format!("{what}: {first}")));
+        }
+    }
+    notices
 }
 
 fn certificates(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
@@ -293,14 +339,21 @@ fn certificates(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Op
 pub struct Recorder {
     client: kube::Client,
     instance: String,
-    sent: Mutex<BTreeMap<(String, Notice), Sent>>,
+    /// The recent events, by the uid of their object and their content.
+    sent: Mutex<BTreeMap<(String, Notice), SentEvent>>,
 }
 
 #[derive(Debug, Clone)]
-struct Sent {
+struct SentEvent {
     name: String,
     count: i32,
     at: Timestamp,
+}
+
+impl SentEvent {
+    fn is_recent(&self, now: Timestamp) -> bool {
+        now.duration_since(self.at).unsigned_abs() < SERIES_WINDOW
+    }
 }
 
 impl Recorder {
@@ -310,9 +363,9 @@ impl Recorder {
     }
 
     /// Sends events. A failure is only logged, and nothing waits for it.
-    pub async fn send<K: Kind>(&self, object: &K, told: impl IntoIterator<Item = Notice>) {
+    pub async fn send<K: Kind>(&self, object: &K, notices: impl IntoIterator<Item = Notice>) {
         let is_cluster = K::kind(&()) == DynamoCluster::kind(&());
-        for notice in told {
+        for notice in notices {
             tracing::info!(
                 namespace = object.namespace(),
                 cluster = is_cluster.then(|| object.name_any()),
@@ -332,31 +385,25 @@ impl Recorder {
         let events: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
         let key = (object.uid().unwrap_or_default(), notice.clone());
         let now = Timestamp::now();
+
         let former = self.sent.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned();
-        let recent = former.filter(|former| now.duration_since(former.at).unsigned_abs() < SERIES);
-        let mut repeated = None;
-        if let Some(former) = recent {
-            let count = former.count + 1;
-            let series = EventSeries { count, last_observed_time: MicroTime(now) };
-            let patch = Patch::Merge(json!({ "series": series }));
-            match events.patch(&former.name, &PatchParams::default(), &patch).await {
-                // The earlier event was deleted.
-                Err(kube::Error::Api(refused)) if refused.code == 404 => {}
-                patched => repeated = patched.map(|_| Some(Sent { count, ..former }))?,
-            }
-        }
+        let repeated = match former {
+            Some(former) if former.is_recent(now) => raise_count(&events, former, now).await?,
+            _ => None,
+        };
         let sent = match repeated {
             Some(sent) => sent,
             None => {
                 let event = self.event(object, notice, now);
                 events.create(&PostParams::default(), &event).await?;
-                Sent { name: event.name_any(), count: 1, at: now }
+                SentEvent { name: event.name_any(), count: 1, at: now }
             }
         };
+
         let mut all = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
         all.insert(key, sent);
         if all.len() > REMEMBERED_MAX {
-            all.retain(|_, sent| now.duration_since(sent.at).unsigned_abs() < SERIES);
+            all.retain(|_, sent| sent.is_recent(now));
         }
         Ok(())
     }
@@ -374,10 +421,22 @@ impl Recorder {
             reason: Some(notice.reason.clone()),
             regarding: Some(object.object_ref(&())),
             reporting_controller: Some("dynamo-k8s.io/operator".to_owned()),
-            reporting_instance: Some(cut(&self.instance, 128)),
+            reporting_instance: Some(cut(&self.instance, INSTANCE_MAX)),
             type_: Some(if notice.warning { "Warning" } else { "Normal" }.to_owned()),
             ..Event::default()
         }
+    }
+}
+
+/// Counts a repetition in an earlier event. `None`: that event was deleted.
+async fn raise_count(events: &Api<Event>, former: SentEvent, now: Timestamp) -> Result<Option<SentEvent>, kube::Error> {
+    let count = former.count + 1;
+    let series = EventSeries { count, last_observed_time: MicroTime(now) };
+    let patch = Patch::Merge(json!({ "series": series }));
+    match events.patch(&former.name, &PatchParams::default(), &patch).await {
+        Ok(_) => Ok(Some(SentEvent { count, ..former })),
+        Err(error) if is_not_found(&error) => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

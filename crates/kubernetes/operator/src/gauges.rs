@@ -16,7 +16,7 @@ use metrics::gauge;
 use crate::caches::{Caches, Kind};
 
 /// The pause between two searches for deleted resources.
-const SWEEP: Duration = Duration::from_secs(2);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A gauge's name and labels.
 type Series = (&'static str, Vec<(&'static str, String)>);
@@ -26,7 +26,7 @@ type Series = (&'static str, Vec<(&'static str, String)>);
 pub struct Samples(BTreeMap<Series, f64>);
 
 impl Samples {
-    /// Adds one.
+    /// Adds a gauge with its value.
     pub fn set(&mut self, name: &'static str, labels: &[(&'static str, String)], value: f64) {
         self.0.insert((name, labels.to_vec()), value);
     }
@@ -52,7 +52,11 @@ impl Gauges {
     pub fn show(&self, resource: &impl Kind, samples: Samples) {
         let mut all = self.lock();
         let shown = all.entry(resource.uid().unwrap_or_default()).or_default();
-        shown.0.keys().filter(|series| !samples.0.contains_key(series)).for_each(withdraw);
+        for series in shown.0.keys() {
+            if !samples.0.contains_key(series) {
+                withdraw(series);
+            }
+        }
         samples.export();
         *shown = samples;
     }
@@ -73,16 +77,20 @@ impl Gauges {
                 uids(caches.triggers.everywhere()),
             ];
             self.keep_only(&existing.into_iter().flatten().collect());
-            tokio::time::sleep(SWEEP).await;
+            tokio::time::sleep(SWEEP_INTERVAL).await;
         }
     }
 
     fn keep_only(&self, uids: &BTreeSet<String>) {
         let mut all = self.lock();
         let gone = Vec::from_iter(all.extract_if(.., |uid, _| !uids.contains(uid)));
-        // A new resource of the same name may have taken a series over.
-        let is_free = |series: &&Series| all.values().all(|samples| !samples.0.contains_key(series));
-        gone.iter().flat_map(|(_, samples)| samples.0.keys()).filter(is_free).for_each(withdraw);
+        for series in gone.iter().flat_map(|(_, samples)| samples.0.keys()) {
+            // A new resource of the same name may have taken the series over.
+            let is_in_use = all.values().any(|samples| samples.0.contains_key(series));
+            if !is_in_use {
+                withdraw(series);
+            }
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use dynamo_crd::{DynamoCluster, ReclaimPolicy, names};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
-use crate::{dependent, observe::Seen, render::CONTAINER, status::ReportedError};
+use crate::{dependent, observe::Observation, render::CONTAINER, status::ReportedError};
 
 /// The nodes' name for the cluster, if the spec declares it.
 pub(crate) fn declared_name(cluster: &DynamoCluster) -> Option<String> {
@@ -17,28 +17,35 @@ pub(crate) fn declared_name(cluster: &DynamoCluster) -> Option<String> {
 }
 
 /// The problem if the volumes, the spec and the recorded name do not agree.
-pub(crate) fn error(cluster: &DynamoCluster, seen: &Seen) -> Option<ReportedError> {
-    let name = &seen.name;
-    let again = delete_resource(cluster);
+pub(crate) fn error(cluster: &DynamoCluster, observation: &Observation) -> Option<ReportedError> {
+    let name = &observation.cluster_name;
+    let delete = delete_resource(cluster);
     let has_served = cluster.status.as_ref().is_some_and(|status| status.ring.is_some());
-    let foreign_node = seen.objects.pods.iter().find_map(|(pod, object)| Some((pod, name_on_disk(object)?)));
-    if let Some((pod, on_disk)) = foreign_node.filter(|(_, on_disk)| on_disk != name) {
+
+    // A node that does not start because its volume belongs to another cluster.
+    let refusing = observation.objects.pods.iter().find_map(|(pod, object)| Some((pod, name_on_disk(object)?)));
+    if let Some((pod, on_disk)) = refusing
+        && on_disk != *name
+    {
         let identity = on_disk.rsplit('/').next().unwrap_or_default();
-        let fits = *on_disk == names::inner(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), identity);
-        let advice = match (fits, has_served) {
-            (true, false) => format!("{again}, and apply it with spec.identity: \"{identity}\""),
+        let only_identity_differs =
+            on_disk == names::inner(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), identity);
+        let advice = match (only_identity_differs, has_served) {
+            (true, false) => format!("{delete}, and apply it with spec.identity: \"{identity}\""),
             (true, true) => "other nodes have founded a new cluster, so see docs/operating/FAILURES.md".to_owned(),
             (false, _) => "bind it in the namespace and under the name that it had".to_owned(),
         };
         let message = format!("the volume of {pod} belongs to cluster {on_disk}, and is unchanged: {advice}");
         return Some(dependent::reported_error("VolumeOfAnotherCluster", message));
     }
-    declared_name(cluster).filter(|declared| declared != name).map(|declared| {
-        let advice =
-            if has_served { "remove spec.identity".to_owned() } else { format!("{again}, and apply it again") };
-        let message = format!("spec.identity asks for {declared}, but the cluster was founded as {name}: {advice}");
-        dependent::reported_error("IdentityDiffers", message)
-    })
+
+    let declared = declared_name(cluster)?;
+    if declared == *name {
+        return None;
+    }
+    let advice = if has_served { "remove spec.identity".to_owned() } else { format!("{delete}, and apply it again") };
+    let message = format!("spec.identity asks for {declared}, but the cluster was founded as {name}: {advice}");
+    Some(dependent::reported_error("IdentityDiffers", message))
 }
 
 /// The advice to delete the resource without its volumes.
@@ -50,12 +57,16 @@ pub(crate) fn delete_resource(cluster: &DynamoCluster) -> String {
     format!("{first}run `kubectl delete dc {}`", cluster.name_any())
 }
 
-/// The cluster that a node has found on its disk. All releases end with the same sentence, which the kubelet keeps.
+/// The cluster name that a node has refused on its disk. All releases then exit with the same sentence in their log,
+/// which the kubelet keeps as the termination message.
 fn name_on_disk(pod: &Pod) -> Option<String> {
     let node =
         pod.status.as_ref()?.container_statuses.iter().flatten().find(|container| container.name == CONTAINER)?;
-    let ended = node.state.iter().chain(&node.last_state).find_map(|state| state.terminated.as_ref());
-    let log = ended.filter(|_| !node.ready)?.message.as_ref()?;
+    if node.ready {
+        return None;
+    }
+    let terminated = node.state.iter().chain(&node.last_state).find_map(|state| state.terminated.as_ref())?;
+    let log = terminated.message.as_ref()?;
     let (_, rest) = log.rsplit_once("holds the data of node ")?.1.split_once(" of cluster ")?;
     // A log in JSON escapes the quotes.
     Some(rest.split(',').next()?.trim_matches(['"', '\\']).to_owned())

@@ -22,24 +22,23 @@ use kube::{
 use tokio::time::{sleep, timeout};
 
 /// How long a Lease is valid without a renewal.
-const LASTS: Duration = Duration::from_secs(15);
+const LEASE_DURATION: Duration = Duration::from_secs(15);
 /// How often the Lease is renewed, or checked by the other replicas.
-const EVERY: Duration = Duration::from_secs(3);
+const RETRY_PERIOD: Duration = Duration::from_secs(3);
 /// A leader that could not renew the Lease for this long stops, before another replica may begin.
-const GIVES_UP: Duration = Duration::from_secs(10);
+const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 
 /// The Lease that the operator's replicas compete for.
 pub struct Leadership {
     api: Api<Lease>,
     name: String,
     identity: String,
-    lasts: Duration,
     /// The Lease as this operator last wrote it. With it, a renewal does not have to read the Lease first.
     written: Mutex<Option<Lease>>,
 }
 
 /// The last observation of a Lease that another replica holds.
-struct Watched {
+struct ObservedLease {
     version: Option<String>,
     since: Instant,
 }
@@ -48,17 +47,14 @@ impl Leadership {
     /// The Lease of this name. `identity` is this replica's name.
     pub fn new(client: Client, namespace: &str, name: &str, identity: &str) -> Leadership {
         let api = Api::namespaced(client, namespace);
-        let name = name.to_owned();
-        let identity = identity.to_owned();
-        let written = Mutex::default();
-        Leadership { api, name, identity, lasts: LASTS, written }
+        Leadership { api, name: name.to_owned(), identity: identity.to_owned(), written: Mutex::default() }
     }
 
     /// Waits until this operator holds the Lease.
-    pub async fn win(&self) {
-        let mut watched: Option<Watched> = None;
+    pub async fn acquire(&self) {
+        let mut observed: Option<ObservedLease> = None;
         loop {
-            match timeout(EVERY, self.try_to_win(&mut watched)).await {
+            match timeout(RETRY_PERIOD, self.try_acquire(&mut observed)).await {
                 Ok(Ok(true)) => {
                     tracing::info!(lease = self.name, identity = self.identity, "this operator works from now on");
                     return;
@@ -67,7 +63,7 @@ impl Leadership {
                 Ok(Err(error)) => tracing::warn!(lease = self.name, %error, "the Lease was not taken: trying again"),
                 Err(_) => tracing::warn!(lease = self.name, "the API server does not answer: trying again"),
             }
-            sleep(EVERY).await;
+            sleep(RETRY_PERIOD).await;
         }
     }
 
@@ -75,15 +71,16 @@ impl Leadership {
     pub async fn hold(&self) -> String {
         let mut renewed = Instant::now();
         loop {
-            sleep(EVERY).await;
+            sleep(RETRY_PERIOD).await;
             let began = Instant::now();
-            let left = GIVES_UP.saturating_sub(renewed.elapsed());
-            match timeout(left, self.renew()).await {
+            let remaining = RENEW_DEADLINE.saturating_sub(renewed.elapsed());
+            match timeout(remaining, self.renew()).await {
+                // The time counts from the request: other replicas can't have seen the renewal before that.
                 Ok(Ok(true)) => renewed = began,
                 Ok(Ok(false)) => return "somebody else holds the Lease".to_owned(),
                 Ok(Err(error)) => {
                     tracing::warn!(lease = self.name, %error, "the Lease was not renewed");
-                    if renewed.elapsed() >= GIVES_UP {
+                    if renewed.elapsed() >= RENEW_DEADLINE {
                         return format!("the Lease was not renewed in time ({error})");
                     }
                 }
@@ -94,7 +91,7 @@ impl Leadership {
 
     /// Gives the Lease up, so that another replica can begin at once.
     pub async fn release(&self) {
-        let released = timeout(EVERY, async {
+        let released = timeout(RETRY_PERIOD, async {
             let Some(mut lease) = self.api.get_opt(&self.name).await? else { return Ok(()) };
             if holder(&lease) == Some(&self.identity) {
                 lease.spec.get_or_insert_default().holder_identity = None;
@@ -107,22 +104,26 @@ impl Leadership {
         }
     }
 
-    async fn try_to_win(&self, watched: &mut Option<Watched>) -> Result<bool, kube::Error> {
+    async fn try_acquire(&self, observed: &mut Option<ObservedLease>) -> Result<bool, kube::Error> {
         let Some(lease) = self.api.get_opt(&self.name).await? else {
             let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
             let lease = Lease { metadata, spec: Some(self.spec(0)) };
-            return self.taken(self.api.create(&PostParams::default(), &lease).await);
+            return self.note_write(self.api.create(&PostParams::default(), &lease).await);
         };
-        let free = holder(&lease).is_none_or(|holder| holder.is_empty() || *holder == self.identity);
+
+        let is_free = holder(&lease).is_none_or(|holder| holder.is_empty() || *holder == self.identity);
+        // Each renewal changes the version. A version that stays for the Lease's duration means that its holder is
+        // gone.
         let version = lease.resource_version();
-        let seen = watched.get_or_insert_with(|| Watched { version: version.clone(), since: Instant::now() });
-        if seen.version != version {
-            *seen = Watched { version, since: Instant::now() };
+        let last = observed.get_or_insert_with(|| ObservedLease { version: version.clone(), since: Instant::now() });
+        if last.version != version {
+            *last = ObservedLease { version, since: Instant::now() };
         }
-        if free || seen.since.elapsed() >= self.lasts {
+
+        if is_free || last.since.elapsed() >= LEASE_DURATION {
             let transitions = lease.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or_default();
             let lease = Lease { spec: Some(self.spec(transitions + 1)), ..lease };
-            return self.taken(self.api.replace(&self.name, &PostParams::default(), &lease).await);
+            return self.note_write(self.api.replace(&self.name, &PostParams::default(), &lease).await);
         }
         Ok(false)
     }
@@ -130,7 +131,7 @@ impl Leadership {
     /// Renews the Lease with one write, based on the version that was written last. If that is refused, another
     /// replica wrote to the Lease, or a response was lost. Only then is the Lease read.
     async fn renew(&self) -> Result<bool, kube::Error> {
-        if let Some(lease) = self.known()
+        if let Some(lease) = self.last_written()
             && self.renew_as(lease).await?
         {
             return Ok(true);
@@ -144,15 +145,16 @@ impl Leadership {
 
     async fn renew_as(&self, mut lease: Lease) -> Result<bool, kube::Error> {
         lease.spec.get_or_insert_default().renew_time = Some(MicroTime(Timestamp::now()));
-        self.taken(self.api.replace(&self.name, &PostParams::default(), &lease).await)
+        self.note_write(self.api.replace(&self.name, &PostParams::default(), &lease).await)
     }
 
-    fn known(&self) -> Option<Lease> {
+    fn last_written(&self) -> Option<Lease> {
         self.written.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Whether a write took the Lease. If another replica was faster, that is no error.
-    fn taken(&self, written: Result<Lease, kube::Error>) -> Result<bool, kube::Error> {
+    /// Remembers the result of a write, and returns whether it took the Lease. If another replica was faster, that is
+    /// no error.
+    fn note_write(&self, written: Result<Lease, kube::Error>) -> Result<bool, kube::Error> {
         let lease = match written {
             Ok(lease) => Some(lease),
             Err(kube::Error::Api(status)) if status.is_conflict() || status.is_already_exists() => None,
@@ -167,7 +169,7 @@ impl Leadership {
         let now = MicroTime(Timestamp::now());
         LeaseSpec {
             holder_identity: Some(self.identity.clone()),
-            lease_duration_seconds: i32::try_from(self.lasts.as_secs()).ok(),
+            lease_duration_seconds: i32::try_from(LEASE_DURATION.as_secs()).ok(),
             acquire_time: Some(now.clone()),
             renew_time: Some(now),
             lease_transitions: Some(transitions),

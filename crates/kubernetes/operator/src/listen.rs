@@ -7,7 +7,8 @@ use std::{
 
 use tokio::net::{TcpListener, TcpSocket};
 
-const WAITING_MAX: u32 = 1024;
+/// How many connections may wait to be accepted.
+const BACKLOG: u32 = 1024;
 
 /// Listens on an address. `[::]` means all addresses of both families, or all IPv4 addresses if there is no IPv6.
 ///
@@ -17,7 +18,7 @@ pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     if address.ip() != IpAddr::V6(Ipv6Addr::UNSPECIFIED) {
         return TcpListener::bind(address).await;
     }
-    match of_both_families(address) {
+    match dual_stack(address) {
         Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
             TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await
         }
@@ -25,13 +26,13 @@ pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     }
 }
 
-fn of_both_families(address: SocketAddr) -> io::Result<TcpListener> {
+fn dual_stack(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = TcpSocket::new_v6()?;
     // The system's default may be IPv6 only.
     socket2::SockRef::from(&socket).set_only_v6(false)?;
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
-    socket.listen(WAITING_MAX)
+    socket.listen(BACKLOG)
 }
 
 #[cfg(test)]

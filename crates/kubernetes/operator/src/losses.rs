@@ -13,18 +13,19 @@ use kube::{Api, Resource, ResourceExt, api::PostParams};
 use tokio::time::timeout;
 
 use crate::{
+    api_errors::is_conflict,
     context::{Context, id_of},
     dependent::created_s,
     identity,
-    observe::Seen,
+    observe::Observation,
     status::ReportedError,
 };
 
 /// The timeout of an acceptance. A node waits two seconds until the others have it.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The key of the founding's time. It has the nodes' name for their cluster, so a later cluster of the same resource
-/// name does not read it.
+/// The key of the founding's time in its ConfigMap. It is made from the cluster name, so a later cluster whose resource
+/// has the same name does not read it.
 pub fn founded_key(cluster_name: &str) -> String {
     cluster_name.replace(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-', ".")
 }
@@ -33,16 +34,26 @@ pub fn founded_key(cluster_name: &str) -> String {
 ///
 /// # Errors
 /// The record can't be written.
-pub async fn reconcile(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> Result<(), ReportedError> {
-    let Some(ring) = seen.observed.ring.as_ref().filter(|_| !cluster.spec.maintenance.plan_only) else { return Ok(()) };
-    if let Some(loss) =
-        ring.loss.as_ref().filter(|loss| cluster.spec.maintenance.accept_loss.as_ref() == Some(&loss.id))
-    {
-        accept(context, cluster, seen, &loss.id).await;
+pub async fn reconcile(
+    context: &Context,
+    cluster: &DynamoCluster,
+    observation: &Observation,
+) -> Result<(), ReportedError> {
+    let maintenance = &cluster.spec.maintenance;
+    let Some(ring) = &observation.observed.ring else { return Ok(()) };
+    if maintenance.plan_only {
+        return Ok(());
     }
-    match record_founding(context, cluster, seen, ring).await {
-        // The cache is behind. The next pass looks again.
-        Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
+
+    if let Some(loss) = &ring.loss
+        && maintenance.accept_loss.as_ref() == Some(&loss.id)
+    {
+        accept(context, cluster, observation, &loss.id).await;
+    }
+
+    match record_founding(context, cluster, observation, ring).await {
+        // The cache is behind. The next reconcile tries again.
+        Err(error) if is_conflict(&error) => Ok(()),
         written => written.map_err(|error| ReportedError {
             reason: "FoundingNotRecorded".to_owned(),
             message: format!(
@@ -53,10 +64,12 @@ pub async fn reconcile(context: &Context, cluster: &DynamoCluster, seen: &Seen) 
     }
 }
 
-/// Asks the node that has reported the loss. If that fails, the next pass asks again.
-async fn accept(context: &Context, cluster: &DynamoCluster, seen: &Seen, id: &str) {
-    let nodes = context.rings.nodes(id_of(cluster), seen.targets.clone(), seen.security.clone());
-    let Some(node) = seen.ring.as_ref().and_then(|heard| nodes.line_to(&heard.asked)) else { return };
+/// Sends the acceptance to the node that has reported the loss. If that fails, the next reconcile sends it again.
+async fn accept(context: &Context, cluster: &DynamoCluster, observation: &Observation, id: &str) {
+    let nodes = observation.nodes(context, cluster);
+    let Some(node) = observation.ring.as_ref().and_then(|response| nodes.connection_to(&response.responder)) else {
+        return;
+    };
     match timeout(TIMEOUT, LossesClient::new(node).accept(AcceptLossRequest { id: id.to_owned() })).await {
         Ok(Ok(_)) => {}
         Ok(Err(status)) => tracing::warn!(id, "the loss was not accepted: {}", status.message()),
@@ -71,14 +84,14 @@ async fn accept(context: &Context, cluster: &DynamoCluster, seen: &Seen, id: &st
 pub async fn record_earlier_founding(
     context: &Context,
     cluster: &DynamoCluster,
-    seen: &Seen,
+    observation: &Observation,
 ) -> Result<(), kube::Error> {
-    let is_declared = identity::declared_name(cluster).is_some_and(|declared| declared == seen.name);
-    if !is_declared || !seen.objects.pods.is_empty() {
+    let is_declared = identity::declared_name(cluster).is_some_and(|declared| declared == observation.cluster_name);
+    if !is_declared || !observation.objects.pods.is_empty() {
         return Ok(());
     }
-    match record(context, cluster, seen, created_s(cluster) * 1000).await {
-        // The cache is behind the last pass.
+    match record(context, cluster, observation, created_s(cluster) * 1000).await {
+        // The cache is behind the last reconcile.
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
         written => written,
     }
@@ -91,31 +104,42 @@ pub fn has_had_a_ring(context: &Context, cluster: &DynamoCluster, name: &str) ->
     let founders = context.caches.config_maps.get(&namespace, &names::founders(&resource));
     let map = context.caches.config_maps.get(&namespace, &names::founded(&resource));
     let founded_ms = map.and_then(|map| map.data.as_ref()?.get(&founded_key(name))?.parse::<u64>().ok());
-    founded_ms > Some(founders.map_or(0, |founders| created_s(&*founders) * 1000))
+    let founders_created_ms = founders.map_or(0, |founders| created_s(&*founders) * 1000);
+    founded_ms.is_some_and(|founded_ms| founded_ms > founders_created_ms)
 }
 
-/// An incarnation is the time at which its disk began. So the founding is over by the newest one of the members.
+/// Records the newest incarnation of the members as the time of the founding, once all of them are known. An
+/// incarnation is the time at which its disk began.
 async fn record_founding(
     context: &Context,
     cluster: &DynamoCluster,
-    seen: &Seen,
+    observation: &Observation,
     ring: &RingView,
 ) -> Result<(), kube::Error> {
     let incarnation = |pod| ring.nodes.get(pod).map(|node| node.incarnation).filter(|incarnation| *incarnation != 0);
     let incarnations: Option<Vec<u64>> = ring.members.keys().map(incarnation).collect();
     match incarnations.into_iter().flatten().max() {
-        Some(founded_ms) => record(context, cluster, seen, founded_ms).await,
+        Some(founded_ms) => record(context, cluster, observation, founded_ms).await,
         None => Ok(()),
     }
 }
 
 /// Writes the time, unless the cluster has one.
-async fn record(context: &Context, cluster: &DynamoCluster, seen: &Seen, founded_ms: u64) -> Result<(), kube::Error> {
+async fn record(
+    context: &Context,
+    cluster: &DynamoCluster,
+    observation: &Observation,
+    founded_ms: u64,
+) -> Result<(), kube::Error> {
     let (namespace, resource) = id_of(cluster);
-    let key = founded_key(&seen.name);
+    let key = founded_key(&observation.cluster_name);
     let before = context.caches.config_maps.get(&namespace, &names::founded(&resource));
     let is_recorded = before.as_ref().and_then(|map| map.data.as_ref()).is_some_and(|data| data.contains_key(&key));
-    let Some(founders) = seen.objects.founders.as_ref().filter(|_| !is_recorded) else { return Ok(()) };
+    if is_recorded {
+        return Ok(());
+    }
+    let Some(founders) = &observation.objects.founders else { return Ok(()) };
+
     let metadata = ObjectMeta {
         name: Some(names::founded(&resource)),
         labels: Some(names::labels(&resource)),
@@ -128,7 +152,8 @@ async fn record(context: &Context, cluster: &DynamoCluster, seen: &Seen, founded
     let maps = Api::<ConfigMap>::namespaced(context.client.clone(), &namespace);
     let params = PostParams { field_manager: Some(names::FIELD_MANAGER.to_owned()), ..PostParams::default() };
     match before {
-        Some(_) => maps.replace(&map.name_any(), &params, &map).await.map(drop),
-        None => maps.create(&params, &map).await.map(drop),
-    }
+        Some(_) => maps.replace(&map.name_any(), &params, &map).await?,
+        None => maps.create(&params, &map).await?,
+    };
+    Ok(())
 }

@@ -9,9 +9,9 @@ use dynamo_operator::{
 };
 
 fn main() -> ExitCode {
-    let given = Invocation::parse();
-    match given.command {
-        None => operator::main_with(given.settings),
+    let invocation = Invocation::parse();
+    match invocation.command {
+        None => operator::main_with(invocation.settings),
         Some(Command::Probe { url }) => probe::main_with(&url),
     }
 }

@@ -35,8 +35,10 @@ use crate::gauges::{Samples, without_withdrawn};
 
 /// How long a gauge is shown after it was last set. This is longer than the time between two reconciles of a settled
 /// cluster.
-const SHOWN: Duration = Duration::from_secs(300);
-const SECONDS: [f64; 10] = [0.005, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 15.0];
+const GAUGE_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// How often the exporter drains its histograms.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
+const HISTOGRAM_BUCKETS_S: [f64; 10] = [0.005, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 15.0];
 
 /// Installs the metrics. Call it once in a process.
 ///
@@ -51,8 +53,8 @@ pub fn install() -> anyhow::Result<Metrics> {
 /// The settings of the operator's recorder.
 pub fn builder() -> PrometheusBuilder {
     PrometheusBuilder::new()
-        .idle_timeout(MetricKindMask::GAUGE, Some(SHOWN))
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS)
+        .idle_timeout(MetricKindMask::GAUGE, Some(GAUGE_IDLE_TIMEOUT))
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &HISTOGRAM_BUCKETS_S)
         .expect("there are buckets")
 }
 
@@ -97,15 +99,15 @@ pub enum Ended {
     Failed,
 }
 
-/// Counts a finished look at a cluster.
+/// Counts a finished reconcile of a cluster.
 pub fn reconciled(ended: Ended, took: Duration) {
-    let word = match ended {
+    let outcome = match ended {
         Ended::Settled => "settled",
         Ended::Acted => "acted",
         Ended::Waits => "waits",
         Ended::Failed => "failed",
     };
-    counter!("dynamo_operator_reconciles_total", "outcome" => word).increment(1);
+    counter!("dynamo_operator_reconciles_total", "outcome" => outcome).increment(1);
     histogram!("dynamo_operator_reconcile_seconds").record(took.as_secs_f64());
 }
 
@@ -115,43 +117,47 @@ pub fn failed(kind: &'static str) {
 }
 
 /// The gauges of a cluster after a reconcile.
-pub fn seen(cluster: &DynamoCluster, observed: &Observed, plan: &Plan) -> Samples {
+pub fn cluster_gauges(cluster: &DynamoCluster, observed: &Observed, plan: &Plan) -> Samples {
     let mut samples = Samples::default();
     if crate::backups::is_drill(cluster) {
         // A temporary cluster that starts and disappears must not fire the alerts of real ones.
         return samples;
     }
+
     let labels = [("namespace", cluster.namespace().unwrap_or_default()), ("cluster", cluster.name_any())];
     let reasons: BTreeSet<String> = plan.waits.iter().map(Why::name).collect();
     for reason in reasons {
-        samples.set("dynamo_cluster_waits", &with(&labels, "reason", reason), 1.0);
+        samples.set("dynamo_cluster_waits", &with_label(&labels, "reason", reason), 1.0);
     }
     // The other gauges would fire alerts for nodes that are meant to be away.
     if plan.hibernation().is_some() && !plan.waits.iter().any(Why::wants_a_person) {
         return samples;
     }
+
     for condition in dynamo_operator_planner::conditions(observed, plan) {
-        let labels = with(&labels, "condition", condition.kind.to_owned());
+        let labels = with_label(&labels, "condition", condition.kind.to_owned());
         samples.set("dynamo_cluster_condition", &labels, if condition.holds { 1.0 } else { 0.0 });
     }
+
     let mut count = |what: &str, count: usize| {
-        samples.set("dynamo_cluster_nodes", &with(&labels, "what", what.to_owned()), count as f64);
+        samples.set("dynamo_cluster_nodes", &with_label(&labels, "what", what.to_owned()), count as f64);
     };
     count("wanted", cluster.spec.nodes() as usize);
     count("pods", observed.pods.len());
+
     let Some(ring) = &observed.ring else { return samples };
     count("members", ring.members.len());
     count("up", ring.members.keys().filter(|pod| ring.nodes.get(*pod).is_some_and(|node| node.up)).count());
     samples.set("dynamo_cluster_ring_epoch", &labels, ring.epoch as f64);
     for (pod, node) in &ring.nodes {
-        let labels = with(&labels, "node", PodId::to_string(pod));
+        let labels = with_label(&labels, "node", PodId::to_string(pod));
         samples.set("dynamo_node_hints_held", &labels, node.hints as f64);
         samples.set("dynamo_node_refilling_partitions", &labels, f64::from(node.refilling));
     }
     samples
 }
 
-fn with(labels: &[(&'static str, String)], key: &'static str, value: String) -> Vec<(&'static str, String)> {
+fn with_label(labels: &[(&'static str, String)], key: &'static str, value: String) -> Vec<(&'static str, String)> {
     labels.iter().cloned().chain([(key, value)]).collect()
 }
 
@@ -183,7 +189,7 @@ pub async fn serve(
         let handle = handle.clone();
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(Duration::from_secs(5)).await;
+                tokio::time::sleep(UPKEEP_INTERVAL).await;
                 handle.run_upkeep();
             }
         })
@@ -198,9 +204,12 @@ pub async fn serve(
 
 fn router(handle: Metrics, health: Health) -> Router {
     let text = [(header::CONTENT_TYPE, CONTENT_TYPE)];
-    let readyz = async |State(health): State<Health>| match health.ready.load(Ordering::Relaxed) {
-        true => (StatusCode::OK, "ready\n"),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
+    let readyz = async |State(health): State<Health>| {
+        if health.ready.load(Ordering::Relaxed) {
+            (StatusCode::OK, "ready\n")
+        } else {
+            (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
+        }
     };
     Router::new()
         .route("/metrics", get(async move || (text, without_withdrawn(&handle.render())).into_response()))
@@ -236,7 +245,7 @@ impl<S: Service<Request<B>>, B> Service<Request<B>> for Counting<S> {
     }
 
     fn call(&mut self, request: Request<B>) -> S::Future {
-        if let Some((verb, resource)) = write_of(request.method().as_str(), request.uri().path()) {
+        if let Some((verb, resource)) = classify_write(request.method().as_str(), request.uri().path()) {
             counter!("dynamo_operator_api_writes_total", "verb" => verb, "resource" => resource).increment(1);
         }
         self.0.call(request)
@@ -244,7 +253,7 @@ impl<S: Service<Request<B>>, B> Service<Request<B>> for Counting<S> {
 }
 
 /// The verb and the resource of a request that writes. `None`: the request writes nothing.
-fn write_of(method: &str, path: &str) -> Option<(&'static str, String)> {
+fn classify_write(method: &str, path: &str) -> Option<(&'static str, String)> {
     let verb = match method {
         "POST" => "create",
         "PUT" => "update",
@@ -252,16 +261,22 @@ fn write_of(method: &str, path: &str) -> Option<(&'static str, String)> {
         "DELETE" => "delete",
         _ => return None,
     };
-    let mut parts = path.trim_matches('/').split('/');
-    let skipped = if parts.next()? == "api" { 1 } else { 2 };
-    let mut rest: Vec<&str> = parts.skip(skipped).collect();
+
+    // A path is `/api/VERSION` or `/apis/GROUP/VERSION`, and then `[/namespaces/NAME]/RESOURCE[/NAME[/SUBRESOURCE]]`.
+    let mut segments = path.trim_matches('/').split('/');
+    let version_segments = if segments.next()? == "api" { 1 } else { 2 };
+    let mut rest: Vec<&str> = segments.skip(version_segments).collect();
     if rest.first() == Some(&"namespaces") && rest.len() > 2 {
         rest.drain(..2);
     }
-    // Reviews of tokens and rights are sent like writes, but write nothing.
-    let resource = *rest.first().filter(|resource| !resource.ends_with("reviews"))?;
-    let part = rest.get(2).map(|part| format!("/{part}")).unwrap_or_default();
-    Some((verb, format!("{resource}{part}")))
+
+    let resource = *rest.first()?;
+    // Reviews of tokens and permissions are sent like writes, but write nothing.
+    if resource.ends_with("reviews") {
+        return None;
+    }
+    let subresource = rest.get(2).map(|name| format!("/{name}")).unwrap_or_default();
+    Some((verb, format!("{resource}{subresource}")))
 }
 
 #[cfg(test)]
@@ -271,7 +286,7 @@ mod tests {
     #[test]
     fn writes_are_told_by_verb_and_resource_and_questions_are_none() {
         let of = |method: &str, path: &str| {
-            let (verb, resource) = write_of(method, path)?;
+            let (verb, resource) = classify_write(method, path)?;
             Some(format!("{verb} {resource}"))
         };
         let clusters = "/apis/dynamo-k8s.io/v1alpha1/namespaces/prod/dynamoclusters";
@@ -289,7 +304,7 @@ mod tests {
         let mut cluster = DynamoCluster::new("shop", dynamo_crd::DynamoClusterSpec::default());
         cluster.metadata.namespace = Some("prod".to_owned());
         let plan = Plan { waits: vec![Why::NoNodeAnswers], ..Plan::default() };
-        metrics::with_local_recorder(&recorder, || seen(&cluster, &Observed::default(), &plan).export());
+        metrics::with_local_recorder(&recorder, || cluster_gauges(&cluster, &Observed::default(), &plan).export());
         let shown = recorder.handle().render();
         let waits = r#"dynamo_cluster_waits{namespace="prod",cluster="shop",reason="NoNodeAnswers"} 1"#;
         assert!(shown.contains(waits), "{shown}");
@@ -301,7 +316,7 @@ mod tests {
         let recorder = PrometheusBuilder::new().build_recorder();
         let cluster = DynamoCluster::new("shop", dynamo_crd::DynamoClusterSpec::default());
         let plan = Plan { waits: vec![Why::Hibernated], ..Plan::default() };
-        metrics::with_local_recorder(&recorder, || seen(&cluster, &Observed::default(), &plan).export());
+        metrics::with_local_recorder(&recorder, || cluster_gauges(&cluster, &Observed::default(), &plan).export());
         let shown = recorder.handle().render();
         assert!(shown.contains(r#"reason="Hibernated"} 1"#) && !shown.contains("condition"), "{shown}");
     }
@@ -315,8 +330,12 @@ mod tests {
             reconciled(Ended::Settled, Duration::from_secs(1));
             failed("kind");
             let plan = Plan { waits: vec![Why::NoNodeAnswers], ..Plan::default() };
-            seen(&DynamoCluster::new("shop", dynamo_crd::DynamoClusterSpec::default()), &Observed::default(), &plan)
-                .export();
+            cluster_gauges(
+                &DynamoCluster::new("shop", dynamo_crd::DynamoClusterSpec::default()),
+                &Observed::default(),
+                &plan,
+            )
+            .export();
         });
         let shown = recorder.handle().render();
         let kinds: Vec<_> = shown.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' ')).collect();

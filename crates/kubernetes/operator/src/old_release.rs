@@ -46,9 +46,13 @@ pub(crate) fn check_status(cluster: &DynamoCluster) -> Result<(), TooOld> {
 
 /// Checks the image that new pods would get.
 pub(crate) fn check_wanted(image: &str) -> Result<(), TooOld> {
-    old_tag(image).map_or(Ok(()), |tag| Err(TooOld::Wanted(tag)))
+    match old_tag(image) {
+        Some(tag) => Err(TooOld::Wanted(tag)),
+        None => Ok(()),
+    }
 }
 
+/// The image's tag, if it names a release before 0.5.
 fn old_tag(image: &str) -> Option<String> {
     let tag = tag_of(image)?;
     let release = tag.trim_start_matches('v');

@@ -72,30 +72,34 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let client = client().await?;
     let leadership = Leadership::new(client.clone(), &settings.namespace, &settings.lease_name, &settings.identity);
+
     let mut signals = Stop::listen().context("signal handlers can't be installed")?;
     let stop = signals.told();
     tokio::pin!(stop);
-    let ports = ports(client.clone(), settings.clone());
+    let ports = serve_ports(client.clone(), settings.clone());
     tokio::pin!(ports);
+
+    // A replica serves its ports while it waits for the Lease.
     tokio::select! {
-        () = leadership.win() => {}
+        () = leadership.acquire() => {}
         failed = &mut ports => return failed,
         _ = &mut stop => return Ok(()),
     }
+
     let outcome = tokio::select! {
         () = work(client, settings, Clock::start()) => Err(anyhow::anyhow!("the work ended by itself")),
         lost = leadership.hold() => Err(anyhow::anyhow!("{lost}: this process ends, so that only one operator acts")),
         failed = &mut ports => failed,
         _ = &mut stop => Ok(()),
     };
-    // All work has been dropped by now.
+    // All work has been dropped by now, so the next leader may begin at once.
     leadership.release().await;
     outcome
 }
 
 /// Serves what every replica offers, with or without the Lease: the signer, metrics and health. Returns if a port
 /// can't be opened.
-async fn ports(client: Client, settings: Settings) -> anyhow::Result<()> {
+async fn serve_ports(client: Client, settings: Settings) -> anyhow::Result<()> {
     let handle = metrics::install()?;
     let serving = Serving::new(client.clone(), &settings.namespace, &settings.signer_host());
     let health = Health::default();
@@ -106,6 +110,7 @@ async fn ports(client: Client, settings: Settings) -> anyhow::Result<()> {
         }
     };
     let signer = signer::serve(settings.signer_listen, serving.clone(), client, std::future::pending());
+
     let (_stop, stopped) = watch::channel(false);
     tokio::select! {
         () = serving.clone().run() => Ok(()),

@@ -11,7 +11,7 @@ use tokio::{
 
 /// How long to try in all. A container that has just started may have no network yet.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
-const EVERY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest response that is read. The operator's own are much shorter.
@@ -44,31 +44,31 @@ async fn probe_for(url: &str, timeout: Duration) -> Result<String> {
     let rest = url.strip_prefix("http://").with_context(|| format!("{url:?} is no http:// address"))?;
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     ensure!(authority.contains(':'), "{url:?} names no port");
-    let mut last = None;
-    let asking = async {
+    let mut last_error = None;
+    let attempts = async {
         loop {
-            match tokio::time::timeout(TIMEOUT, ask(authority, path)).await {
+            match tokio::time::timeout(TIMEOUT, get(authority, path)).await {
                 Ok(Ok(response)) => return response,
-                Ok(Err(error)) => last = Some(format!("{error:#}")),
-                Err(_) => last = Some("no answer in time".to_owned()),
+                Ok(Err(error)) => last_error = Some(format!("{error:#}")),
+                Err(_) => last_error = Some("no answer in time".to_owned()),
             }
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     };
-    match tokio::time::timeout(timeout, asking).await {
+    match tokio::time::timeout(timeout, attempts).await {
         Ok(response) => Ok(response),
-        Err(_) => bail!("{url}: {}", last.unwrap_or_else(|| "no answer in time".to_owned())),
+        Err(_) => bail!("{url}: {}", last_error.unwrap_or_else(|| "no answer in time".to_owned())),
     }
 }
 
-async fn ask(authority: &str, path: &str) -> Result<String> {
+async fn get(authority: &str, path: &str) -> Result<String> {
     let mut stream = TcpStream::connect(authority).await.context("connecting")?;
     let request = format!("GET /{path} HTTP/1.1\r\nHost: {authority}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.context("asking")?;
     let mut response = Vec::new();
     stream.take(RESPONSE_BYTES).read_to_end(&mut response).await.context("reading the answer")?;
-    let reply = String::from_utf8_lossy(&response);
-    let (head, body) = reply.split_once("\r\n\r\n").context("the answer is not HTTP")?;
+    let text = String::from_utf8_lossy(&response);
+    let (head, body) = text.split_once("\r\n\r\n").context("the answer is not HTTP")?;
     let status = head.lines().next().unwrap_or_default();
     ensure!(status.split(' ').nth(1) == Some("200"), "it answers {status:?}: {}", body.trim());
     Ok(body.trim().to_owned())

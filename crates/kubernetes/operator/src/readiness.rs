@@ -16,12 +16,13 @@ use crate::{
 pub const TIMEOUT_S: u64 = 120;
 
 impl Conditions<'_> {
-    /// The condition of a resource that is not as its spec says because of `unmet`. It stalls after `timeout_s`.
-    /// `None`: waiting is all that it needs.
+    /// The condition of a resource that is not as its spec says because of `unmet`. It stalls after `timeout_s`, and
+    /// never if that is `None`, which means that the problem passes by itself.
     pub fn unready(&self, unmet: &Condition, timeout_s: Option<u64>) -> Condition {
         let former = |kind| find(self.before, kind).filter(|former| former.observed_generation == self.generation);
-        let same = former(RECONCILING).filter(|former| former.reason == unmet.reason);
-        let since_s = same.map_or(self.now_s, |former| seconds(&former.last_transition_time));
+        let same_problem = former(RECONCILING).filter(|former| former.reason == unmet.reason);
+        let since_s = same_problem.map_or(self.now_s, |former| seconds(&former.last_transition_time));
+        // A stalled resource stays so until its spec changes or it becomes ready.
         let make = |kind| self.make(kind, Some(true), &unmet.reason, &unmet.message);
         match timeout_s {
             Some(timeout_s) if former(STALLED).is_some() || self.now_s >= since_s + timeout_s => make(STALLED),
@@ -37,19 +38,19 @@ mod tests {
     #[test]
     fn a_resource_stalls_when_one_problem_has_lasted_under_one_spec() {
         let mut before = Vec::new();
-        let mut look = |now_s, generation, reason, timeout_s| {
+        let mut reconcile = |now_s, generation, reason, timeout_s| {
             let conditions = Conditions { before: &before, generation: Some(generation), now_s };
             before = vec![conditions.unready(&conditions.make("Ready", Some(false), reason, ""), timeout_s)];
             before[0].type_.clone()
         };
-        assert_eq!(look(0, 1, "Starting", None), RECONCILING);
-        assert_eq!(look(1000, 1, "Starting", None), RECONCILING);
-        assert_eq!(look(1001, 1, "Broken", Some(10)), RECONCILING);
-        assert_eq!(look(1010, 1, "Broken", Some(10)), RECONCILING);
-        assert_eq!(look(1011, 1, "Broken", Some(10)), STALLED);
-        assert_eq!(look(1012, 1, "BrokenOtherwise", Some(10)), STALLED);
-        assert_eq!(look(1013, 2, "BrokenOtherwise", Some(10)), RECONCILING, "the edit may correct it");
-        assert_eq!(look(1023, 2, "BrokenOtherwise", Some(10)), STALLED);
-        assert_eq!(look(1024, 2, "Starting", None), RECONCILING);
+        assert_eq!(reconcile(0, 1, "Starting", None), RECONCILING);
+        assert_eq!(reconcile(1000, 1, "Starting", None), RECONCILING);
+        assert_eq!(reconcile(1001, 1, "Broken", Some(10)), RECONCILING);
+        assert_eq!(reconcile(1010, 1, "Broken", Some(10)), RECONCILING);
+        assert_eq!(reconcile(1011, 1, "Broken", Some(10)), STALLED);
+        assert_eq!(reconcile(1012, 1, "BrokenOtherwise", Some(10)), STALLED);
+        assert_eq!(reconcile(1013, 2, "BrokenOtherwise", Some(10)), RECONCILING, "the edit may correct it");
+        assert_eq!(reconcile(1023, 2, "BrokenOtherwise", Some(10)), STALLED);
+        assert_eq!(reconcile(1024, 2, "Starting", None), RECONCILING);
     }
 }

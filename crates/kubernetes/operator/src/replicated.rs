@@ -8,28 +8,28 @@ use dynamo_crd::{
 use dynamo_dynamodb_server::regions::{RegionProblem, RegionStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::{
-    context::{Context, id_of},
-    dependent::Conditions,
-    events::Notice,
-    observe::Seen,
-};
+use crate::{context::Context, dependent::Conditions, events::Notice, observe::Observation};
 
 /// What the nodes know about the regions. `None` if the cluster is no region, or they do not answer.
-pub(crate) async fn ask(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> Option<RegionStatus> {
-    cluster.spec.region.as_ref().and(seen.observed.ring.as_ref())?;
-    context.rings.nodes(id_of(cluster), seen.targets.clone(), seen.security.clone()).regions().await.ok()
+pub(crate) async fn fetch_regions(
+    context: &Context,
+    cluster: &DynamoCluster,
+    observation: &Observation,
+) -> Option<RegionStatus> {
+    if cluster.spec.region.is_none() || observation.observed.ring.is_none() {
+        return None;
+    }
+    observation.nodes(context, cluster).regions().await.ok()
 }
 
-/// That of a cluster, with its event. `None` if the cluster is no region.
+/// The condition of a cluster, and its event if it is new. `None` if the cluster is no region.
 pub(crate) fn of_cluster(
     context: &Context,
     cluster: &DynamoCluster,
     status: Option<&RegionStatus>,
 ) -> Option<(Condition, Option<Notice>)> {
     cluster.spec.region.as_ref()?;
-    let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-    let conditions = Conditions { before, generation: cluster.metadata.generation, now_s: context.clock.now_s() };
+    let conditions = Conditions::of_cluster(cluster, context.clock.now_s());
     let condition = match status {
         None => unknown(&conditions),
         Some(RegionStatus { site: None, .. }) => {
@@ -38,9 +38,10 @@ pub(crate) fn of_cluster(
         Some(status) => of_problems(&conditions, &status.problems()),
     };
     let warning = needs_a_person(&condition);
-    let is_told = conditions.is_news(&condition) && (warning || condition.status == "True");
-    let told = is_told.then(|| Notice { warning, reason: condition.reason.clone(), note: condition.message.clone() });
-    Some((condition, told))
+    // A state that passes by itself gets no event.
+    let has_event = conditions.is_news(&condition) && (warning || condition.status == "True");
+    let notice = has_event.then(|| Notice::of_condition(&condition, warning));
+    Some((condition, notice))
 }
 
 /// The condition while the nodes can't be asked.
@@ -48,6 +49,7 @@ pub(crate) fn unknown(conditions: &Conditions<'_>) -> Condition {
     conditions.make(REPLICATED, None, "ClusterNotReady", "the nodes do not tell the state of the regions")
 }
 
+/// The condition for these problems, of which there may be none.
 pub(crate) fn of_problems(conditions: &Conditions<'_>, problems: &[RegionProblem]) -> Condition {
     match problems.first() {
         Some(problem) => conditions.make(REPLICATED, Some(false), &problem.reason.name(), &problem.message),

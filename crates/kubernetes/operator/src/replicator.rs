@@ -11,7 +11,7 @@ use crate::{
     backups::restore::Record,
     context::Context,
     dependent::reported_error,
-    observe::Seen,
+    observe::Observation,
     render::job::Task,
     status::ReportedError,
     workloads::{
@@ -20,26 +20,43 @@ use crate::{
     },
 };
 
-/// Returns `status.region`, and what needs a person. `regions` is `None` if the nodes have not answered.
+/// What the cluster's status says about the replicator.
+pub(crate) struct ReplicatorStatus {
+    /// The value of `status.region`.
+    pub region: Option<String>,
+    /// What needs a person.
+    pub error: Option<ReportedError>,
+}
+
+/// Starts, follows or stops the replicator. `regions` is `None` if the nodes have not answered.
 pub(crate) async fn reconcile(
     context: &Context,
     cluster: &DynamoCluster,
-    seen: &Seen,
+    observation: &Observation,
     regions: Option<&RegionStatus>,
-) -> (Option<String>, Option<ReportedError>) {
-    let before = cluster.status.as_ref().and_then(|status| status.region.clone());
-    let asked = &cluster.spec.maintenance;
+) -> ReplicatorStatus {
+    let recorded = cluster.status.as_ref().and_then(|status| status.region.clone());
+    let maintenance = &cluster.spec.maintenance;
     let wanted = cluster.spec.region.as_ref();
-    if asked.pause || asked.plan_only || (wanted.is_none() && before.is_none()) {
-        return (before, None);
+    if maintenance.pause || maintenance.plan_only || (wanted.is_none() && recorded.is_none()) {
+        return ReplicatorStatus { region: recorded, error: None };
     }
+
     let is_silent = |regions: &RegionStatus| regions.site.as_ref().is_none_or(|site| !site.is_alive(regions.now_ms));
     let reports = if regions.is_some_and(is_silent) { Reports::Nothing } else { Reports::Progress };
-    let reconciled = match wanted.filter(|_| !asked.hibernate && seen.restore != Record::Pending) {
-        Some(region) => run(context, cluster, &seen.name, region, reports).await,
-        None => stop(context, cluster).await,
+    let may_run = !maintenance.hibernate && observation.restore != Record::Pending;
+    let outcome = match wanted {
+        Some(region) if may_run => run(context, cluster, &observation.cluster_name, region, reports).await,
+        _ => stop(context, cluster).await,
     };
-    (wanted.map(|region| region.name.clone()).or(before.filter(|_| reconciled.is_err())), reconciled.err())
+
+    let region = match wanted {
+        Some(region) => Some(region.name.clone()),
+        // The record stays until the Deployment is removed.
+        None if outcome.is_err() => recorded,
+        None => None,
+    };
+    ReplicatorStatus { region, error: outcome.err() }
 }
 
 async fn stop(context: &Context, cluster: &DynamoCluster) -> Result<(), ReportedError> {
@@ -51,15 +68,16 @@ async fn stop(context: &Context, cluster: &DynamoCluster) -> Result<(), Reported
 async fn run(
     context: &Context,
     cluster: &DynamoCluster,
-    called: &str,
+    cluster_name: &str,
     region: &Region,
     reports: Reports,
 ) -> Result<(), ReportedError> {
     let founded = cluster.status.as_ref().filter(|status| status.ring.is_some());
     let Some(image) = founded.and_then(|status| status.image.as_deref()) else { return Ok(()) };
-    let task = Task::replicate(region, (cluster, called), image);
-    credentials::keep(context, &task, cluster).await?;
-    match deployment::keep(context, &task, cluster, reports).await? {
+
+    let task = Task::replicate(region, cluster, cluster_name, image);
+    credentials::ensure(context, &task, cluster).await?;
+    match deployment::ensure(context, &task, cluster, reports).await? {
         Health::Starting | Health::Working => {}
         Health::Silent(advice) => {
             let message = format!("the replicator does not report, so no write reaches another region: {advice}");
@@ -70,7 +88,8 @@ async fn run(
             return Err(reported_error("ReplicatorFailed", message));
         }
     }
-    // The other links work without it.
+
+    // A link's missing Secret is reported last, because the other links work without it.
     for name in region.links.iter().filter_map(|link| link.secret_name.as_ref()) {
         credentials::entries(context, cluster, name, &["ca.crt"]).await?;
     }

@@ -1,22 +1,30 @@
-//! Reports on a cluster after each reconciliation: in its status, in events and in metrics.
+//! Reports on a cluster after each reconcile: in its status, in events and in metrics.
+//!
+//! This is also where the work runs that only the status depends on, and no plan: the buckets, the restore, the
+//! replicator, and the acceptance of a loss. A condition that needs more than the observed state is added in
+//! `reconciled`. The header of [`crate::status`] lists the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use dynamo_crd::{DynamoCluster, DynamoClusterStatus, quantity, status::DiskState};
-use dynamo_operator_planner::{Action, Archiver, Plan, PodId, disruption_slot::Work};
+use dynamo_operator_planner::{Action, Archiver, PodId, disruption_slot::Work};
 use dynamo_wire::v1::{ViewChange, ViewNode};
 use futures_util::FutureExt;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::{
-    act::{ActError, Done},
+    act::ActError,
     backups::restore::{self, Record, State},
-    buckets,
+    buckets::{self, BucketsOutcome},
     context::Context,
-    events, identity, losses, metrics,
-    observe::Seen,
+    controller::Reconciled,
+    events::{self, Notice},
+    identity, losses, metrics,
+    observe::Observation,
     render::CONTAINER,
+    replicated, replicator,
     status::{self, ChangeFacts, NodeFacts, ReportedError, StatusInputs},
+    undecided,
 };
 
 const ANOTHER_OPERATOR: &str = "AnotherOperator";
@@ -25,74 +33,114 @@ const ANOTHER_OPERATOR: &str = "AnotherOperator";
 ///
 /// # Errors
 /// The status could not be written.
-pub async fn looked(
+pub(crate) async fn reconciled(
     context: &Context,
     cluster: &DynamoCluster,
-    (seen, plan): (&Seen, &Plan),
-    done: &Done,
-    errors: &[ReportedError],
+    reconciled: &Reconciled,
 ) -> Result<(), kube::Error> {
-    context.gauges.show(cluster, metrics::seen(cluster, &seen.observed, plan));
-    let mut problems = errors.to_vec();
-    problems.extend(identity::error(cluster, seen));
-    problems.extend(done.mounts_not_refreshed.iter().map(mounts_not_refreshed));
-    let mut told: Vec<events::Notice> = done.actions.iter().filter_map(events::of_action).collect();
-    let stops = done.actions.iter().any(|action| matches!(action, Action::StopSet { .. }));
-    told.extend((stops && seen.observed.archiver == Archiver::Runs).then(events::of_undrained_archive));
-    let mut there: Option<BTreeSet<String>> = None;
-    problems.extend(losses::reconcile(context, cluster, seen).boxed().await.err());
-    let restore = restore::reconcile(context, cluster, seen, plan).boxed().await;
-    problems.extend(restore.as_ref().and_then(State::error));
-    let regions = crate::replicated::ask(context, cluster, seen).boxed().await;
-    let (region, hindrance) = crate::replicator::reconcile(context, cluster, seen, regions.as_ref()).boxed().await;
-    problems.extend(hindrance);
-    // The backup's buckets come first. A bucket of the spec with another mode would make the restore fail.
-    if cluster.spec.buckets.is_empty() {
-        there = Some(BTreeSet::new());
-    } else if seen.observed.ring.is_some() && seen.restore != Record::Pending {
-        let nodes = context.rings.nodes(crate::context::id_of(cluster), seen.targets.clone(), seen.security.clone());
-        if let Some(kept) = buckets::keep(cluster, &nodes.lines()).await {
-            told.extend(kept.created.iter().map(|name| events::of_bucket(name)));
-            problems.extend(kept.errors);
-            there = Some(kept.there);
-        }
+    let Reconciled { observation, plan, execution, errors } = reconciled;
+    context.gauges.show(cluster, metrics::cluster_gauges(cluster, &observation.observed, plan));
+    let mut notices = action_notices(&execution.actions, observation);
+
+    // The order matters: the first error becomes the reason of `Degraded`.
+    let mut errors = errors.clone();
+    errors.extend(identity::error(cluster, observation));
+    errors.extend(execution.mounts_not_refreshed.iter().map(mounts_not_refreshed));
+    errors.extend(losses::reconcile(context, cluster, observation).boxed().await.err());
+
+    let restore = restore::reconcile(context, cluster, observation, plan).boxed().await;
+    errors.extend(restore.as_ref().and_then(State::error));
+
+    let regions = replicated::fetch_regions(context, cluster, observation).boxed().await;
+    let replicator = replicator::reconcile(context, cluster, observation, regions.as_ref()).boxed().await;
+    errors.extend(replicator.error);
+
+    let buckets = ensure_buckets(context, cluster, observation).await;
+    if let Some(buckets) = &buckets {
+        notices.extend(buckets.created.iter().map(|name| events::of_bucket(name)));
+        errors.extend_from_slice(&buckets.errors);
     }
-    let nodes = nodes(seen);
-    let change = seen.ring.as_ref().and_then(|heard| heard.view.change.as_ref()).map(change);
+
     let wall_s = context.clock.now_s();
-    let classes = context.caches.classes.all();
-    let mut pod_problems = status::refused_pods::refused_pods(context, cluster, &seen.observed).await;
-    let pods = &seen.objects.pods;
-    let claims = &seen.objects.claims;
-    pod_problems.extend(status::pod_problems::pod_problems(cluster, pods, claims, classes.as_ref(), wall_s));
+    let pod_problems = pod_problems(context, cluster, observation, wall_s).await;
+    let change = observation.ring.as_ref().and_then(|response| response.view.change.as_ref()).map(change_facts);
     let mut status = status::status(&StatusInputs {
         cluster,
         operator: &context.settings.installation(),
-        cluster_name: Some(&seen.name),
-        wanted: &seen.wanted,
-        observed: &seen.observed,
+        cluster_name: Some(&observation.cluster_name),
+        wanted: &observation.wanted,
+        observed: &observation.observed,
         plan,
-        zones: &seen.zones,
-        nodes: &nodes,
+        zones: &observation.zones,
+        nodes: &node_facts(observation),
         change: change.as_ref(),
-        errors: &problems,
+        errors: &errors,
         pod_problems: &pod_problems,
-        buckets: there.as_ref(),
-        volume_bytes: volume_bytes(seen),
+        buckets: buckets.as_ref().map(|buckets| &buckets.existing),
+        volume_bytes: volume_bytes(observation),
         wall_s,
     });
-    status.region = region;
-    if let Some((condition, event)) = crate::replicated::of_cluster(context, cluster, regions.as_ref()) {
+    status.region = replicator.region;
+
+    // The conditions that only some clusters have, each with its event.
+    let optional = [replicated::of_cluster(context, cluster, regions.as_ref()), undecided::condition(cluster, wall_s)];
+    for (condition, notice) in optional.into_iter().flatten() {
         status.conditions.push(condition);
-        told.extend(event);
+        notices.extend(notice);
     }
-    if let Some((condition, event)) = crate::undecided::condition(cluster, wall_s) {
-        status.conditions.push(condition);
-        told.extend(event);
+    if let Some(restore) = restore {
+        notices.extend(restore.report(cluster, &mut status, wall_s));
     }
-    told.extend(restore.and_then(|restore| restore.report(cluster, &mut status, wall_s)));
     status::sum_up(cluster, &mut status, Some(plan), wall_s);
-    finish(context, cluster, &status, seen.observed.slot.current.as_ref().map(|slot| &slot.work), told).await
+
+    let work = observation.observed.slot.current.as_ref().map(|slot| &slot.work);
+    finish(context, cluster, &status, work, notices).await
+}
+
+/// The events for the actions that were carried out.
+fn action_notices(actions: &[Action], observation: &Observation) -> Vec<Notice> {
+    let mut notices: Vec<Notice> = actions.iter().filter_map(events::of_action).collect();
+    let has_stopped_pods = actions.iter().any(|action| matches!(action, Action::StopSet { .. }));
+    if has_stopped_pods && observation.observed.archiver == Archiver::Runs {
+        notices.push(events::of_undrained_archive());
+    }
+    notices
+}
+
+/// Creates the buckets of the spec. `None`: it is not known which of them exist.
+async fn ensure_buckets(
+    context: &Context,
+    cluster: &DynamoCluster,
+    observation: &Observation,
+) -> Option<BucketsOutcome> {
+    if cluster.spec.buckets.is_empty() {
+        return Some(BucketsOutcome::default());
+    }
+    // The backup's buckets come first. A bucket of the spec with another mode would make the restore fail.
+    if observation.observed.ring.is_none() || observation.restore == Record::Pending {
+        return None;
+    }
+    buckets::ensure(cluster, &observation.nodes(context, cluster).connections()).await
+}
+
+/// Why pods do not exist, or do not start.
+async fn pod_problems(
+    context: &Context,
+    cluster: &DynamoCluster,
+    observation: &Observation,
+    wall_s: u64,
+) -> Vec<ReportedError> {
+    let classes = context.caches.classes.all();
+    let objects = &observation.objects;
+    let mut problems = status::refused_pods::refused_pods(context, cluster, &observation.observed).await;
+    problems.extend(status::pod_problems::pod_problems(
+        cluster,
+        &objects.pods,
+        &objects.claims,
+        classes.as_ref(),
+        wall_s,
+    ));
+    problems
 }
 
 /// The problem if pods could not be written to. It only delays new certificates, by a minute or two.
@@ -105,10 +153,11 @@ fn mounts_not_refreshed(error: &ActError) -> ReportedError {
 ///
 /// # Errors
 /// The status could not be written.
-pub async fn claims(context: &Context, cluster: &DynamoCluster) -> Result<(), kube::Error> {
+pub async fn sign(context: &Context, cluster: &DynamoCluster) -> Result<(), kube::Error> {
     let operator = Some(context.settings.installation());
     let status = DynamoClusterStatus { operator, ..cluster.status.clone().unwrap_or_default() };
-    status::patch(&context.client, cluster, &status).await.map(drop)
+    status::patch(&context.client, cluster, &status).await?;
+    Ok(())
 }
 
 /// Reports that this operator leaves a cluster to another one. The status belongs to the other one by then, so this
@@ -120,15 +169,14 @@ pub async fn steps_back(context: &Context, cluster: &DynamoCluster, other: &str)
         "{other} tends this cluster, and {me} steps back from it: let one of the two watch other namespaces, or \
          uninstall it"
     );
-    context.recorder.send(cluster, [events::Notice { warning: true, reason: ANOTHER_OPERATOR.to_owned(), note }]).await;
+    context.recorder.send(cluster, [Notice::warning(ANOTHER_OPERATOR, note)]).await;
 }
 
 /// The problem if another operator also wants to reconcile this cluster.
 pub fn another_operator(other: &str) -> ReportedError {
     let message = format!(
         "operator {other} watches this namespace as well and has stepped back: let one of the two watch other \
-         namespaces, or \
-         uninstall it"
+         namespaces, or uninstall it"
     );
     ReportedError { reason: ANOTHER_OPERATOR.to_owned(), message }
 }
@@ -147,36 +195,44 @@ pub async fn failed(context: &Context, cluster: &DynamoCluster, error: &Reported
 async fn finish(
     context: &Context,
     cluster: &DynamoCluster,
-    status: &dynamo_crd::DynamoClusterStatus,
+    status: &DynamoClusterStatus,
     work: Option<&Work>,
-    mut told: Vec<events::Notice>,
+    mut notices: Vec<Notice>,
 ) -> Result<(), kube::Error> {
     let written = status::patch(&context.client, cluster, status).await;
-    if let Some(before) = cluster.status.as_ref().filter(|before| before.is_written() && written.is_ok()) {
-        told.extend(events::of_status(before, status, work));
+    if written.is_ok()
+        && let Some(before) = &cluster.status
+        && before.is_written()
+    {
+        notices.extend(events::of_status(before, status, work));
     }
-    context.recorder.send(cluster, told).await;
-    written.map(drop)
+    context.recorder.send(cluster, notices).await;
+    written?;
+    Ok(())
 }
 
 /// The smallest size among the volumes in use. A volume may not have grown to what its claim asks for yet.
-fn volume_bytes(seen: &Seen) -> Option<u64> {
-    let in_use = seen.observed.claims.iter().filter(|(_, claim)| claim.mark.is_none() && !claim.deleting);
-    let has = |pod: &PodId| {
-        let capacity = seen.objects.claims.get(pod)?.status.as_ref()?.capacity.as_ref()?.get("storage")?;
+fn volume_bytes(observation: &Observation) -> Option<u64> {
+    let in_use = observation.observed.claims.iter().filter(|(_, claim)| claim.mark.is_none() && !claim.deleting);
+    let capacity_bytes = |pod: &PodId| {
+        let capacity = observation.objects.claims.get(pod)?.status.as_ref()?.capacity.as_ref()?.get("storage")?;
         quantity::bytes(&capacity.0).ok()
     };
-    in_use.map(|(pod, claim)| has(pod).map_or(claim.size_bytes, |has| has.min(claim.size_bytes))).min()
+    in_use
+        .map(|(pod, claim)| {
+            capacity_bytes(pod).map_or(claim.size_bytes, |capacity_bytes| capacity_bytes.min(claim.size_bytes))
+        })
+        .min()
 }
 
-fn nodes(seen: &Seen) -> BTreeMap<PodId, NodeFacts> {
+fn node_facts(observation: &Observation) -> BTreeMap<PodId, NodeFacts> {
     let mut facts: BTreeMap<PodId, NodeFacts> = BTreeMap::new();
-    for node in seen.ring.iter().flat_map(|heard| &heard.view.nodes) {
+    for node in observation.ring.iter().flat_map(|response| &response.view.nodes) {
         if let Ok(pod) = node.name.parse() {
             facts.insert(pod, of_node(node));
         }
     }
-    for (pod, object) in &seen.objects.pods {
+    for (pod, object) in &observation.objects.pods {
         facts.entry(pod.clone()).or_default().image = image_of(object);
     }
     facts
@@ -204,9 +260,9 @@ fn of_node(node: &ViewNode) -> NodeFacts {
     }
 }
 
-fn change(change: &ViewChange) -> ChangeFacts {
-    let told = change.change.clone().unwrap_or_default();
-    ChangeFacts { steps: told.steps, steps_done: told.steps_done }
+fn change_facts(change: &ViewChange) -> ChangeFacts {
+    let progress = change.change.clone().unwrap_or_default();
+    ChangeFacts { steps: progress.steps, steps_done: progress.steps_done }
 }
 
 #[cfg(test)]

@@ -111,10 +111,13 @@ impl Settings {
 
     /// The namespaces to watch, each on its own. `None` stands for all namespaces at once.
     pub fn scopes(&self) -> Vec<Option<String>> {
-        let mut named: Vec<&String> = self.namespaces.iter().filter(|name| !name.is_empty()).collect();
-        named.sort_unstable();
-        named.dedup();
-        if named.is_empty() { vec![None] } else { named.into_iter().cloned().map(Some).collect() }
+        let mut names: Vec<&String> = self.namespaces.iter().filter(|name| !name.is_empty()).collect();
+        if names.is_empty() {
+            return vec![None];
+        }
+        names.sort_unstable();
+        names.dedup();
+        names.into_iter().cloned().map(Some).collect()
     }
 
     /// Whether the operator may read objects that are in no namespace, such as machines and volumes.

@@ -11,6 +11,7 @@ use kube::{
 use serde_json::json;
 
 use crate::{
+    api_errors::is_stale,
     context::{Context, id_of},
     dependent::api,
     observe::ANNOTATION_LEFT,
@@ -22,23 +23,26 @@ const MANAGER: &str = "dynamo-operator-default";
 /// Makes the next edit that `spec.replicas` needs. Returns whether it needed one: `cluster` is outdated then.
 /// The cache of claims must be filled.
 pub(crate) async fn fill_in(context: &Context, cluster: &DynamoCluster) -> Result<bool, kube::Error> {
-    let mut others = cluster.managed_fields().to_vec();
-    others.retain(|owner| owner.manager.as_deref() != Some(MANAGER));
+    let mut other_managers = cluster.managed_fields().to_vec();
+    other_managers.retain(|entry| entry.manager.as_deref() != Some(MANAGER));
     let mut patch = if cluster.spec.replicas.is_none() {
         json!({"spec": {"replicas": present_size(context, cluster)}})
-    } else if others.len() < cluster.managed_fields().len() {
+    } else if other_managers.len() < cluster.managed_fields().len() {
         // Like a default, the value must have no owner. A server-side apply of another number would conflict with it.
         // An empty list would change nothing, and one empty entry clears the list.
-        json!({"metadata": {"managedFields": if others.is_empty() { json!([{}]) } else { json!(others) }}})
+        let managed_fields = if other_managers.is_empty() { json!([{}]) } else { json!(other_managers) };
+        json!({"metadata": {"managedFields": managed_fields}})
     } else {
         return Ok(false);
     };
+
     patch["metadata"]["resourceVersion"] = json!(cluster.resource_version());
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     match api::<DynamoCluster>(context, cluster).patch(&cluster.name_any(), &params, &Patch::Merge(patch)).await {
-        // The resource has changed, and that causes the next reconciliation.
-        Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(true),
-        patched => patched.map(|_| true),
+        Ok(_) => Ok(true),
+        // The resource has changed, and that triggers the next reconcile.
+        Err(error) if is_stale(&error) => Ok(true),
+        Err(error) => Err(error),
     }
 }
 

@@ -40,6 +40,7 @@ pub(crate) fn without_upgrade(context: &Context, cluster: &DynamoCluster) -> Opt
     if cluster.access() != Access::Undecided {
         return None;
     }
+
     let (namespace, name) = id_of(cluster);
     let mut deployed = Vec::new();
     for set in context.caches.sets.of(&namespace, &name).values() {
@@ -49,6 +50,7 @@ pub(crate) fn without_upgrade(context: &Context, cluster: &DynamoCluster) -> Opt
     for pod in context.caches.pods.of(&namespace, &name).values() {
         deployed.extend(deployed_in(&pod.metadata, pod.spec.as_ref()));
     }
+
     // The status still knows the image if all StatefulSets and pods were deleted.
     if let Some(status) = &cluster.status
         && let Some(image) = status.image.clone()
@@ -56,6 +58,7 @@ pub(crate) fn without_upgrade(context: &Context, cluster: &DynamoCluster) -> Opt
         let template = status.template.clone().unwrap_or_default();
         deployed.push(Deployed { template, image, config: cluster.spec.config.clone() });
     }
+
     let spec = with_deployed_image(&cluster.spec, &deployed)?;
     Some(DynamoCluster { spec, ..cluster.clone() })
 }
@@ -69,19 +72,20 @@ fn deployed_in(metadata: &ObjectMeta, pod: Option<&PodSpec>) -> Option<Deployed>
 /// The spec with the image of the first of `deployed`. `None` if it asks for no upgrade. A tag of the user's own does
 /// not tell its release, so any new image counts as an upgrade unless its tag says 0.5.
 fn with_deployed_image(spec: &DynamoClusterSpec, deployed: &[Deployed]) -> Option<DynamoClusterSpec> {
-    let stays = match (&spec.image, &spec.version) {
+    let is_no_upgrade = match (&spec.image, &spec.version) {
         (Some(image), _) => {
-            tag_of(image).is_some_and(|tag| is_release_0_5(&tag)) || deployed.iter().any(|one| one.image == *image)
+            tag_of(image).is_some_and(|tag| is_release_0_5(&tag)) || deployed.iter().any(|nodes| nodes.image == *image)
         }
         (None, Some(version)) => {
-            is_release_0_5(version) || deployed.iter().any(|one| tag_of(&one.image).as_ref() == Some(version))
+            is_release_0_5(version) || deployed.iter().any(|nodes| tag_of(&nodes.image).as_ref() == Some(version))
         }
         // The release that the cluster was founded with.
         (None, None) => true,
     };
-    if stays {
+    if is_no_upgrade {
         return None;
     }
+
     let present = deployed.first()?;
     // The configuration waits with the image, because the present nodes do not start with a key of a later release.
     let mut by_default =
@@ -89,11 +93,12 @@ fn with_deployed_image(spec: &DynamoClusterSpec, deployed: &[Deployed]) -> Optio
     if let Some(api) = &mut by_default.dynamodb {
         api.account = None;
     }
+
     // The template's name depends on how the spec has named the image. Another way would restart the nodes.
     let by_version = DynamoClusterSpec { version: tag_of(&present.image), ..by_default.clone() };
     let by_image = DynamoClusterSpec { image: Some(present.image.clone()), ..by_default.clone() };
-    let as_before = [by_default, by_version].into_iter().find(|spec| template_of(spec) == present.template);
-    Some(as_before.unwrap_or(by_image))
+    let same_template = [by_default, by_version].into_iter().find(|spec| template_of(spec) == present.template);
+    Some(same_template.unwrap_or(by_image))
 }
 
 /// The problem while an upgrade waits.
@@ -108,27 +113,26 @@ pub(crate) fn condition(cluster: &DynamoCluster, now_s: u64) -> Option<(Conditio
     if cluster.access() != Access::Undecided {
         return None;
     }
-    let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-    let conditions = Conditions { before, generation: cluster.metadata.generation, now_s };
+    let conditions = Conditions::of_cluster(cluster, now_s);
     let message = advice(cluster);
     let condition = conditions.make(CLOSED, Some(false), "Undecided", &message);
-    let notice = Notice { warning: true, reason: condition.reason.clone(), note: message };
-    let told = conditions.is_news(&condition).then_some(notice);
-    Some((condition, told))
+    let notice = conditions.is_news(&condition).then(|| Notice::warning(&condition.reason, message));
+    Some((condition, notice))
 }
 
+/// The condition's message, with the commands that decide the matter.
 fn advice(cluster: &DynamoCluster) -> String {
     let (namespace, name) = id_of(cluster);
     let command = |spec| format!("kubectl -n {namespace} patch dc {name} --type merge -p '{}'", json!({"spec": spec}));
-    let keep = command(json!({"clients": {"anonymous": true}}));
+    let keep_open = command(json!({"clients": {"anonymous": true}}));
     let first = "the cluster has the open defaults of release 0.5. First prepare its clients, as \
         docs/operating/UPGRADE.md says";
     let tls = &cluster.spec.tls;
     if tls.mode == TlsMode::Plaintext {
-        format!("{first}. A cluster in plaintext can't be closed, so ask for anonymous access: {keep}")
+        format!("{first}. A cluster in plaintext can't be closed, so ask for anonymous access: {keep_open}")
     } else if tls.client_auth == ClientAuth::None {
         let close = command(json!({"clients": {"anonymous": false}, "tls": {"clientAuth": "Certificate"}}));
-        format!("{first}. Then close it: {close} Or go on admitting clients without credentials: {keep}")
+        format!("{first}. Then close it: {close} Or go on admitting clients without credentials: {keep_open}")
     } else {
         format!("{first}. Then close it: {}", command(json!({"clients": {"anonymous": false}})))
     }
@@ -190,14 +194,14 @@ mod tests {
     #[test]
     fn a_patch_of_0_5_and_the_way_back_from_a_bad_image_do_not_wait() {
         let running = [deployed(&json!({"image": "node:bad"}), "node:bad"), deployed(&json!({}), "node:own")];
-        for asked in [
+        for spec_change in [
             json!({}),
             json!({"version": "0.5.1"}),
             json!({"image": "mirror/node:v0.5.0"}),
             json!({"image": "node:own"}),
             json!({"version": "own"}),
         ] {
-            assert_eq!(with_deployed_image(&spec(&asked), &running), None, "{asked}");
+            assert_eq!(with_deployed_image(&spec(&spec_change), &running), None, "{spec_change}");
         }
     }
 

@@ -12,14 +12,14 @@ fn allowed(world: &World) -> u32 {
     ready.saturating_sub(world.kube.budget.unwrap_or(0))
 }
 
-/// Runs until the cluster is settled, and calls `look` every second.
-fn watch(world: &mut World, mut look: impl FnMut(&World)) {
+/// Runs until the cluster is settled, and calls `reconcile` every second.
+fn watch(world: &mut World, mut reconcile: impl FnMut(&World)) {
     for _ in 0..900 {
         if world.is_settled().is_ok() {
             return;
         }
         world.step();
-        look(world);
+        reconcile(world);
     }
     panic!("not settled");
 }

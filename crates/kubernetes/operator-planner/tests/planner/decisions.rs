@@ -566,8 +566,8 @@ fn a_zone_without_a_machine_is_told_and_nothing_but_its_own_nodes_waits_for_it()
     let first = planned(&spec, &observed);
     assert_eq!(first.waits.first(), Some(&none_in_c));
     let degraded = |plan: &Plan, observed: &Observed| {
-        let told = conditions(observed, plan).into_iter().find(|one| one.kind == "Degraded").unwrap();
-        (told.holds, told.reason, told.message)
+        let reported = conditions(observed, plan).into_iter().find(|one| one.kind == "Degraded").unwrap();
+        (reported.holds, reported.reason, reported.message)
     };
     let (holds, reason, message) = degraded(&first, &observed);
     assert!(holds && reason == "NoHostIn", "{reason}");
@@ -584,13 +584,13 @@ fn a_zone_without_a_machine_is_told_and_nothing_but_its_own_nodes_waits_for_it()
     spec.zones.as_mut().unwrap().push(ZoneWanted { name: "d".to_owned(), weight: 1, storage_bytes: None });
     let mut observed = settled(1);
     observed.hosts = Some(["a", "b", "c"].map(host).into());
-    let told = planned(&spec, &observed);
-    assert_eq!(told.waits.first(), Some(&Why::NoHostIn { zone: "d".to_owned() }));
+    let reported = planned(&spec, &observed);
+    assert_eq!(reported.waits.first(), Some(&Why::NoHostIn { zone: "d".to_owned() }));
     assert!(
-        told.actions.iter().any(|action| matches!(action, Action::CreateSet { zone, .. } if zone == "d")),
-        "{told:?}"
+        reported.actions.iter().any(|action| matches!(action, Action::CreateSet { zone, .. } if zone == "d")),
+        "{reported:?}"
     );
-    assert_eq!(degraded(&told, &observed).1, "NoHostIn");
+    assert_eq!(degraded(&reported, &observed).1, "NoHostIn");
     // An operator that can't see machines reports nothing about them.
     observed.hosts = None;
     assert!(!planned(&spec, &observed).waits.iter().any(|why| matches!(why, Why::NoHostIn { .. })));
@@ -648,9 +648,9 @@ fn a_plan_that_is_only_asked_for_writes_nothing() {
     spec.maintenance.plan_only = true;
     let plan = planned(&spec, &settled(1));
     assert!(plan.actions.is_empty());
-    let told: Vec<String> = plan.withheld.iter().map(Action::to_string).collect();
+    let reported: Vec<String> = plan.withheld.iter().map(Action::to_string).collect();
     assert_eq!(
-        told,
+        reported,
         ["raise StatefulSet c-a to 2 pods", "raise StatefulSet c-b to 2 pods", "raise StatefulSet c-c to 2 pods"]
     );
 }
@@ -712,7 +712,7 @@ fn an_authority_is_followed_by_another_in_steps_that_each_node_has_loaded() {
         ..Authorities::default()
     });
     let of = |observed: &Observed| observed.authorities.clone().unwrap();
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     let mut waited = 0;
     for _ in 0..200 {
         let Some(step) = certificate_step(&observed) else {
@@ -738,18 +738,18 @@ fn an_authority_is_followed_by_another_in_steps_that_each_node_has_loaded() {
             Step::Distrust(name) => assert!(now.trusted.remove(&name)),
             Step::Forget(name) => assert!(now.lifetimes.remove(&name).is_some()),
         }
-        if told.is_empty() {
+        if reported.is_empty() {
             // The old authority was in use before.
             now.trusted.insert(old.clone());
             now.signing = Some(old.clone());
         }
         observed.authorities = Some(now);
-        told.push(step);
+        reported.push(step);
     }
     let new = "new".to_owned();
     let old = "old".to_owned();
     let steps = [Step::Make, Step::Trust(new.clone()), Step::Sign(new), Step::Distrust(old.clone()), Step::Forget(old)];
-    assert_eq!(told, steps);
+    assert_eq!(reported, steps);
     assert_eq!(waited, 12, "twice for each node");
 }
 

@@ -27,9 +27,9 @@ fn a_rollout_stops_at_the_first_node_that_is_killed_for_lack_of_memory() {
     let first = updated(&world);
     world.run(900);
     assert_eq!(updated(&world), first, "no other node is restarted");
-    let told = Why::UpdatedOutOfMemory { pods: first.clone() };
-    assert!(told.wants_a_person() && waits(&world).contains(&told), "{:?}", waits(&world));
-    assert!(told.to_string().contains("raise spec.resources.limits.memory"));
+    let reported = Why::UpdatedOutOfMemory { pods: first.clone() };
+    assert!(reported.wants_a_person() && waits(&world).contains(&reported), "{:?}", waits(&world));
+    assert!(reported.to_string().contains("raise spec.resources.limits.memory"));
 
     world.wanted.template = "large".to_owned();
     world.settle(900);
@@ -43,8 +43,11 @@ fn a_limit_that_is_too_small_is_told_and_hinders_nothing() {
     world.settle(600);
     world.stays_settled();
     let plan = plan(&world.wanted, &world.observe(0), &world.leaders[0].memory);
-    let told: Vec<String> = plan.waits.iter().map(|why| format!("{}: {why}", why.name())).collect();
-    assert_eq!(told.len(), 1, "{told:?}");
-    assert!(told[0].starts_with("MemoryShort: spec.resources.limits.memory is 100Mi, and under load"), "{told:?}");
+    let reported: Vec<String> = plan.waits.iter().map(|why| format!("{}: {why}", why.name())).collect();
+    assert_eq!(reported.len(), 1, "{reported:?}");
+    assert!(
+        reported[0].starts_with("MemoryShort: spec.resources.limits.memory is 100Mi, and under load"),
+        "{reported:?}"
+    );
     assert!(conditions(&world.observe(0), &plan).iter().all(|one| one.kind != "Degraded" || !one.holds));
 }

@@ -181,14 +181,14 @@ fn a_refused_write_is_told_once_for_all_like_it_and_tried_again_later_each_time(
         now = again;
     }
     assert_eq!(waited, [5, 10, 20, 40, 60, 60]);
-    memory.tell_refusals(&mut planned, now);
-    let told: Vec<&Why> = planned.waits.iter().filter(|why| matches!(why, Why::Refused { .. })).collect();
-    let [why] = told.as_slice() else { panic!("{told:?}") };
+    memory.report_refusals(&mut planned, now);
+    let reported: Vec<&Why> = planned.waits.iter().filter(|why| matches!(why, Why::Refused { .. })).collect();
+    let [why] = reported.as_slice() else { panic!("{reported:?}") };
     assert_eq!(why.name(), "Refused");
     assert_eq!(why.to_string(), "grow the disk of c-a-0 to 5: exceeded quota: small; 2 others were refused like it");
     // The size was set back, so the refused writes are not wanted any more.
     let mut settled = Plan::default();
-    memory.tell_refusals(&mut settled, now);
+    memory.report_refusals(&mut settled, now);
     assert_eq!(settled.waits, []);
 }
 
@@ -205,7 +205,7 @@ fn a_write_without_an_answer_is_told_only_until_its_effect_is_seen() {
     let mut unanswered: Vec<(Memory, u64)> = Vec::new();
     let is_told = |memory: &mut Memory, now_s| {
         let mut planned = Plan::default();
-        memory.tell_refusals(&mut planned, now_s);
+        memory.report_refusals(&mut planned, now_s);
         !planned.waits.is_empty()
     };
     for _ in 0..900 {

@@ -123,7 +123,7 @@ async fn measured(
     meanwhile: impl AsyncFnOnce() -> Vec<Duration>,
 ) -> Phase {
     let clusters = stage.clusters.len();
-    let looks = operator.looks().await;
+    let reconciles = operator.reconciles().await;
     let mark = stage.plane.mark();
     let before = operator.usage();
     let began = Instant::now();
@@ -140,7 +140,7 @@ async fn measured(
         writes: report::counted(&stage.written_since(mark)),
         lease_writes: stage.lease_writes_since(mark),
         reads: report::counted(&stage.read_since(mark)),
-        looks: operator.looks().await - looks,
+        reconciles: operator.reconciles().await - reconciles,
     };
     dynamo_output::errln!("{clusters} clusters, {what}: {}", phase.in_words());
     phase

@@ -78,8 +78,8 @@ impl Operator {
         Usage { cpu_s: ticks / TICKS_PER_S, memory_kib: kib("VmRSS"), memory_peak_kib: kib("VmHWM") }
     }
 
-    /// How often the operator has looked at a cluster.
-    pub async fn looks(&self) -> u64 {
+    /// How often the operator has reconciled a cluster.
+    pub async fn reconciles(&self) -> u64 {
         let mut stream = TcpStream::connect(self.http).await.expect("its port");
         let request = format!("GET /metrics HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", self.http);
         stream.write_all(request.as_bytes()).await.expect("it listens");

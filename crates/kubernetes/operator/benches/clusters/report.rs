@@ -26,7 +26,7 @@ pub struct Phase {
     pub writes: BTreeMap<String, usize>,
     pub lease_writes: usize,
     pub reads: BTreeMap<String, usize>,
-    pub looks: u64,
+    pub reconciles: u64,
 }
 
 /// Counts requests by verb and resource, and refused ones also by the status code.
@@ -57,7 +57,7 @@ impl Phase {
             self.lasted_s,
             self.cpu_s,
             mib(self.memory_kib),
-            self.looks,
+            self.reconciles,
             self.writes.values().sum::<usize>(),
             self.reads.values().sum::<usize>()
         )
@@ -67,7 +67,7 @@ impl Phase {
         json!({
             "what": self.what, "lasted_s": self.lasted_s, "median_s": self.median_s(), "last_s": self.last_s(),
             "cpu_s": self.cpu_s, "memory_kib": self.memory_kib, "memory_peak_kib": self.memory_peak_kib,
-            "looks": self.looks, "writes": self.writes, "lease_writes": self.lease_writes, "reads": self.reads,
+            "looks": self.reconciles, "writes": self.writes, "lease_writes": self.lease_writes, "reads": self.reads,
         })
     }
 }
@@ -103,7 +103,7 @@ pub fn table(runs: &[Run]) -> String {
                 each(phase.cpu_s * 1000.0),
                 mib(phase.memory_kib),
                 mib(phase.memory_peak_kib),
-                each(phase.looks as f64),
+                each(phase.reconciles as f64),
                 each(writes as f64),
                 seconds(phase.median_s()),
                 seconds(phase.last_s())

@@ -19,7 +19,7 @@ use tokio::{task::JoinSet, time::sleep};
 
 use crate::support::{
     OPERATOR,
-    kubelet::{Heard, Kubelet, by_namespace, hear},
+    kubelet::{Watched, Kubelet, by_namespace, hear},
     plane::{CONTROLLERS, Id, machines, prepare, resource, what_is_not},
     stub::Cluster,
 };
@@ -36,7 +36,7 @@ pub struct Stage {
     pub clusters: Vec<Arc<Cluster>>,
     /// The port of all nodes. Each node has an address of its own.
     pub port: u16,
-    heard: Heard,
+    watched: Watched,
     resources: Store<DynamoCluster>,
     _kubelet: Kubelet,
     _tasks: JoinSet<()>,
@@ -57,8 +57,8 @@ impl Stage {
         let clusters: Vec<_> = (1..=number).zip(ids).map(|(net, id)| Cluster::new(id, (net, port), 3, 1)).collect();
         let mut tasks = JoinSet::new();
         let resources = hear(&plane.admin(), None, &mut tasks);
-        let (kubelet, heard) = Kubelet::start(plane.admin(), clusters.clone());
-        Stage { plane, clusters, port, heard, resources, _kubelet: kubelet, _tasks: tasks }
+        let (kubelet, watched) = Kubelet::start(plane.admin(), clusters.clone());
+        Stage { plane, clusters, port, watched, resources, _kubelet: kubelet, _tasks: tasks }
     }
 
     fn api(&self, cluster: &Cluster) -> Api<DynamoCluster> {
@@ -86,15 +86,15 @@ impl Stage {
     /// Waits until all clusters have so many nodes and nothing is under way. Returns how long each took.
     pub async fn settle_at(&self, nodes: usize, timeout: Duration, alive: impl Fn()) -> Vec<Duration> {
         let began = Instant::now();
-        let mut told = began;
+        let mut printed_at = began;
         let mut took: BTreeMap<usize, Duration> = BTreeMap::new();
         loop {
             alive();
             let why = self.reconcile(nodes, &mut took, began);
             let Some(why) = why else { return took.into_values().collect() };
             assert!(began.elapsed() < timeout, "{} of {} are settled: {why}", took.len(), self.clusters.len());
-            if told.elapsed() >= TELL_EVERY {
-                told = Instant::now();
+            if printed_at.elapsed() >= TELL_EVERY {
+                printed_at = Instant::now();
                 dynamo_output::errln!(
                     "  {} of {} have settled at {nodes} nodes; {why}",
                     took.len(),
@@ -107,9 +107,9 @@ impl Stage {
 
     /// Why one of the clusters has not settled yet.
     fn reconcile(&self, nodes: usize, took: &mut BTreeMap<usize, Duration>, began: Instant) -> Option<String> {
-        let heard = &self.heard;
-        let pods = by_namespace(&heard.pods);
-        let claims = by_namespace(&heard.claims);
+        let watched = &self.watched;
+        let pods = by_namespace(&watched.pods);
+        let claims = by_namespace(&watched.claims);
         let mut first = None;
         for (number, cluster) in self.clusters.iter().enumerate() {
             if took.contains_key(&number) {
@@ -117,7 +117,7 @@ impl Stage {
             }
             let named = |name: &str| ObjectRef::<DynamoCluster>::new(name).within(&cluster.id.namespace);
             let slot = ObjectRef::new(&format!("{}-turn", cluster.id.name)).within(&cluster.id.namespace);
-            let slot = heard.maps.get(&slot).and_then(|map| map.data.clone()).unwrap_or_default();
+            let slot = watched.maps.get(&slot).and_then(|map| map.data.clone()).unwrap_or_default();
             let pods = pods.get(&cluster.id.namespace).map(Vec::as_slice).unwrap_or_default();
             let claims = claims.get(&cluster.id.namespace).map_or(0, Vec::len);
             let why = match self.resources.get(&named(&cluster.id.name)) {

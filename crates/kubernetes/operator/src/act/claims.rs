@@ -5,7 +5,10 @@ use dynamo_operator_planner::{Mark, PodId};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::json;
 
-use super::{failure::Failure, write::Writer};
+use super::{
+    failure::Failure,
+    write::{Dependents, Writer},
+};
 use crate::{observe::ANNOTATION_LEFT, render};
 
 const CLAIMS: &str = "persistentvolumeclaims";
@@ -29,6 +32,6 @@ impl Writer<'_> {
     }
 
     pub async fn delete_claim(&self, pod: &PodId, uid: &str, version: &str) -> Result<(), Failure> {
-        self.delete::<PersistentVolumeClaim>(CLAIMS, &claim_of(pod), (uid, version), false).await
+        self.delete::<PersistentVolumeClaim>(CLAIMS, &claim_of(pod), uid, version, Dependents::Delete).await
     }
 }

@@ -2,11 +2,17 @@
 
 use std::fmt;
 
+use crate::api_errors::{api_message, is_replaced, missing_permission};
+
+const TOO_MANY_REQUESTS: u16 = 429;
+/// The first status code of the errors of the server itself.
+const SERVER_ERROR: u16 = 500;
+
 /// Why the rest of a plan was dropped. This is no error: the operator observes again and makes a new plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Dropped {
     /// The operator first undid edits that others had made, so the plan is out of date.
-    Mended,
+    Repaired,
     /// An object has changed since it was observed.
     Stale(String),
     /// The disruption slot that the action belongs to is over.
@@ -22,7 +28,7 @@ pub enum Dropped {
 impl fmt::Display for Dropped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Dropped::Mended => f.write_str("an edit was undone first"),
+            Dropped::Repaired => f.write_str("an edit was undone first"),
             Dropped::Stale(what) => write!(f, "{what}: looking again"),
             Dropped::SlotIsOver => f.write_str("its turn is over"),
             Dropped::Late => f.write_str("it took too long: looking again"),
@@ -128,34 +134,9 @@ impl From<ActError> for Failure {
     }
 }
 
-/// The API server's message if the operator lacks a right. It names the verb, the resource and the namespace.
-/// Refusals by quotas and priority classes have the same status code, and are not meant here.
-pub fn right_that_lacks(error: &kube::Error) -> Option<&str> {
-    match error {
-        kube::Error::Api(status) if status.is_forbidden() && status.message.contains(" cannot ") => {
-            Some(&status.message)
-        }
-        _ => None,
-    }
-}
-
-/// What the API server said, or why it was not reached, in words for a person.
-pub fn said(error: &kube::Error) -> String {
-    match error {
-        kube::Error::Api(status) => status.message.clone(),
-        error => error.to_string(),
-    }
-}
-
-/// Whether a patch has named a uid, and another object has that name by now. The API server takes such a patch for an
-/// attempt to change the uid.
-pub fn is_replaced(error: &kube::Error) -> bool {
-    matches!(error, kube::Error::Api(status) if status.code == 422 && status.message.contains("metadata.uid: Invalid"))
-}
-
 /// Turns the API server's response to a write into a [`Failure`].
 pub fn of_kube(verb: &'static str, resource: &'static str, name: &str, error: &kube::Error) -> Failure {
-    let message = said(error);
+    let message = api_message(error);
     let kube::Error::Api(status) = error else {
         return ActError::Unreached { verb, resource, name: name.to_owned(), message }.into();
     };
@@ -164,10 +145,10 @@ pub fn of_kube(verb: &'static str, resource: &'static str, name: &str, error: &k
     if stale {
         return Dropped::Stale(format!("{resource} {name} has changed ({})", status.message)).into();
     }
-    if let Some(right) = right_that_lacks(error) {
+    if let Some(right) = missing_permission(error) {
         return ActError::Forbidden(right.to_owned()).into();
     }
-    if status.code >= 500 || status.code == 429 {
+    if status.code >= SERVER_ERROR || status.code == TOO_MANY_REQUESTS {
         return ActError::Unreached { verb, resource, name: name.to_owned(), message }.into();
     }
     ActError::Refused { verb, resource, name: name.to_owned(), message }.into()
@@ -199,8 +180,8 @@ mod tests {
     fn a_right_that_lacks_is_told_from_a_quota_that_is_used_up() {
         let rbac = "pods \"a\" is forbidden: User \"x\" cannot patch resource \"pods\" in API group \"\" in the \
             namespace \"n\"";
-        let Failure::Error(ActError::Forbidden(told)) = of(403, "Forbidden", rbac) else { panic!("no right") };
-        assert_eq!(told, rbac);
+        let Failure::Error(ActError::Forbidden(notices)) = of(403, "Forbidden", rbac) else { panic!("no right") };
+        assert_eq!(notices, rbac);
         let quota = of(403, "Forbidden", "pods \"a\" is forbidden: exceeded quota: q");
         assert!(matches!(quota, Failure::Error(ActError::Refused { .. })), "{quota:?}");
     }

@@ -15,7 +15,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{
-    Done, TIMEOUT,
+    Execution, TIMEOUT,
     failure::{ActError, Dropped, Failure},
     write::{Writer, Written, once},
 };
@@ -28,70 +28,74 @@ impl Writer<'_> {
     ///
     /// # Errors
     /// The API server was not reached.
-    pub async fn restore_ownership(&self) -> Result<Done, ActError> {
-        let mut done = Done::default();
-        let asked = &self.cluster.spec.maintenance;
-        if asked.pause || asked.plan_only {
-            return Ok(done);
+    pub async fn restore_ownership(&self) -> Result<Execution, ActError> {
+        let mut execution = Execution::default();
+        let maintenance = &self.cluster.spec.maintenance;
+        if maintenance.pause || maintenance.plan_only {
+            return Ok(execution);
         }
-        let sets = &self.seen.objects.sets;
-        let records = [&self.seen.objects.slot, &self.seen.objects.retired];
-        for (name, set) in sets {
-            if let Some(patch) = self.mend_set(set) {
+
+        for (name, set) in &self.observation.objects.sets {
+            if let Some(patch) = self.set_patch(set) {
                 tracing::info!(
                     target: "dynamo_operator::act::tend",
                     set = name,
                     "a StatefulSet was edited: the operator undoes the edit"
                 );
-                let before = done.not_mended.len();
-                self.note(&mut done, self.mend::<StatefulSet>("statefulsets", name, patch)).await?;
-                if done.not_mended.len() > before {
-                    done.off.insert(name.clone());
+                let errors_before = execution.repair_errors.len();
+                self.run_repair(&mut execution, self.repair::<StatefulSet>("statefulsets", name, patch)).await?;
+                if execution.repair_errors.len() > errors_before {
+                    execution.unrepaired_sets.insert(name.clone());
                 }
             }
         }
-        let founders = self.seen.objects.founders.as_ref().filter(|_| self.seen.observed.founders.is_some());
-        if let Some(founders) = founders {
-            self.note(&mut done, self.own_founders(founders)).await?;
+
+        // The planner has no founders if their record is that of an earlier cluster, which must not be adopted.
+        if self.observation.observed.founders.is_some()
+            && let Some(founders) = &self.observation.objects.founders
+        {
+            self.run_repair(&mut execution, self.own_founders(founders)).await?;
         }
-        for record in records.into_iter().flatten() {
-            self.note(&mut done, self.own_record(record)).await?;
+        for record in [&self.observation.objects.slot, &self.observation.objects.retired].into_iter().flatten() {
+            self.run_repair(&mut execution, self.own_record(record)).await?;
         }
+
         let caches = &self.context.caches;
         let (namespace, name) = self.id();
         for map in caches.config_maps.of(&namespace, &name).values() {
-            self.note(&mut done, self.keep_from_pruning("configmaps", &**map)).await?;
+            self.run_repair(&mut execution, self.keep_from_pruning("configmaps", &**map)).await?;
         }
         for secret in caches.secrets.of(&namespace, &name).values() {
-            self.note(&mut done, self.keep_from_pruning("secrets", &**secret)).await?;
+            self.run_repair(&mut execution, self.keep_from_pruning("secrets", &**secret)).await?;
         }
-        self.note(&mut done, self.mend_budget()).await?;
-        Ok(done)
+
+        self.run_repair(&mut execution, self.repair_budget()).await?;
+        Ok(execution)
     }
 
-    /// Records how a repair ended. If one is refused, the others still go on.
-    async fn note(
+    /// Runs a repair, which returns its number of writes. If one is refused, the others still go on.
+    async fn run_repair(
         &self,
-        done: &mut Done,
-        mending: impl Future<Output = Result<usize, Failure>>,
+        execution: &mut Execution,
+        repair: impl Future<Output = Result<usize, Failure>>,
     ) -> Result<(), ActError> {
-        match once(TIMEOUT, mending).await {
-            Ok(mended) => done.written += mended,
-            // The object has changed. The next reconcile sees it as it is then.
+        match once(TIMEOUT, repair).await {
+            Ok(written) => execution.written += written,
+            // The object has changed. That counts as a write, so that the plan is dropped.
             Err(Failure::Dropped(dropped)) => {
                 tracing::debug!(target: "dynamo_operator::act::tend", %dropped, "an edit could not be undone");
-                done.written += 1;
+                execution.written += 1;
             }
             Err(Failure::Error(error)) if matches!(error, ActError::Unreached { .. }) => return Err(error),
             Err(Failure::Error(error)) => {
                 tracing::warn!(
                     target: "dynamo_operator::act::tend",
                     namespace = self.namespace(),
-                    cluster = self.cluster_name(),
+                    cluster = self.resource_name(),
                     %error,
                     "an edit could not be undone"
                 );
-                done.not_mended.push(error);
+                execution.repair_errors.push(error);
             }
         }
         Ok(())
@@ -99,70 +103,79 @@ impl Writer<'_> {
 
     /// Writes a repair, but only while the resource exists. The garbage collector would delete an object that is
     /// given to a resource which is gone.
-    async fn mend<K: Written>(&self, resource: &'static str, name: &str, patch: Value) -> Result<usize, Failure> {
+    async fn repair<K: Written>(&self, resource: &'static str, name: &str, patch: Value) -> Result<usize, Failure> {
         if !self.is_wanted().await? {
             return Err(Dropped::Deleted.into());
         }
-        self.merge::<K>(resource, name, patch).await.map(|()| 1)
+        self.merge::<K>(resource, name, patch).await?;
+        Ok(1)
     }
 
     /// Makes this resource the owner of a record that has no controller, such as one that an earlier resource of this
     /// name left behind.
     async fn own_record(&self, record: &ConfigMap) -> Result<usize, Failure> {
-        let controlled = record.owner_references().iter().any(|one| one.controller == Some(true));
-        if controlled || !contains(record.labels(), &names::labels(&self.cluster_name())) {
+        let controlled = record.owner_references().iter().any(|reference| reference.controller == Some(true));
+        if controlled || !contains(record.labels(), &names::labels(&self.resource_name())) {
             return Ok(0);
         }
         let others = record.owner_references().iter().cloned();
         let owners: Vec<OwnerReference> = others.chain([render::owner(self.cluster)]).collect();
         let patch = json!({"metadata": {"resourceVersion": record.resource_version(), "ownerReferences": owners}});
-        self.mend::<ConfigMap>("configmaps", &record.name_any(), patch).await
+        self.repair::<ConfigMap>("configmaps", &record.name_any(), patch).await
     }
 
     /// Gives an object without an owner the annotations against pruning. Values that a user has set stay.
     async fn keep_from_pruning<K: Written>(&self, resource: &'static str, object: &K) -> Result<usize, Failure> {
-        let mut lacking = names::never_pruned();
-        lacking.retain(|key, _| !object.annotations().contains_key(key));
+        let mut missing = names::never_pruned();
+        missing.retain(|key, _| !object.annotations().contains_key(key));
         let is_kept =
-            object.owner_references().is_empty() && contains(object.labels(), &names::labels(&self.cluster_name()));
-        if lacking.is_empty() || !is_kept {
+            object.owner_references().is_empty() && contains(object.labels(), &names::labels(&self.resource_name()));
+        if missing.is_empty() || !is_kept {
             return Ok(0);
         }
         let mut object = object.clone();
-        object.annotations_mut().extend(lacking);
-        self.replace(resource, &object).await.map(|()| 1)
+        object.annotations_mut().extend(missing);
+        self.replace(resource, &object).await?;
+        Ok(1)
     }
 
-    fn mend_set(&self, set: &StatefulSet) -> Option<Value> {
+    /// The merge patch that restores a StatefulSet's labels, owner, retention policy and update strategy. `None`: all
+    /// of them are right.
+    fn set_patch(&self, set: &StatefulSet) -> Option<Value> {
         let spec = set.spec.as_ref()?;
-        let zone = &self.seen.observed.sets.get(&set.name_any())?.zone;
+        let zone = &self.observation.observed.sets.get(&set.name_any())?.zone;
         let mut metadata = serde_json::Map::new();
         let mut changes = serde_json::Map::new();
-        let labels = names::zone_labels(&self.cluster_name(), zone);
+        let labels = names::zone_labels(&self.resource_name(), zone);
         if !contains(set.labels(), &labels) {
             metadata.insert("labels".to_owned(), json!(labels));
         }
+
         let owner = render::owner(self.cluster);
-        if !set.owner_references().iter().any(|one| one.uid == owner.uid && one.controller == Some(true)) {
-            let others = set.owner_references().iter().filter(|one| one.uid != owner.uid).cloned();
+        if !set
+            .owner_references()
+            .iter()
+            .any(|reference| reference.uid == owner.uid && reference.controller == Some(true))
+        {
+            let others = set.owner_references().iter().filter(|reference| reference.uid != owner.uid).cloned();
             let owners: Vec<OwnerReference> = others.chain([owner.clone()]).collect();
             metadata.insert("ownerReferences".to_owned(), json!(owners));
         }
-        let retention = spec.persistent_volume_claim_retention_policy.as_ref();
-        let retains = |policy: Option<&String>| policy.is_none_or(|policy| policy == "Retain");
-        let when = |deleted: bool| {
-            retention
-                .and_then(|policy| if deleted { policy.when_deleted.as_ref() } else { policy.when_scaled.as_ref() })
-        };
-        if !retains(when(true)) || !retains(when(false)) {
+
+        let retains = |policy: &Option<String>| policy.as_deref().is_none_or(|policy| policy == "Retain");
+        if let Some(retention) = &spec.persistent_volume_claim_retention_policy
+            && !(retains(&retention.when_deleted) && retains(&retention.when_scaled))
+        {
             let retain = json!({"whenDeleted": "Retain", "whenScaled": "Retain"});
             changes.insert("persistentVolumeClaimRetentionPolicy".to_owned(), retain);
         }
+
         let strategy = spec.update_strategy.as_ref().and_then(|strategy| strategy.type_.as_deref());
         if strategy != Some("RollingUpdate") {
             let parked = json!({"type": "RollingUpdate", "rollingUpdate": {"partition": PARKED}});
             changes.insert("updateStrategy".to_owned(), parked);
         }
+
         if metadata.is_empty() && changes.is_empty() {
             return None;
         }
@@ -170,33 +183,35 @@ impl Writer<'_> {
         Some(json!({"metadata": metadata, "spec": changes}))
     }
 
-    /// Lets the founders' record go with the resource exactly if the volumes do, because a cluster that uses the
-    /// volumes again needs it.
+    /// Makes the resource the owner of the founders' record only if the volumes are deleted with it. A cluster that
+    /// uses the volumes again needs the record.
     async fn own_founders(&self, founders: &ConfigMap) -> Result<usize, Failure> {
         let delete = self.cluster.spec.storage.reclaim.on_delete == ReclaimPolicy::Delete;
         let wanted = delete.then(|| render::owner(self.cluster));
-        let mine = |owner: &&OwnerReference| owner.kind == KIND && owner.api_version.starts_with(GROUP);
-        let (had, others): (Vec<_>, Vec<_>) = founders.owner_references().iter().partition(mine);
+        let is_cluster = |owner: &&OwnerReference| owner.kind == KIND && owner.api_version.starts_with(GROUP);
+        let (cluster_owners, others): (Vec<_>, Vec<_>) = founders.owner_references().iter().partition(is_cluster);
         let is_right = match &wanted {
-            Some(wanted) => matches!(had.as_slice(), [one] if one.uid == wanted.uid),
-            None => had.is_empty(),
+            Some(wanted) => matches!(cluster_owners.as_slice(), [reference] if reference.uid == wanted.uid),
+            None => cluster_owners.is_empty(),
         };
         if is_right {
             return Ok(0);
         }
         let owners: Vec<OwnerReference> = others.into_iter().cloned().chain(wanted).collect();
         let patch = json!({"metadata": {"resourceVersion": founders.resource_version(), "ownerReferences": owners}});
-        self.mend::<ConfigMap>("configmaps", &founders.name_any(), patch).await
+        self.repair::<ConfigMap>("configmaps", &founders.name_any(), patch).await
     }
 
     /// Corrects the disruption budget, except for its number, which the planner sets.
-    async fn mend_budget(&self) -> Result<usize, Failure> {
-        let (Some(live), Some(allowed)) = (&self.seen.objects.budget, self.seen.observed.budget) else { return Ok(0) };
+    async fn repair_budget(&self) -> Result<usize, Failure> {
+        let (Some(live), Some(allowed)) = (&self.observation.objects.budget, self.observation.observed.budget) else {
+            return Ok(0);
+        };
         let rendered = render::budget(&self.inputs(), allowed);
         let owned = rendered
             .owner_references()
             .iter()
-            .all(|owner| live.owner_references().iter().any(|one| one.uid == owner.uid));
+            .all(|owner| live.owner_references().iter().any(|reference| reference.uid == owner.uid));
         if live.spec == rendered.spec && contains(live.labels(), rendered.labels()) && owned {
             return Ok(0);
         }
@@ -207,7 +222,8 @@ impl Writer<'_> {
         if !self.is_wanted().await? {
             return Err(Dropped::Deleted.into());
         }
-        self.set_budget(allowed).await.map(|()| 1)
+        self.set_budget(allowed).await?;
+        Ok(1)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Lets pods see new certificates at once.
 //!
-//! The kubelet updates a mounted ConfigMap or Secret after a minute or two, or as soon as somebody writes to the pod.
+//! The kubelet updates a mounted ConfigMap or Secret after a minute or two, or as soon as any client writes to the pod.
 //! A rotation waits for such updates three times. So the operator writes an annotation to the pods that are behind.
 
 use dynamo_operator_planner::{NodeView, PodId, PodView, certificates::Authorities};
@@ -25,13 +25,13 @@ impl Writer<'_> {
     /// # Errors
     /// The API server refused a write.
     pub async fn refresh_mounts(&self, behind: &[PodId]) -> Result<usize, ActError> {
-        let Some(version) = self.seen.authority.trust_version() else { return Ok(0) };
+        let Some(version) = self.observation.authority.trust_version() else { return Ok(0) };
         if self.cluster.spec.maintenance.plan_only {
             return Ok(0);
         }
         let mut written = 0;
         for pod in behind {
-            let Some(live) = self.seen.objects.pods.get(pod) else { continue };
+            let Some(live) = self.observation.objects.pods.get(pod) else { continue };
             if live.annotations().get(ANNOTATION_TRUST).map(String::as_str) == Some(version) {
                 continue;
             }
@@ -56,15 +56,15 @@ impl Writer<'_> {
     /// The pods whose nodes have not loaded the present certificates. If no node answers, these are all ready pods,
     /// because none of the nodes may trust the operator's own certificate. During a rotation, a node that has not
     /// started may be waiting for the new authority.
-    pub fn behind(&self) -> Vec<PodId> {
-        let observed = &self.seen.observed;
+    pub fn pods_with_old_certificates(&self) -> Vec<PodId> {
+        let observed = &self.observation.observed;
         let Some(authorities) = &observed.authorities else { return Vec::new() };
-        let lacks = |(pod, view): &(&PodId, &PodView)| match observed.node(pod).filter(|node| node.up) {
+        let is_outdated = |(pod, view): &(&PodId, &PodView)| match observed.node(pod).filter(|node| node.up) {
             Some(node) => is_behind(node, authorities),
             None if observed.unstarted.contains(*pod) => authorities.trusted.len() > 1,
             None => observed.ring.is_none() && view.ready,
         };
-        observed.pods.iter().filter(lacks).map(|(pod, _)| pod.clone()).collect()
+        observed.pods.iter().filter(is_outdated).map(|(pod, _)| pod.clone()).collect()
     }
 }
 

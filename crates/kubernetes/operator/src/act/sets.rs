@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{
     failure::{ActError, Dropped, Failure},
-    write::Writer,
+    write::{Dependents, Writer},
 };
 use crate::{
     observe::{belongs, owns_template},
@@ -25,32 +25,32 @@ const SETS: &str = "statefulsets";
 impl Writer<'_> {
     fn rendered(&self, zone: &str, replicas: u32, storage_bytes: u64) -> Result<StatefulSet, Failure> {
         let unknown = || ActError::Impossible(format!("zone {zone} is not known: no StatefulSet was written"));
-        let placed = self.seen.place(zone).ok_or_else(unknown)?;
+        let placed = self.observation.zone(zone).ok_or_else(unknown)?;
         Ok(render::stateful_set(&self.inputs(), placed, replicas, PARKED, storage_bytes))
     }
 
     pub async fn create_set(&self, name: &str, zone: &str, replicas: u32, storage: u64) -> Result<(), Failure> {
         let set = self.rendered(zone, replicas, storage)?;
         match self.create(SETS, &set).await {
-            Err(Failure::Dropped(stale)) => self.find_again(name, stale).await,
+            Err(Failure::Dropped(stale)) => self.relabel_existing(name, stale).await,
             outcome => outcome,
         }
     }
 
     /// Handles a StatefulSet that exists though it was not observed. Either it does not belong to this cluster, or it
     /// lost the label by which the operator finds it, and gets it back.
-    async fn find_again(&self, name: &str, stale: Dropped) -> Result<(), Failure> {
+    async fn relabel_existing(&self, name: &str, stale: Dropped) -> Result<(), Failure> {
         let found = self.api::<StatefulSet>().get_opt(name).await;
         let Some(set) = found.map_err(|error| self.failed("get", SETS, name, error))? else { return Err(stale.into()) };
         if !belongs(&set, self.cluster) {
             return Err(ActError::NotOurs { kind: "StatefulSet", name: name.to_owned() }.into());
         }
-        if set.labels().get(LABEL_CLUSTER) == Some(&self.cluster_name()) {
+        if set.labels().get(LABEL_CLUSTER) == Some(&self.resource_name()) {
             return Err(stale.into());
         }
         let patch = json!({"metadata": {
             "resourceVersion": set.resource_version(),
-            "labels": {LABEL_CLUSTER: self.cluster_name()},
+            "labels": {LABEL_CLUSTER: self.resource_name()},
         }});
         self.merge::<StatefulSet>(SETS, name, patch).await
     }
@@ -60,6 +60,7 @@ impl Writer<'_> {
         self.merge::<StatefulSet>(SETS, name, patch).await
     }
 
+    /// Sets the `partition` of the rolling update: pods from this number on may be recreated.
     pub async fn partition(&self, name: &str, partition: u32, version: &str) -> Result<(), Failure> {
         let strategy = json!({"rollingUpdate": {"partition": partition}});
         let patch = json!({"metadata": {"resourceVersion": version}, "spec": {"updateStrategy": strategy}});
@@ -69,16 +70,21 @@ impl Writer<'_> {
     /// Replaces the whole template. Fields that others added are removed, and so is their ownership of the template's
     /// fields.
     pub async fn set_template(&self, name: &str, version: &str) -> Result<(), Failure> {
-        let seen = self.seen.objects.sets.get(name).filter(|set| set.resource_version().as_deref() == Some(version));
-        let Some(seen) = seen else { return Err(Dropped::Stale(format!("StatefulSet {name} has changed")).into()) };
-        let view = &self.seen.observed.sets[name];
+        let observed =
+            self.observation.objects.sets.get(name).filter(|set| set.resource_version().as_deref() == Some(version));
+        let Some(observed) = observed else {
+            return Err(Dropped::Stale(format!("StatefulSet {name} has changed")).into());
+        };
+        let view = &self.observation.observed.sets[name];
         let rendered = self.rendered(&view.zone, view.replicas, view.storage_bytes)?;
-        let mut set = StatefulSet::clone(seen);
+
+        let mut set = StatefulSet::clone(observed);
         let label = rendered.labels().get(LABEL_TEMPLATE).cloned().unwrap_or_default();
         set.labels_mut().insert(LABEL_TEMPLATE.to_owned(), label);
         set.managed_fields_mut().retain(|entry| !owns_template(entry));
         if let (Some(spec), Some(rendered)) = (&mut set.spec, rendered.spec) {
             spec.template = rendered.template;
+            // Parked in the same write, so that the new template restarts no pod.
             spec.update_strategy = Some(StatefulSetUpdateStrategy {
                 type_: Some("RollingUpdate".to_owned()),
                 rolling_update: Some(RollingUpdateStatefulSetStrategy {
@@ -92,36 +98,38 @@ impl Writer<'_> {
 
     pub async fn delete_set(&self, name: &str, uid: &str, version: &str, orphan: bool) -> Result<(), Failure> {
         if orphan {
-            self.can_be_remade(name).await?;
+            self.check_recreation(name).await?;
         }
-        self.delete::<StatefulSet>(SETS, name, (uid, version), orphan).await
+        let dependents = if orphan { Dependents::Orphan } else { Dependents::Delete };
+        self.delete::<StatefulSet>(SETS, name, uid, version, dependents).await
     }
 
     /// Asks the API server with a dry run whether it would accept the StatefulSet that is to replace this one.
     /// Without a StatefulSet, no pod that fails comes back.
-    async fn can_be_remade(&self, name: &str) -> Result<(), Failure> {
-        let view = &self.seen.observed.sets[name];
-        let storage = self.seen.place(&view.zone).map_or(view.storage_bytes, |zone| zone.storage_bytes);
+    async fn check_recreation(&self, name: &str) -> Result<(), Failure> {
+        let view = &self.observation.observed.sets[name];
+        let storage = self.observation.zone(&view.zone).map_or(view.storage_bytes, |zone| zone.storage_bytes);
         let next = self.rendered(&view.zone, view.replicas, storage)?;
-        let asked = PostParams { dry_run: true, ..PostParams::default() };
-        match self.api::<StatefulSet>().create(&asked, &next).await {
+        let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+        match self.api::<StatefulSet>().create(&dry_run, &next).await {
             // Admission checks ran before the name was looked up, and accepted it.
             Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
             // A quota can only count StatefulSets here, and the old one is gone by then.
             Err(kube::Error::Api(status)) if status.message.contains("exceeded quota") => Ok(()),
-            asked => asked.map(drop).map_err(|error| self.failed("create", SETS, name, error)),
+            Err(error) => Err(self.failed("create", SETS, name, error)),
+            Ok(_) => Ok(()),
         }
     }
 
     /// Checks with the API server, not the cache, that each StatefulSet has the generation that was observed.
-    pub async fn check_sets(&self, seen: &BTreeMap<String, u64>) -> Result<(), Failure> {
-        let labels = format!("{LABEL_CLUSTER}={}", self.cluster_name());
+    pub async fn check_sets(&self, observed: &BTreeMap<String, u64>) -> Result<(), Failure> {
+        let labels = format!("{LABEL_CLUSTER}={}", self.resource_name());
         let listed = self.api::<StatefulSet>().list(&ListParams::default().labels(&labels)).await;
         let listed = listed.map_err(|error| self.failed("list", SETS, "of the cluster", error))?;
         let ours = |set: &&StatefulSet| belongs(*set, self.cluster) && set.meta().deletion_timestamp.is_none();
         let generation = |set: &StatefulSet| set.meta().generation.unwrap_or_default().unsigned_abs();
-        let now: BTreeMap<String, u64> =
+        let present: BTreeMap<String, u64> =
             listed.items.iter().filter(ours).map(|set| (set.name_any(), generation(set))).collect();
-        if now == *seen { Ok(()) } else { Err(Dropped::Stale("a StatefulSet has changed".to_owned()).into()) }
+        if present == *observed { Ok(()) } else { Err(Dropped::Stale("a StatefulSet has changed".to_owned()).into()) }
     }
 }

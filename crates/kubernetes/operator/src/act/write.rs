@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::failure::{ActError, Failure, of_kube};
 use crate::{
     context::{ClusterId, Context, id_of},
-    observe::Seen,
+    observe::Observation,
     render::RenderInputs,
 };
 
@@ -30,29 +30,37 @@ impl<K> Written for K where
 {
 }
 
+/// What becomes of the objects that a deleted object owns.
+pub enum Dependents {
+    Delete,
+    Orphan,
+}
+
 /// Writes for one cluster, based on what was observed of it.
 pub struct Writer<'a> {
     pub context: &'a Context,
     pub cluster: &'a DynamoCluster,
-    pub seen: &'a Seen,
+    pub observation: &'a Observation,
 }
 
 /// Waits for a write, but no longer than `time_limit`: a write that is sent late may be wrong by then.
 pub async fn once<T>(time_limit: Duration, write: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let late = || ActError::Unanswered(time_limit.as_secs().max(1));
-    timeout(time_limit, write).await.unwrap_or_else(|_| Err(late().into()))
+    match timeout(time_limit, write).await {
+        Ok(outcome) => outcome,
+        Err(_) => Err(ActError::Unanswered(time_limit.as_secs().max(1)).into()),
+    }
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(context: &'a Context, cluster: &'a DynamoCluster, seen: &'a Seen) -> Writer<'a> {
-        Writer { context, cluster, seen }
+    pub fn new(context: &'a Context, cluster: &'a DynamoCluster, observation: &'a Observation) -> Writer<'a> {
+        Writer { context, cluster, observation }
     }
 
     pub fn namespace(&self) -> String {
         self.cluster.namespace().unwrap_or_default()
     }
 
-    pub fn cluster_name(&self) -> String {
+    pub fn resource_name(&self) -> String {
         self.cluster.name_any()
     }
 
@@ -61,7 +69,7 @@ impl<'a> Writer<'a> {
     }
 
     pub fn inputs(&self) -> RenderInputs<'a> {
-        self.seen.inputs(self.cluster)
+        self.observation.inputs(self.cluster)
     }
 
     pub fn api<K: Written>(&self) -> Api<K> {
@@ -73,31 +81,38 @@ impl<'a> Writer<'a> {
     }
 
     pub async fn create<K: Written>(&self, resource: &'static str, object: &K) -> Result<(), Failure> {
-        let made = self.api::<K>().create(&params(), object).await;
-        made.map(drop).map_err(|error| self.failed("create", resource, &object.name_any(), error))
+        let created = self.api::<K>().create(&params(), object).await;
+        created.map_err(|error| self.failed("create", resource, &object.name_any(), error))?;
+        Ok(())
     }
 
-    /// Replaces an object. The object contains its version, so the write is refused if somebody has changed it since.
+    /// Replaces an object. The object contains its version, so the write is refused if another writer has changed it
+    /// since.
     pub async fn replace<K: Written>(&self, resource: &'static str, object: &K) -> Result<(), Failure> {
         let name = object.name_any();
         let replaced = self.api::<K>().replace(&name, &params(), object).await;
-        replaced.map(drop).map_err(|error| self.failed("update", resource, &name, error))
+        replaced.map_err(|error| self.failed("update", resource, &name, error))?;
+        Ok(())
     }
 
+    /// Sends a merge patch. The caller puts its precondition into the patch.
     pub async fn merge<K: Written>(&self, resource: &'static str, name: &str, patch: Value) -> Result<(), Failure> {
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         let patched = self.api::<K>().patch(name, &params, &Patch::Merge(patch)).await;
-        patched.map(drop).map_err(|error| self.failed("patch", resource, name, error))
+        patched.map_err(|error| self.failed("patch", resource, name, error))?;
+        Ok(())
     }
 
+    /// Writes an object by server-side apply, and takes its fields over from other managers.
     pub async fn apply<K: Written>(&self, resource: &'static str, object: &K) -> Result<(), Failure> {
         let name = object.name_any();
-        let mut whole = serde_json::to_value(object).unwrap_or_default();
-        whole["apiVersion"] = K::api_version(&()).into();
-        whole["kind"] = K::kind(&()).into();
+        let mut document = serde_json::to_value(object).unwrap_or_default();
+        document["apiVersion"] = K::api_version(&()).into();
+        document["kind"] = K::kind(&()).into();
         let params = PatchParams::apply(FIELD_MANAGER).force();
-        let applied = self.api::<K>().patch(&name, &params, &Patch::Apply(whole)).await;
-        applied.map(drop).map_err(|error| self.failed("patch", resource, &name, error))
+        let applied = self.api::<K>().patch(&name, &params, &Patch::Apply(document)).await;
+        applied.map_err(|error| self.failed("patch", resource, &name, error))?;
+        Ok(())
     }
 
     /// Deletes an object. The request is refused if the object was replaced or has changed since it was observed.
@@ -105,10 +120,14 @@ impl<'a> Writer<'a> {
         &self,
         resource: &'static str,
         name: &str,
-        (uid, version): (&str, &str),
-        orphan: bool,
+        uid: &str,
+        version: &str,
+        dependents: Dependents,
     ) -> Result<(), Failure> {
-        let policy = if orphan { PropagationPolicy::Orphan } else { PropagationPolicy::Background };
+        let policy = match dependents {
+            Dependents::Delete => PropagationPolicy::Background,
+            Dependents::Orphan => PropagationPolicy::Orphan,
+        };
         let params = DeleteParams {
             preconditions: Some(Preconditions {
                 resource_version: Some(version.to_owned()),
@@ -118,7 +137,8 @@ impl<'a> Writer<'a> {
             ..DeleteParams::default()
         };
         let deleted = self.api::<K>().delete(name, &params).await;
-        deleted.map(drop).map_err(|error| self.failed("delete", resource, name, error))
+        deleted.map_err(|error| self.failed("delete", resource, name, error))?;
+        Ok(())
     }
 }
 

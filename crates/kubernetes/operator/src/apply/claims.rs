@@ -10,45 +10,57 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{ApplyError, Call, Live, Work};
-use crate::render::{claim_metadata, owner};
+use super::{Applier, ApplyError, Call, Live};
+use crate::{
+    api_errors::is_conflict,
+    render::{claim_metadata, owner},
+};
 
-impl Work<'_> {
-    pub(super) async fn keep_claims(&mut self, live: &impl Live) -> Result<(), ApplyError> {
+impl Applier<'_> {
+    pub(super) async fn ensure_claims(&mut self, live: &impl Live) -> Result<(), ApplyError> {
         let storage = &self.inputs.cluster.spec.storage;
         let mut owner = owner(self.inputs.cluster);
         // The resource is not the controller of the claims, only an owner.
         owner.controller = None;
         for claim in live.claims(&self.namespace(), &self.cluster()) {
+            if claim.metadata.deletion_timestamp.is_some() {
+                continue;
+            }
             let mut metadata = claim_metadata::patch(storage, &claim.metadata);
-            let owned = claim.owner_references().iter().any(|of| of.uid == owner.uid);
-            if owned != (storage.reclaim.on_delete == ReclaimPolicy::Delete) {
-                let others = claim.owner_references().iter().filter(|of| of.uid != owner.uid);
-                let owners: Vec<_> = others.chain((!owned).then_some(&owner)).collect();
+
+            let is_owned = claim.owner_references().iter().any(|reference| reference.uid == owner.uid);
+            let should_be_owned = storage.reclaim.on_delete == ReclaimPolicy::Delete;
+            if is_owned != should_be_owned {
+                let mut owners = claim.owner_references().to_vec();
+                owners.retain(|reference| reference.uid != owner.uid);
+                if should_be_owned {
+                    owners.push(owner.clone());
+                }
                 metadata.get_or_insert_default()["ownerReferences"] = json!(owners);
             }
-            let Some(metadata) = metadata.filter(|_| claim.metadata.deletion_timestamp.is_none()) else { continue };
-            if self.is_wanted().await? {
-                let done = self.patch_claim(&claim, metadata).await;
-                self.note(done);
+
+            if let Some(metadata) = metadata
+                && self.is_wanted().await?
+            {
+                let outcome = self.patch_claim(&claim, metadata).await;
+                self.note_failure(outcome);
             }
         }
         Ok(())
     }
 
-    /// The version that was observed is a precondition.
+    /// Patches a claim's metadata. The version that was observed is a precondition.
     async fn patch_claim(&mut self, claim: &PersistentVolumeClaim, mut metadata: Value) -> Result<(), ApplyError> {
         let name = claim.name_any();
         metadata["resourceVersion"] = json!(claim.resource_version());
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace());
-        let resource = "persistentvolumeclaims";
-        let namespace = self.namespace();
-        let call = Call { verb: "patch", resource, namespace, name: name.clone() };
+        let call =
+            Call { verb: "patch", resource: "persistentvolumeclaims", namespace: self.namespace(), name: name.clone() };
         let params = PatchParams { field_manager: Some(names::FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         match claims.patch(&name, &params, &Patch::Merge(json!({"metadata": metadata}))).await {
             Ok(_) => self.changed.applied.push(call),
-            // The claim has changed, and that causes another pass.
-            Err(kube::Error::Api(status)) if status.code == 409 => {}
+            // The claim has changed, and that triggers another reconcile.
+            Err(source) if is_conflict(&source) => {}
             Err(source) => return Err(ApplyError::of(call, source)),
         }
         Ok(())

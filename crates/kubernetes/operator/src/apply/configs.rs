@@ -7,32 +7,40 @@ use k8s_openapi::api::{apps::v1::ControllerRevision, core::v1::PodSpec};
 use kube::{Api, api::ListParams};
 use serde_json::Value;
 
-use super::{ApplyError, Call, Live, Work};
+use super::{Applier, ApplyError, Call, Live, Unwanted};
 
-impl Work<'_> {
-    /// Removes from `spare` what a StatefulSet, one of its revisions or a pod refers to. Revisions are read from the
+impl Applier<'_> {
+    /// Removes from `unwanted` what a StatefulSet, one of its revisions or a pod refers to. Revisions are read from the
     /// API server, and only if there is anything to delete.
-    pub(super) async fn keep_what_is_referred_to(
+    pub(super) async fn retain_unreferenced(
         &self,
-        spare: &mut Vec<(String, String)>,
+        unwanted: &mut Vec<Unwanted>,
         live: &impl Live,
     ) -> Result<(), ApplyError> {
         let mounted = live.mounted(&self.namespace(), &self.cluster());
-        spare.retain(|(name, _)| !mounted.contains(name));
-        if spare.is_empty() {
+        unwanted.retain(|map| !mounted.contains(&map.name));
+        if unwanted.is_empty() {
             return Ok(());
         }
+
+        // A pod that restarts before a rollout reaches it is created from an earlier revision.
         let revisions: Api<ControllerRevision> = Api::namespaced(self.client.clone(), &self.namespace());
         let selector = format!("{}={}", names::LABEL_CLUSTER, self.cluster());
         let found = revisions.list(&ListParams::default().labels(&selector)).await;
         let found = found.map_err(|source| {
-            let resource = "controllerrevisions";
-            let namespace = self.namespace();
-            ApplyError::of(Call { verb: "list", resource, namespace, name: String::new() }, source)
+            ApplyError::of(
+                Call {
+                    verb: "list",
+                    resource: "controllerrevisions",
+                    namespace: self.namespace(),
+                    name: String::new(),
+                },
+                source,
+            )
         })?;
         let data = found.items.iter().filter_map(|revision| Some(&revision.data.as_ref()?.0));
         let mounted: BTreeSet<String> = data.flat_map(mounted_by_revision).collect();
-        spare.retain(|(name, _)| !mounted.contains(name));
+        unwanted.retain(|map| !mounted.contains(&map.name));
         Ok(())
     }
 }

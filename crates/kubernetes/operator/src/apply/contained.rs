@@ -9,7 +9,7 @@ use crate::render::Kind;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
     /// Others may add entries.
-    Within,
+    Subset,
     /// The API server treats it as one value, so an added entry is a change.
     Whole,
     /// A list whose entries are identified by these keys.
@@ -22,10 +22,10 @@ fn rule(kind: Kind, path: &str) -> Rule {
         (_, "metadata.ownerReferences") => Rule::ByKeys(&["uid"]),
         (Kind::Service, "spec.ports") => Rule::ByKeys(&["port", "protocol"]),
         (Kind::Service, "spec.selector") => Rule::Whole,
-        // Network rules are compared whole: an additional entry lets somebody in.
+        // Network rules are compared whole: an additional entry admits more callers.
         (Kind::NetworkPolicy, "spec.podSelector" | "spec.ingress" | "spec.egress" | "spec.policyTypes") => Rule::Whole,
         (Kind::ServiceMonitor, "spec.selector") => Rule::Whole,
-        _ => Rule::Within,
+        _ => Rule::Subset,
     }
 }
 
@@ -36,31 +36,37 @@ pub fn contained(kind: Kind, rendered: &Value, found: &Value) -> bool {
 
 /// The first path where the object in Kubernetes lacks something that was rendered.
 pub fn difference(kind: Kind, rendered: &Value, found: &Value) -> Option<String> {
-    at(kind, "", rendered, found)
+    difference_at(kind, "", rendered, found)
 }
 
-fn at(kind: Kind, path: &str, rendered: &Value, found: &Value) -> Option<String> {
+fn difference_at(kind: Kind, path: &str, rendered: &Value, found: &Value) -> Option<String> {
     // If nothing was rendered here, the value belongs to others. And the API server does not repeat kind and version
     // in the entries of a list.
-    if is_nothing(rendered) || ["apiVersion", "kind"].contains(&path) {
+    if is_empty(rendered) || ["apiVersion", "kind"].contains(&path) {
         return None;
     }
-    let here = |same: bool| (!same).then(|| path.to_owned());
+    let here = || Some(path.to_owned());
     let entry_path = format!("{path}[]");
     match (rendered, found, rule(kind, path)) {
-        (rendered, found, Rule::Whole) => here(is_same(rendered, found)),
+        (rendered, found, Rule::Whole) if is_same(rendered, found) => None,
+        (_, _, Rule::Whole) => here(),
         (Value::Object(rendered), Value::Object(found), _) => rendered.iter().find_map(|(key, value)| {
             let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
-            at(kind, &path, value, found.get(key).unwrap_or(&Value::Null))
+            difference_at(kind, &path, value, found.get(key).unwrap_or(&Value::Null))
         }),
         (Value::Array(rendered), Value::Array(found), Rule::ByKeys(keys)) => rendered.iter().find_map(|entry| {
-            let same = |other: &&Value| keys.iter().all(|key| entry.get(key) == other.get(key));
-            let other = found.iter().find(same);
-            other.map_or_else(|| here(false), |other| at(kind, &entry_path, entry, other))
+            let has_same_keys = |other: &&Value| keys.iter().all(|key| entry.get(key) == other.get(key));
+            match found.iter().find(has_same_keys) {
+                Some(other) => difference_at(kind, &entry_path, entry, other),
+                None => here(),
+            }
         }),
-        (Value::Array(rendered), Value::Array(found), Rule::Within) => here(rendered.len() == found.len())
-            .or_else(|| rendered.iter().zip(found).find_map(|(entry, other)| at(kind, &entry_path, entry, other))),
-        (rendered, found, _) => here(rendered == found),
+        // The entries of any other list are compared by their position.
+        (Value::Array(rendered), Value::Array(found), Rule::Subset) if rendered.len() == found.len() => {
+            rendered.iter().zip(found).find_map(|(entry, other)| difference_at(kind, &entry_path, entry, other))
+        }
+        (rendered, found, _) if rendered == found => None,
+        _ => here(),
     }
 }
 
@@ -72,21 +78,20 @@ fn is_same(one: &Value, other: &Value) -> bool {
             if one.contains_key("namespaceSelector") != other.contains_key("namespaceSelector") {
                 return false;
             }
-            let keys = one.keys().chain(other.keys());
-            let of = |map: &serde_json::Map<String, Value>, key: &str| map.get(key).cloned().unwrap_or(Value::Null);
-            keys.into_iter().all(|key| is_same(&of(one, key), &of(other, key)))
+            let mut keys = one.keys().chain(other.keys());
+            keys.all(|key| is_same(one.get(key).unwrap_or(&Value::Null), other.get(key).unwrap_or(&Value::Null)))
         }
         (Value::Array(one), Value::Array(other)) => {
             one.len() == other.len() && one.iter().zip(other).all(|(one, other)| is_same(one, other))
         }
-        (one, other) => one == other || (is_nothing(one) && is_nothing(other)),
+        (one, other) => one == other || (is_empty(one) && is_empty(other)),
     }
 }
 
-fn is_nothing(value: &Value) -> bool {
+fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
-        Value::Object(map) => map.values().all(is_nothing),
+        Value::Object(map) => map.values().all(is_empty),
         Value::Array(values) => values.is_empty(),
         _ => false,
     }

@@ -1,4 +1,4 @@
-//! The kinds of objects that the operator applies, as the API server names them.
+//! The kinds of objects that the operator applies, as the API server names them, and the hash of what it applies.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -52,32 +52,39 @@ impl Kind {
     }
 }
 
-/// A hash of a document. It does not depend on the order of keys.
+/// A hash of a document. It does not depend on the order of keys. Objects store it, so it must never change.
 pub(crate) fn hash(document: &Value) -> String {
-    fn write(value: &Value, text: &mut String) {
-        match value {
-            Value::Object(map) => {
-                let sorted: BTreeMap<_, _> = map.iter().collect();
-                for (key, value) in sorted {
-                    *text += &format!("{{{key:?}");
-                    write(value, text);
-                }
-                text.push('}');
-            }
-            Value::Array(values) => {
-                for value in values {
-                    text.push('[');
-                    write(value, text);
-                }
-                text.push(']');
-            }
-            plain => *text += &plain.to_string(),
-        }
-    }
     let mut text = String::new();
-    write(document, &mut text);
-    let fnv1a = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    format!("{:016x}", text.bytes().fold(0xcbf2_9ce4_8422_2325, fnv1a))
+    write_canonical(document, &mut text);
+    format!("{:016x}", fnv1a(text.as_bytes()))
+}
+
+fn write_canonical(value: &Value, text: &mut String) {
+    match value {
+        Value::Object(map) => {
+            let sorted: BTreeMap<_, _> = map.iter().collect();
+            for (key, value) in sorted {
+                *text += &format!("{{{key:?}");
+                write_canonical(value, text);
+            }
+            text.push('}');
+        }
+        Value::Array(values) => {
+            for value in values {
+                text.push('[');
+                write_canonical(value, text);
+            }
+            text.push(']');
+        }
+        scalar => *text += &scalar.to_string(),
+    }
+}
+
+/// The FNV-1a hash. It only has to tell a value from the one before, and a collision gains an attacker nothing.
+pub(crate) fn fnv1a(bytes: &[u8]) -> u64 {
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0100_0000_01b3;
+    bytes.iter().fold(OFFSET_BASIS, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))
 }
 
 #[cfg(test)]

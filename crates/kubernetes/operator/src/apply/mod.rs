@@ -5,6 +5,12 @@
 //! are changed back, and fields that are not rendered any more are removed. An object that is not wanted any more is
 //! deleted, but only if an operator made it for this resource. If an object of the same name belongs to something
 //! else, the operator leaves it and reports it.
+//!
+//! - `contained`: whether a live object differs from the rendered one.
+//! - `claims`: the owners, labels and annotations of volume claims.
+//! - `configs`: which old ConfigMaps are still needed.
+//! - `orphans`: adopts what an earlier resource left behind.
+//! - `kinds`: how the API server names the kinds.
 
 mod claims;
 mod configs;
@@ -23,7 +29,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::{
-    act::{is_replaced, right_that_lacks, said},
+    api_errors::{api_message, is_replaced, is_stale, missing_permission},
     context,
     render::{Kind, RenderInputs, Rendered, objects},
 };
@@ -31,7 +37,7 @@ use crate::{
 pub use configs::mounted_by;
 pub use contained::{contained, difference};
 pub use kinds::Call;
-pub(crate) use kinds::hash;
+pub(crate) use kinds::{fnv1a, hash};
 
 /// The annotation with a hash of what was applied last. It shows when a field is not rendered any more. An object
 /// without it was not made by an operator, and is never deleted.
@@ -65,7 +71,7 @@ impl Changed {
     }
 }
 
-/// The result of one pass.
+/// The result of [`apply_all`].
 #[derive(Debug)]
 pub struct Applied {
     /// The writes that were made.
@@ -73,14 +79,14 @@ pub struct Applied {
     /// The objects that could not be written. All others are as they should be.
     pub failed: Vec<ApplyError>,
     /// Whether everything exists that pods refer to, or that protects them.
-    pub pods_may_come: bool,
+    pub pods_may_start: bool,
 }
 
 /// Why an object could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
     /// The API server refused, or was not reached.
-    #[error("{call}: {}", said(source))]
+    #[error("{call}: {}", api_message(source))]
     Api {
         /// The request.
         call: Call,
@@ -93,8 +99,7 @@ pub enum ApplyError {
     /// An object of this name does not belong to the cluster.
     #[error(
         "{resource} {name} is there and is not this cluster's: it was left as it is; rename or delete it, and the \
-         operator makes \
-         its own (one of a cluster of this name that was deleted goes by itself)"
+         operator makes its own (one of a cluster of this name that was deleted goes by itself)"
     )]
     NotOurs {
         /// The object's kind, in plural.
@@ -106,7 +111,7 @@ pub enum ApplyError {
 
 impl ApplyError {
     fn of(call: Call, source: kube::Error) -> ApplyError {
-        match right_that_lacks(&source) {
+        match missing_permission(&source) {
             Some(right) => ApplyError::Forbidden(right.to_owned()),
             None => ApplyError::Api { call, source },
         }
@@ -122,27 +127,32 @@ impl ApplyError {
 }
 
 /// Applies and deletes all objects of a cluster that need no decision. If one is refused, the others still follow.
-pub async fn beside(client: &Client, live: &impl Live, inputs: &RenderInputs<'_>) -> Applied {
-    let mut work = Work { client, inputs, changed: Changed::default(), failed: Vec::new(), is_wanted: None };
+pub async fn apply_all(client: &Client, live: &impl Live, inputs: &RenderInputs<'_>) -> Applied {
+    let mut applier = Applier { client, inputs, changed: Changed::default(), failed: Vec::new(), is_wanted: None };
     let wanted = objects(inputs);
-    let mut pods_may_come = true;
+    let mut pods_may_start = true;
     for rendered in &wanted {
-        let done = work.see_to(rendered, live).await;
-        pods_may_come &= done.is_ok() || !work.do_pods_need(rendered);
-        work.note(done);
+        let outcome = applier.ensure(rendered, live).await;
+        if outcome.is_err() && applier.is_needed_by_pods(rendered) {
+            pods_may_start = false;
+        }
+        applier.note_failure(outcome);
     }
+
     for kind in Kind::ALL {
         let names: BTreeSet<&str> =
             wanted.iter().filter(|rendered| rendered.kind == kind).map(|rendered| rendered.name.as_str()).collect();
-        let done = work.prune(kind, &names, live).await;
-        work.note(done);
+        let outcome = applier.prune(kind, &names, live).await;
+        applier.note_failure(outcome);
     }
-    let done = work.keep_claims(live).await;
-    work.note(done);
-    Applied { changed: work.changed, failed: work.failed, pods_may_come }
+
+    let outcome = applier.ensure_claims(live).await;
+    applier.note_failure(outcome);
+    Applied { changed: applier.changed, failed: applier.failed, pods_may_start }
 }
 
-struct Work<'a> {
+/// The state of one call of [`apply_all`].
+struct Applier<'a> {
     client: &'a Client,
     inputs: &'a RenderInputs<'a>,
     changed: Changed,
@@ -151,9 +161,15 @@ struct Work<'a> {
     is_wanted: Option<bool>,
 }
 
-impl Work<'_> {
-    fn note(&mut self, done: Result<(), ApplyError>) {
-        let Err(error) = done else { return };
+/// An object to delete.
+struct Unwanted {
+    name: String,
+    uid: String,
+}
+
+impl Applier<'_> {
+    fn note_failure(&mut self, outcome: Result<(), ApplyError>) {
+        let Err(error) = outcome else { return };
         tracing::warn!(
             cluster = self.cluster(),
             namespace = self.namespace(),
@@ -165,7 +181,7 @@ impl Work<'_> {
 
     /// Whether pods need this object before they start. Nodes find each other by the headless Service. The clients'
     /// Service and the ServiceMonitor may come later.
-    fn do_pods_need(&self, rendered: &Rendered) -> bool {
+    fn is_needed_by_pods(&self, rendered: &Rendered) -> bool {
         match rendered.kind {
             Kind::ConfigMap | Kind::ServiceAccount | Kind::NetworkPolicy => true,
             Kind::Service => rendered.name == names::nodes_service(&self.cluster()),
@@ -179,10 +195,10 @@ impl Work<'_> {
         if let Some(is_wanted) = self.is_wanted {
             return Ok(is_wanted);
         }
-        let asked = context::is_wanted(self.client, self.inputs.cluster).await;
+        let response = context::is_wanted(self.client, self.inputs.cluster).await;
         let call =
             || Call { verb: "get", resource: "dynamoclusters", namespace: self.namespace(), name: self.cluster() };
-        let is_wanted = asked.map_err(|source| ApplyError::of(call(), source))?;
+        let is_wanted = response.map_err(|source| ApplyError::of(call(), source))?;
         self.is_wanted = Some(is_wanted);
         Ok(is_wanted)
     }
@@ -199,22 +215,25 @@ impl Work<'_> {
         self.inputs.cluster.uid().unwrap_or_default()
     }
 
-    async fn see_to(&mut self, rendered: &Rendered, live: &impl Live) -> Result<(), ApplyError> {
-        let seen = live.get(rendered.kind, &self.namespace(), &rendered.name);
+    /// Creates, adopts or updates one object.
+    async fn ensure(&mut self, rendered: &Rendered, live: &impl Live) -> Result<(), ApplyError> {
+        let cached = live.get(rendered.kind, &self.namespace(), &rendered.name);
         // An object that is not in the cache may be new, or belong to something else.
-        let found = match seen {
-            Some(found) => Some(found),
+        let live_object = match cached {
+            Some(live_object) => Some(live_object),
             None => self.read(rendered.kind, &rendered.name).await?,
         };
-        let Some(found) = found else { return self.apply(rendered, None).await };
-        let Some(uid) = self.ours(&found) else {
-            // The next pass finds that it belongs to this cluster, and corrects the rest.
-            if self.take_up(rendered.kind, &rendered.name, &found).await? {
+        let Some(live_object) = live_object else { return self.apply(rendered, None).await };
+
+        let Some(uid) = self.uid_if_owned(&live_object) else {
+            // The next reconcile finds that it belongs to this cluster, and corrects the rest.
+            if self.adopt(rendered.kind, &rendered.name, &live_object).await? {
                 return Ok(());
             }
             return Err(ApplyError::NotOurs { resource: rendered.kind.plural(), name: rendered.name.clone() });
         };
-        let Some(differs) = self.difference(rendered, &found) else { return Ok(()) };
+
+        let Some(differs) = self.difference(rendered, &live_object) else { return Ok(()) };
         let cluster = self.cluster();
         let namespace = self.namespace();
         let resource = rendered.kind.plural();
@@ -223,27 +242,27 @@ impl Work<'_> {
     }
 
     /// The object's uid, if it belongs to this very resource.
-    fn ours(&self, found: &Value) -> Option<String> {
-        let owners = found["metadata"]["ownerReferences"].as_array()?;
+    fn uid_if_owned(&self, live_object: &Value) -> Option<String> {
+        let owners = live_object["metadata"]["ownerReferences"].as_array()?;
         let owned = owners.iter().any(|owner| owner["uid"] == self.uid() && owner["controller"] == true);
-        owned.then(|| found["metadata"]["uid"].as_str().unwrap_or_default().to_owned())
+        owned.then(|| live_object["metadata"]["uid"].as_str().unwrap_or_default().to_owned())
     }
 
-    fn difference(&self, rendered: &Rendered, found: &Value) -> Option<String> {
-        if found["immutable"] == true {
+    fn difference(&self, rendered: &Rendered, live_object: &Value) -> Option<String> {
+        if live_object["immutable"] == true {
             // An immutable object stays as the operator rendered it that created it.
             return None;
         }
-        difference(rendered.kind, &stamped(rendered), found)
+        difference(rendered.kind, &with_hash(rendered), live_object)
     }
 
-    /// Applies an object. If none existed, the write is not forced: somebody may have created one in the meantime,
+    /// Applies an object. If none existed, the write is not forced: a user may have created one in the meantime,
     /// who then keeps it.
     async fn apply(&mut self, rendered: &Rendered, uid: Option<String>) -> Result<(), ApplyError> {
         if !self.is_wanted().await? {
             return Ok(());
         }
-        let mut object = stamped(rendered);
+        let mut object = with_hash(rendered);
         let mut params = PatchParams::apply(names::FIELD_MANAGER);
         if let Some(uid) = uid {
             object["metadata"]["uid"] = json!(uid);
@@ -252,7 +271,7 @@ impl Work<'_> {
         let call = self.call("patch", rendered.kind, &rendered.name);
         match self.api(rendered.kind).patch(&rendered.name, &params, &Patch::Apply(&object)).await {
             Ok(_) => self.changed.applied.push(call),
-            // The next pass sees the new object.
+            // The next reconcile sees the new object.
             Err(source) if is_replaced(&source) => {}
             Err(source) => return Err(ApplyError::of(call, source)),
         }
@@ -260,40 +279,44 @@ impl Work<'_> {
     }
 
     async fn read(&self, kind: Kind, name: &str) -> Result<Option<Value>, ApplyError> {
-        let found = self.api(kind).get_opt(name).await;
-        let found = found.map_err(|source| ApplyError::of(self.call("get", kind, name), source))?;
-        Ok(found.map(|object| serde_json::to_value(object).expect("what was read can be written")))
+        let live_object = self.api(kind).get_opt(name).await;
+        let live_object = live_object.map_err(|source| ApplyError::of(self.call("get", kind, name), source))?;
+        Ok(live_object.map(|object| serde_json::to_value(object).expect("what was read can be written")))
     }
 
     /// Deletes the objects that an operator made for this resource and that are not wanted any more.
     async fn prune(&mut self, kind: Kind, wanted: &BTreeSet<&str>, live: &impl Live) -> Result<(), ApplyError> {
-        let mut spare = Vec::new();
-        for found in self.all(kind, live).await? {
-            let name = found["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-            let made_here = found["metadata"]["annotations"].get(APPLIED).is_some();
-            let going = !found["metadata"]["deletionTimestamp"].is_null();
-            let Some(uid) = self.ours(&found) else {
-                if made_here && !wanted.contains(name.as_str()) {
-                    let done = self.take_up(kind, &name, &found).await;
-                    self.note(done.map(drop));
-                }
+        let mut unwanted = Vec::new();
+        for object in self.existing(kind, live).await? {
+            let metadata = &object["metadata"];
+            let name = metadata["name"].as_str().unwrap_or_default().to_owned();
+            let is_made_by_operator = metadata["annotations"].get(APPLIED).is_some();
+            if !is_made_by_operator || wanted.contains(name.as_str()) {
                 continue;
-            };
-            if made_here && !going && !wanted.contains(name.as_str()) {
-                spare.push((name, uid));
+            }
+            match self.uid_if_owned(&object) {
+                Some(uid) if metadata["deletionTimestamp"].is_null() => unwanted.push(Unwanted { name, uid }),
+                Some(_) => {}
+                // An orphan is adopted now, and deleted by the next reconcile.
+                None => {
+                    if let Err(error) = self.adopt(kind, &name, &object).await {
+                        self.note_failure(Err(error));
+                    }
+                }
             }
         }
+
         if kind == Kind::ConfigMap {
-            self.keep_what_is_referred_to(&mut spare, live).await?;
+            self.retain_unreferenced(&mut unwanted, live).await?;
         }
-        for (name, uid) in spare {
-            let done = self.delete(kind, &name, uid).await;
-            self.note(done);
+        for Unwanted { name, uid } in unwanted {
+            let outcome = self.delete(kind, &name, uid).await;
+            self.note_failure(outcome);
         }
         Ok(())
     }
 
-    async fn all(&self, kind: Kind, live: &impl Live) -> Result<Vec<Value>, ApplyError> {
+    async fn existing(&self, kind: Kind, live: &impl Live) -> Result<Vec<Value>, ApplyError> {
         match kind {
             // ServiceMonitors are not watched: a cluster has only one, and the API server may not know the kind.
             Kind::ServiceMonitor if self.inputs.service_monitors => {
@@ -310,7 +333,7 @@ impl Work<'_> {
         match self.api(kind).delete(name, &params).await {
             Ok(_) => self.changed.deleted.push(call),
             // It is gone, or was replaced by another object.
-            Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => {}
+            Err(source) if is_stale(&source) => {}
             Err(source) => return Err(ApplyError::of(call, source)),
         }
         Ok(())
@@ -326,7 +349,7 @@ impl Work<'_> {
 }
 
 /// The document that is applied: what was rendered, with its hash.
-fn stamped(rendered: &Rendered) -> Value {
+fn with_hash(rendered: &Rendered) -> Value {
     let mut object = rendered.object.clone();
     let hash = kinds::hash(&object);
     let metadata = &mut object["metadata"];

@@ -14,25 +14,28 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{APPLIED, ApplyError, Work};
+use super::{APPLIED, Applier, ApplyError};
 use crate::render::{Kind, owner};
 
-impl Work<'_> {
+impl Applier<'_> {
     /// Takes over an object if it was left behind. Returns whether it did.
-    pub(super) async fn take_up(&mut self, kind: Kind, name: &str, found: &Value) -> Result<bool, ApplyError> {
-        if !was_left(found, self.inputs.cluster) || !self.is_wanted().await? {
+    pub(super) async fn adopt(&mut self, kind: Kind, name: &str, found: &Value) -> Result<bool, ApplyError> {
+        if !is_orphan(found, self.inputs.cluster) || !self.is_wanted().await? {
             return Ok(false);
         }
-        let owners = owners(found).into_iter().filter(|one| one.controller != Some(true));
+
+        let owners = owners(found).into_iter().filter(|reference| reference.controller != Some(true));
         let owners: Vec<OwnerReference> = owners.chain([owner(self.inputs.cluster)]).collect();
         let uid = &found["metadata"]["uid"];
         let version = &found["metadata"]["resourceVersion"];
         let patch = json!({"metadata": {"uid": uid, "resourceVersion": version, "ownerReferences": owners}});
         let params = PatchParams { field_manager: Some(names::FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+
         let call = self.call("patch", kind, name);
         let api: Api<DynamicObject> = self.api(kind);
-        let done = api.patch(name, &params, &Patch::Merge(&patch)).await;
-        done.map_err(|source| ApplyError::of(call.clone(), source))?;
+        let outcome = api.patch(name, &params, &Patch::Merge(&patch)).await;
+        outcome.map_err(|source| ApplyError::of(call.clone(), source))?;
+
         tracing::info!(
             target: "dynamo_operator::apply::left",
             cluster = self.cluster(),
@@ -46,18 +49,18 @@ impl Work<'_> {
 }
 
 /// Whether an operator made the object for a resource of this name, and no other controller owns it now.
-fn was_left(found: &Value, cluster: &DynamoCluster) -> bool {
+fn is_orphan(found: &Value, cluster: &DynamoCluster) -> bool {
     let metadata = &found["metadata"];
     let labelled = names::labels(&cluster.name_any()).iter().all(|(key, value)| metadata["labels"][key] == **value);
-    let made_here = !metadata["annotations"][APPLIED].is_null() && metadata["deletionTimestamp"].is_null();
-    let of_the_name = |one: &OwnerReference| {
-        one.kind == "DynamoCluster"
-            && one.api_version.starts_with(&format!("{GROUP}/"))
-            && one.name == cluster.name_any()
-            && Some(&one.uid) != cluster.uid().as_ref()
+    let is_made_by_operator = !metadata["annotations"][APPLIED].is_null() && metadata["deletionTimestamp"].is_null();
+    let is_earlier_resource = |reference: &OwnerReference| {
+        reference.kind == "DynamoCluster"
+            && reference.api_version.starts_with(&format!("{GROUP}/"))
+            && reference.name == cluster.name_any()
+            && Some(&reference.uid) != cluster.uid().as_ref()
     };
-    let mut controllers = owners(found).into_iter().filter(|one| one.controller == Some(true));
-    labelled && made_here && controllers.all(|one| of_the_name(&one))
+    let mut controllers = owners(found).into_iter().filter(|reference| reference.controller == Some(true));
+    labelled && is_made_by_operator && controllers.all(|reference| is_earlier_resource(&reference))
 }
 
 fn owners(found: &Value) -> Vec<OwnerReference> {
@@ -87,19 +90,19 @@ mod tests {
             }])
         };
         let name = cluster.name_any();
-        assert!(was_left(&object(Value::Null), cluster));
-        assert!(was_left(&object(by("DynamoCluster", &name, "gone")), cluster));
+        assert!(is_orphan(&object(Value::Null), cluster));
+        assert!(is_orphan(&object(by("DynamoCluster", &name, "gone")), cluster));
         let mine = cluster.uid().unwrap();
         for owners in
             [by("DynamoCluster", &name, &mine), by("DynamoCluster", "other", "gone"), by("ReplicaSet", &name, "x")]
         {
-            assert!(!was_left(&object(owners.clone()), cluster), "{owners}");
+            assert!(!is_orphan(&object(owners.clone()), cluster), "{owners}");
         }
-        let mut theirs = object(Value::Null);
-        theirs["metadata"]["labels"][names::LABEL_CLUSTER] = json!("other");
-        assert!(!was_left(&theirs, cluster));
+        let mut foreign = object(Value::Null);
+        foreign["metadata"]["labels"][names::LABEL_CLUSTER] = json!("other");
+        assert!(!is_orphan(&foreign, cluster));
         let mut by_hand = object(Value::Null);
         by_hand["metadata"]["annotations"] = Value::Null;
-        assert!(!was_left(&by_hand, cluster));
+        assert!(!is_orphan(&by_hand, cluster));
     }
 }

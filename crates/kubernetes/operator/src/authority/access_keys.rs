@@ -12,7 +12,7 @@ use kube::ResourceExt;
 
 use super::{
     context_key,
-    objects::{AuthorityError, Kept, Objects},
+    objects::{AuthorityError, DataObject, Objects},
     state::Data,
 };
 
@@ -27,26 +27,33 @@ pub(super) struct AccessKey {
 }
 
 /// Generates the missing keys, and removes those that are not listed. Returns the key that applications get.
-pub(super) async fn keep(objects: &Objects, cluster: &DynamoCluster) -> Result<Option<AccessKey>, AuthorityError> {
+pub(super) async fn ensure(objects: &Objects, cluster: &DynamoCluster) -> Result<Option<AccessKey>, AuthorityError> {
     let Some(dynamodb) = &cluster.spec.dynamodb else { return Ok(None) };
     let name = names::generated_keys(&objects.cluster);
     let found: Option<Secret> = objects.get(&name).await?;
-    let mut has = found.as_ref().map(Kept::data).unwrap_or_default();
-    has.retain(|entry, _| !entry.starts_with(DECLARED));
+    let mut present = found.as_ref().map(DataObject::data).unwrap_or_default();
+    // The entries of DynamoAccessKeys are neither compared nor written here.
+    present.retain(|entry, _| !entry.starts_with(DECLARED));
+
     let mut wanted = Data::new();
     for id in &dynamodb.generated_keys {
-        let secret = secret_in(&has, id).map_or_else(context_key::made, Ok)?;
+        let secret = match secret_in(&present, id) {
+            Some(secret) => secret,
+            None => context_key::random_hex()?,
+        };
         wanted.insert(entry(id), key_file(id, &secret));
     }
     let first = dynamodb.generated_keys.first();
     let first = first.and_then(|id| Some(AccessKey { id: id.clone(), secret: secret_in(&wanted, id)? }));
-    if has == wanted && found.as_ref().is_some_and(|found| objects.is_rightly_owned(found)) {
+
+    if present == wanted && found.as_ref().is_some_and(|found| objects.is_rightly_owned(found)) {
         return Ok(first);
     }
     if !objects.are_wanted(cluster).await? {
         return Ok(None);
     }
-    let mut entries: BTreeMap<_, _> = has.into_keys().map(|entry| (entry, None)).collect();
+    // `None` removes an entry, unless it is wanted.
+    let mut entries: BTreeMap<_, _> = present.into_keys().map(|entry| (entry, None)).collect();
     entries.extend(wanted.into_iter().map(|(entry, text)| (entry, Some(text))));
     objects.put::<Secret>(&name, found.and_then(|found| found.resource_version()).as_deref(), entries).await?;
     Ok(first)

@@ -12,6 +12,8 @@ use rustls::pki_types::{CertificateDer, pem::PemObject};
 
 /// Certificates start this many seconds in the past, because the clocks of machines differ.
 const BACKDATED_S: u64 = 300;
+/// The length of a line of base64 in PEM.
+const PEM_COLUMNS: usize = 64;
 
 /// Text that should be a certificate, a key or a request, but can't be used as one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -50,7 +52,7 @@ impl std::fmt::Debug for Ca {
 pub struct Leaf {
     /// The URI of whom it identifies.
     pub uri: Option<String>,
-    /// A name for people who look at it.
+    /// A name for people who read it.
     pub common_name: String,
     /// Host names and addresses.
     pub hosts: Vec<String>,
@@ -73,10 +75,11 @@ impl Anchor {
 
     fn of(der: &CertificateDer<'_>) -> Option<Anchor> {
         let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
-        let second = |time: x509_parser::time::ASN1Time| u64::try_from(time.timestamp()).unwrap_or_default();
+        let seconds = |time: x509_parser::time::ASN1Time| u64::try_from(time.timestamp()).unwrap_or_default();
         let validity = parsed.validity();
+        // `from_s` is the time of its creation, before it was backdated.
         let lifetime =
-            Lifetime { from_s: second(validity.not_before) + BACKDATED_S, until_s: second(validity.not_after) };
+            Lifetime { from_s: seconds(validity.not_before) + BACKDATED_S, until_s: seconds(validity.not_after) };
         let certificate = pem_of(der);
         Some(Anchor { fingerprint: fingerprint(der), certificate, lifetime })
     }
@@ -87,13 +90,13 @@ impl Ca {
     ///
     /// # Errors
     /// No key can be made.
-    pub fn make(common_name: &str, lifetime: Lifetime) -> Result<Ca, Unusable> {
-        let key = KeyPair::generate().map_err(|error| Unusable(format!("no key can be made: {error}")))?;
+    pub fn generate(common_name: &str, lifetime: Lifetime) -> Result<Ca, Unusable> {
+        let key = generate_key()?;
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, common_name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        valid(&mut params, lifetime.from_s, lifetime.until_s);
+        set_validity(&mut params, lifetime.from_s, lifetime.until_s);
         let certificate = params.self_signed(&key).map_err(|error| Unusable(error.to_string()))?;
         let anchor = Anchor { fingerprint: fingerprint(certificate.der()), certificate: certificate.pem(), lifetime };
         Ok(Ca { anchor, key: key.serialize_pem() })
@@ -122,15 +125,17 @@ impl Ca {
     /// # Errors
     /// A name is not allowed in a certificate, or the authority has expired.
     pub fn sign(&self, key: &impl PublicKeyData, leaf: &Leaf, now_s: u64) -> Result<String, Unusable> {
-        let words = |error: rcgen::Error| Unusable(error.to_string());
+        let unusable = |error: rcgen::Error| Unusable(error.to_string());
         if self.anchor.lifetime.until_s <= now_s {
             return Err(Unusable(format!("authority {} has ended", self.anchor.fingerprint)));
         }
-        let own = KeyPair::from_pem(&self.key).map_err(|_| Unusable("the authority's key can't be read".to_owned()))?;
-        let issuer = Issuer::from_ca_cert_pem(&self.anchor.certificate, own).map_err(words)?;
-        let mut params = CertificateParams::new(leaf.hosts.clone()).map_err(words)?;
+        let issuer_key =
+            KeyPair::from_pem(&self.key).map_err(|_| Unusable("the authority's key can't be read".to_owned()))?;
+        let issuer = Issuer::from_ca_cert_pem(&self.anchor.certificate, issuer_key).map_err(unusable)?;
+
+        let mut params = CertificateParams::new(leaf.hosts.clone()).map_err(unusable)?;
         if let Some(uri) = &leaf.uri {
-            params.subject_alt_names.push(SanType::URI(uri.as_str().try_into().map_err(words)?));
+            params.subject_alt_names.push(SanType::URI(uri.as_str().try_into().map_err(unusable)?));
         }
         // Otherwise rcgen's default name would come first.
         params.distinguished_name = rcgen::DistinguishedName::new();
@@ -139,10 +144,16 @@ impl Ca {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         params.use_authority_key_identifier_extension = true;
+
         let until_s = self.anchor.lifetime.until_s.min(now_s + leaf.seconds);
-        valid(&mut params, now_s, until_s);
-        Ok(params.signed_by(key, &issuer).map_err(words)?.pem())
+        set_validity(&mut params, now_s, until_s);
+        Ok(params.signed_by(key, &issuer).map_err(unusable)?.pem())
     }
+}
+
+/// Generates a private key.
+pub(super) fn generate_key() -> Result<KeyPair, Unusable> {
+    KeyPair::generate().map_err(|error| Unusable(format!("no key can be made: {error}")))
 }
 
 /// SHA-256 of a certificate in hex, as nodes report it.
@@ -151,7 +162,13 @@ fn fingerprint(der: &CertificateDer<'_>) -> String {
     digest::digest(&digest::SHA256, der).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn valid(params: &mut CertificateParams, from_s: u64, until_s: u64) {
+/// Shortens a text to the longest common name that a certificate may have.
+pub(super) fn common_name(text: &str) -> String {
+    const COMMON_NAME_MAX: usize = 64;
+    text.chars().take(COMMON_NAME_MAX).collect()
+}
+
+fn set_validity(params: &mut CertificateParams, from_s: u64, until_s: u64) {
     let epoch = date_time_ymd(1970, 1, 1);
     params.not_before = epoch + Duration::from_secs(from_s.saturating_sub(BACKDATED_S));
     params.not_after = epoch + Duration::from_secs(until_s);
@@ -160,7 +177,7 @@ fn valid(params: &mut CertificateParams, from_s: u64, until_s: u64) {
 fn pem_of(der: &CertificateDer<'_>) -> String {
     let text = STANDARD.encode(der);
     let lines: Vec<&str> =
-        text.as_bytes().chunks(64).map(|line| std::str::from_utf8(line).expect("base64 is ASCII")).collect();
+        text.as_bytes().chunks(PEM_COLUMNS).map(|line| std::str::from_utf8(line).expect("base64 is ASCII")).collect();
     format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
 }
 
@@ -182,7 +199,7 @@ mod tests {
 
     #[test]
     fn an_authority_is_read_back_as_it_was_made() {
-        let made = Ca::make("dynamo shop", Lifetime { from_s: 1_000_000, until_s: 2_000_000 }).unwrap();
+        let made = Ca::generate("dynamo shop", Lifetime { from_s: 1_000_000, until_s: 2_000_000 }).unwrap();
         let read = Ca::read(&made.anchor.certificate, &made.key).unwrap();
         assert_eq!(read.anchor.lifetime, Lifetime { from_s: 1_000_000, until_s: 2_000_000 });
         assert_eq!(read.anchor.fingerprint, made.anchor.fingerprint);
@@ -200,7 +217,7 @@ mod tests {
     }
 
     fn new_authority() -> Ca {
-        Ca::make("dynamo shop", Lifetime { from_s: 1_000_000, until_s: 2_000_000 }).unwrap()
+        Ca::generate("dynamo shop", Lifetime { from_s: 1_000_000, until_s: 2_000_000 }).unwrap()
     }
 
     #[test]

@@ -26,13 +26,14 @@ use serde_json::json;
 
 use super::{
     access_keys::AccessKey,
-    ca::{Anchor, Ca, Leaf, Unusable},
+    ca::{Anchor, Ca, Leaf, Unusable, generate_key},
     credentials,
     names::client,
-    objects::{AuthorityError, Kept, Objects},
+    objects::{AuthorityError, DataObject, Objects},
     state::Data,
 };
 use crate::{
+    api_errors::is_stale,
     render::{CLIENT_PORT, DYNAMODB_PORT},
     undecided::is_release_0_5,
 };
@@ -57,7 +58,7 @@ const DYNAMODB_KEY_ID: &str = "dynamodb-access-key-id";
 const DYNAMODB_SECRET: &str = "dynamodb-secret-access-key";
 
 /// A Secret that should exist.
-struct Wanted {
+struct WantedSecret {
     name: String,
     /// The client whose certificate it has.
     client: Option<TlsClient>,
@@ -68,10 +69,10 @@ struct Wanted {
 }
 
 /// What the Secrets of a cluster are made from.
-pub(super) struct Given<'a> {
+pub(super) struct SecretInputs<'a> {
     pub(super) cluster: &'a DynamoCluster,
     /// The nodes' name for their cluster.
-    pub(super) called: &'a str,
+    pub(super) cluster_name: &'a str,
     /// The authorities of the nodes' certificates, in PEM. `None`: the nodes use plaintext.
     pub(super) trust: Option<&'a str>,
     /// The authority that signs clients' certificates. `None`: there is none at the moment.
@@ -81,12 +82,12 @@ pub(super) struct Given<'a> {
     pub(super) wall_s: u64,
 }
 
-impl Given<'_> {
+impl SecretInputs<'_> {
     /// Writes the Secrets that differ, and deletes those that are not wanted any more.
-    pub(super) async fn keep(&self, objects: &Objects) -> Result<(), AuthorityError> {
+    pub(super) async fn ensure(&self, objects: &Objects) -> Result<(), AuthorityError> {
         let secrets = self.secrets();
         for secret in &secrets {
-            match self.keep_one(objects, secret).await {
+            match self.ensure_one(objects, secret).await {
                 // The spec does not ask for this Secret, and a user may already have one of this name.
                 Err(AuthorityError::NotOurs { .. }) if !secret.is_listed => {
                     tracing::warn!(
@@ -97,16 +98,16 @@ impl Given<'_> {
                          rename or delete it, and the operator makes its own"
                     );
                 }
-                done => done?,
+                outcome => outcome?,
             }
         }
         prune(objects, &secrets).await
     }
 
-    fn secrets(&self) -> Vec<Wanted> {
+    fn secrets(&self) -> Vec<WantedSecret> {
         let cluster = self.cluster.name_any();
         let spec = &self.cluster.spec;
-        let plain = |name, has_access_key| Wanted { name, client: None, has_access_key, is_listed: false };
+        let plain = |name, has_access_key| WantedSecret { name, client: None, has_access_key, is_listed: false };
         let mut secrets = Vec::new();
         // It comes first, so that the key is in one of the two Secrets at all times.
         if self.access_key.is_some() {
@@ -116,15 +117,17 @@ impl Given<'_> {
         secrets.push(plain(names::connection(&cluster), self.cluster.access() == Access::Undecided));
         for client in &spec.tls.clients {
             let name = names::client(&cluster, &client.name);
-            secrets.push(Wanted { name, client: Some(client.clone()), has_access_key: false, is_listed: true });
+            secrets.push(WantedSecret { name, client: Some(client.clone()), has_access_key: false, is_listed: true });
         }
         if spec.tls.mode != TlsMode::OperatorCA {
             return secrets;
         }
+
+        // The operator also issues some certificates that the spec does not list.
         let mut issue = |name: String, client: &str, role| {
             if secrets.iter().all(|secret| secret.name != name) {
                 let client = Some(TlsClient { name: client.to_owned(), role });
-                secrets.push(Wanted { name, client, has_access_key: false, is_listed: false });
+                secrets.push(WantedSecret { name, client, has_access_key: false, is_listed: false });
             }
         };
         issue(names::client(&cluster, names::DEFAULT_CLIENT), names::DEFAULT_CLIENT, ClientRole::Client);
@@ -138,65 +141,69 @@ impl Given<'_> {
         secrets
     }
 
-    async fn keep_one(&self, objects: &Objects, of: &Wanted) -> Result<(), AuthorityError> {
-        let name = &of.name;
+    async fn ensure_one(&self, objects: &Objects, secret_spec: &WantedSecret) -> Result<(), AuthorityError> {
+        let name = &secret_spec.name;
         let found: Option<Secret> = objects.get(name).await?;
-        let has = found.as_ref().map(Kept::data).unwrap_or_default();
-        let Some(wanted) = self.wanted(of, &has)? else { return Ok(()) };
+        let present = found.as_ref().map(DataObject::data).unwrap_or_default();
+        let Some(wanted) = self.wanted(secret_spec, &present)? else { return Ok(()) };
+
         let Some(found) = found else {
             let mut metadata = objects.metadata(name);
-            let (label, value) = match &of.client {
-                Some(client) if of.is_listed => (LABEL_CLIENT, client.name.as_str()),
+            let (label, value) = match &secret_spec.client {
+                Some(client) if secret_spec.is_listed => (LABEL_CLIENT, client.name.as_str()),
                 _ => (LABEL_ISSUED, "true"),
             };
             metadata.labels.get_or_insert_default().insert(label.to_owned(), value.to_owned());
-            let type_ = if of.client.is_some() { "kubernetes.io/tls" } else { "Opaque" };
+            let type_ = if secret_spec.client.is_some() { "kubernetes.io/tls" } else { "Opaque" };
             let mut secret = Secret { metadata, type_: Some(type_.to_owned()), ..Secret::default() };
             secret.set(wanted);
             return objects.create(&secret).await;
         };
+
         // These entries are removed unless they are wanted.
         let optional = [DYNAMODB_ENDPOINT, DYNAMODB_KEY_ID, DYNAMODB_SECRET];
         let mut entries = BTreeMap::from(optional.map(|key| (key.to_owned(), None)));
         entries.extend(wanted.into_iter().map(|(key, text)| (key, Some(text))));
-        let is_there = entries.iter().all(|(key, text)| has.get(key) == text.as_ref());
-        if is_there && objects.is_rightly_owned(&found) {
+        let is_up_to_date = entries.iter().all(|(key, text)| present.get(key) == text.as_ref());
+        if is_up_to_date && objects.is_rightly_owned(&found) {
             return Ok(());
         }
         objects.put::<Secret>(name, found.resource_version().as_deref(), entries).await
     }
 
     /// What the Secret should contain. `None`: it can't be made now.
-    fn wanted(&self, of: &Wanted, has: &Data) -> Result<Option<Data>, Unusable> {
+    fn wanted(&self, secret_spec: &WantedSecret, present: &Data) -> Result<Option<Data>, Unusable> {
         let host = format!("{}.{}.svc", names::client_service(&self.cluster.name_any()), self.namespace());
         let endpoint = format!("{host}:{CLIENT_PORT}");
         let mut profile = json!({"endpoint": endpoint});
         let mut data: Data = [(HOST, host.clone()), (PORT, CLIENT_PORT.to_string()), (ENDPOINT, endpoint)]
             .map(|(key, text)| (key.to_owned(), text))
             .into();
+
         if let Some(trust) = self.trust {
             profile["tls_ca"] = json!(TRUST);
             data.insert(TRUST.to_owned(), trust.to_owned());
         }
-        if let Some(client) = &of.client {
-            let Some((certificate, key)) = self.pair(client, has)? else { return Ok(None) };
+        if let Some(client) = &secret_spec.client {
+            let Some((certificate, key)) = self.key_pair(client, present)? else { return Ok(None) };
             profile["tls_cert"] = json!(CERTIFICATE);
             profile["tls_key"] = json!(KEY);
             data.extend([(CERTIFICATE.to_owned(), certificate), (KEY.to_owned(), key)]);
         } else {
-            data.extend(self.dynamodb(&host, of));
+            data.extend(self.dynamodb(&host, secret_spec));
         }
+
         data.insert(PROFILE.to_owned(), format!("{profile}\n"));
         Ok(Some(data))
     }
 
     /// The entries for the DynamoDB API.
-    fn dynamodb(&self, host: &str, of: &Wanted) -> Data {
+    fn dynamodb(&self, host: &str, secret_spec: &WantedSecret) -> Data {
         let Some(dynamodb) = &self.cluster.spec.dynamodb else { return Data::new() };
         let scheme = if self.trust.is_some() || dynamodb.certificate_secret_name.is_some() { "https" } else { "http" };
         let mut data = Data::from([(DYNAMODB_ENDPOINT.to_owned(), format!("{scheme}://{host}:{DYNAMODB_PORT}"))]);
         if let Some(AccessKey { id, secret }) = &self.access_key
-            && of.has_access_key
+            && secret_spec.has_access_key
         {
             data.extend([(DYNAMODB_KEY_ID.to_owned(), id.clone()), (DYNAMODB_SECRET.to_owned(), secret.clone())]);
         }
@@ -204,20 +211,29 @@ impl Given<'_> {
     }
 
     /// A client's certificate and key. The present ones stay as long as they are good.
-    pub(super) fn pair(&self, of: &TlsClient, has: &Data) -> Result<Option<(String, String)>, Unusable> {
-        let leaf = client(self.called, of, self.cluster.spec.tls.certificate_days);
-        let kept = has.get(CERTIFICATE).cloned().zip(has.get(KEY).cloned());
-        let Some(signer) = self.signer else { return Ok(kept) };
-        if let Some((certificate, key)) = &kept
-            && is_good(certificate, key, signer, &leaf, self.wall_s)
+    pub(super) fn key_pair(
+        &self,
+        tls_client: &TlsClient,
+        present: &Data,
+    ) -> Result<Option<(String, String)>, Unusable> {
+        let leaf = client(self.cluster_name, tls_client, self.cluster.spec.tls.certificate_days);
+        let present_pair = present.get(CERTIFICATE).cloned().zip(present.get(KEY).cloned());
+        let Some(signer) = self.signer else { return Ok(present_pair) };
+        if let Some((certificate, key)) = &present_pair
+            && is_current(certificate, key, signer, &leaf, self.wall_s)
         {
-            return Ok(kept);
+            return Ok(present_pair);
         }
+
         // Another region has a copy of a link's key, and gets only the new certificate.
-        let shared = kept.filter(|_| of.role == ClientRole::Link).and_then(|(_, key)| KeyPair::from_pem(&key).ok());
-        let key = shared
-            .map_or_else(KeyPair::generate, Ok)
-            .map_err(|error| Unusable(format!("no key can be made: {error}")))?;
+        let reused_key = match present_pair {
+            Some((_, key)) if tls_client.role == ClientRole::Link => KeyPair::from_pem(&key).ok(),
+            _ => None,
+        };
+        let key = match reused_key {
+            Some(key) => key,
+            None => generate_key()?,
+        };
         Ok(Some((signer.sign(&key, &leaf, self.wall_s)?, key.serialize_pem())))
     }
 
@@ -227,7 +243,7 @@ impl Given<'_> {
 }
 
 /// Deletes the Secrets that are not wanted any more. Copies of a certificate stay valid until they expire.
-async fn prune(objects: &Objects, wanted: &[Wanted]) -> Result<(), AuthorityError> {
+async fn prune(objects: &Objects, wanted: &[WantedSecret]) -> Result<(), AuthorityError> {
     for label in [LABEL_CLIENT, LABEL_ISSUED] {
         for secret in objects.secrets_with(label).await? {
             if wanted.iter().all(|wanted| wanted.name != secret.name_any()) {
@@ -239,29 +255,30 @@ async fn prune(objects: &Objects, wanted: &[Wanted]) -> Result<(), AuthorityErro
 }
 
 /// Whether a certificate is like one that would be signed now, and still has a third of its life left.
-fn is_good(certificate: &str, key: &str, signer: &Ca, leaf: &Leaf, wall_s: u64) -> bool {
+fn is_current(certificate: &str, key: &str, signer: &Ca, leaf: &Leaf, wall_s: u64) -> bool {
     let Ok(chain) = credentials::chain_of(certificate) else { return false };
-    let Some(shown) = Anchor::all_of(certificate).into_iter().next() else { return false };
-    let lifetime = shown.lifetime;
+    let Some(parsed) = Anchor::all_of(certificate).into_iter().next() else { return false };
+    let lifetime = parsed.lifetime;
     let wanted_s = leaf.seconds.min(lifetime.until_s.saturating_sub(lifetime.from_s));
     let is_young = wall_s < lifetime.from_s + wanted_s / 3 * 2;
-    let says = credentials::uris_of(&chain[0]);
+    let uris = credentials::uris_of(&chain[0]);
     is_young
-        && leaf.uri.as_ref().is_some_and(|uri| says == [uri.clone()])
+        && leaf.uri.as_ref().is_some_and(|uri| uris == [uri.clone()])
         && credentials::is_pair(&chain[0], key)
         && credentials::is_signed_by(&chain[0], &signer.anchor.certificate, wall_s)
 }
 
 impl Objects {
-    /// Lets the objects always be deleted with the resource.
-    pub(super) fn going(mut self) -> Self {
-        self.goes = true;
+    /// Makes the resource the owner of the objects, even if the volumes stay.
+    pub(super) fn deleted_with_resource(mut self) -> Self {
+        self.is_deleted_with_resource = true;
         self
     }
 
     async fn create(&self, secret: &Secret) -> Result<(), AuthorityError> {
         let created = self.api::<Secret>().create(&super::objects::params(), secret).await;
-        created.map(drop).map_err(|error| self.refused::<Secret>("create", &secret.name_any(), error))
+        created.map_err(|error| self.refused::<Secret>("create", &secret.name_any(), error))?;
+        Ok(())
     }
 
     /// This resource's Secrets that have a label.
@@ -271,7 +288,7 @@ impl Objects {
                 let all: BTreeMap<_, _> = watched.secrets.of(&self.namespace, &self.cluster);
                 all.into_values()
                     .filter(|secret| secret.labels().contains_key(label))
-                    .map(|one| (*one).clone())
+                    .map(|secret| (*secret).clone())
                     .collect()
             }
             None => {
@@ -290,7 +307,7 @@ impl Objects {
         match secrets.delete(&secret.name_any(), &params).await {
             Ok(_) => Ok(()),
             // It is gone, or was replaced by another object.
-            Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(()),
+            Err(error) if is_stale(&error) => Ok(()),
             Err(error) => Err(self.refused::<Secret>("delete", &secret.name_any(), error)),
         }
     }

@@ -25,9 +25,9 @@ use rustls::{
 use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 
 use super::{
-    ca::Unusable,
+    ca::{Unusable, generate_key},
     names,
-    objects::{AuthorityError, Call, Kept},
+    objects::{AuthorityError, Call, DataObject},
     state::State,
 };
 
@@ -42,7 +42,7 @@ pub struct Credentials {
     pub certificate: String,
     key: String,
     signed_by: String,
-    good_until_s: u64,
+    renew_at_s: u64,
 }
 
 /// Leaves out the key.
@@ -60,9 +60,9 @@ impl Credentials {
 
     /// Whether these credentials are still good: not half expired, by the present signer, and with the present trust
     /// bundle.
-    pub(super) fn is_good(&self, state: &State, wall_s: u64) -> bool {
-        let signer = state.speaker(wall_s).map(|ca| ca.anchor.fingerprint.as_str());
-        wall_s < self.good_until_s && signer == Some(&self.signed_by) && self.trust == state.bundle()
+    pub(super) fn is_current(&self, state: &State, wall_s: u64) -> bool {
+        let signer = state.operator_signer(wall_s).map(|ca| ca.anchor.fingerprint.as_str());
+        wall_s < self.renew_at_s && signer == Some(&self.signed_by) && self.trust == state.bundle()
     }
 
     pub(super) fn is_same_as(&self, other: &Self) -> bool {
@@ -71,23 +71,23 @@ impl Credentials {
 }
 
 /// Issues credentials by the cluster's authority. `None`: there is no authority yet that nodes trust.
-pub(super) fn issue(called: &str, state: &State, wall_s: u64) -> Result<Option<Credentials>, Unusable> {
-    let Some(signer) = state.speaker(wall_s) else { return Ok(None) };
-    let leaf = names::operator(called);
-    let key = KeyPair::generate().map_err(|error| Unusable(format!("no key can be made: {error}")))?;
+pub(super) fn issue(cluster_name: &str, state: &State, wall_s: u64) -> Result<Option<Credentials>, Unusable> {
+    let Some(signer) = state.operator_signer(wall_s) else { return Ok(None) };
+    let leaf = names::operator(cluster_name);
+    let key = generate_key()?;
     let certificate = signer.sign(&key, &leaf, wall_s)?;
     let trust = state.bundle();
     let key = key.serialize_pem();
-    let config = config(called, &trust, &certificate, &key)?;
+    let config = config(cluster_name, &trust, &certificate, &key)?;
     let signed_by = signer.anchor.fingerprint.clone();
-    Ok(Some(Credentials { config, trust, certificate, key, signed_by, good_until_s: wall_s + leaf.seconds / 2 }))
+    Ok(Some(Credentials { config, trust, certificate, key, signed_by, renew_at_s: wall_s + leaf.seconds / 2 }))
 }
 
 /// Reads the credentials from the Secret that the resource names. The user maintains that Secret.
 pub(super) async fn of_secret(
     client: &kube::Client,
     cluster: &DynamoCluster,
-    called: &str,
+    cluster_name: &str,
 ) -> Result<Credentials, AuthorityError> {
     let namespace = cluster.namespace().ok_or(AuthorityError::Nameless)?;
     let name = cluster.spec.tls.secret_name.clone().unwrap_or_default();
@@ -99,14 +99,16 @@ pub(super) async fn of_secret(
     let secret = found.ok_or_else(|| {
         Unusable(format!("Secret {name}, which spec.tls.secretName names, is not there: nodes wait for it"))
     })?;
+
     let mut data = secret.data();
     let mut entry =
         |key: &str| data.remove(key).ok_or_else(|| Unusable(format!("Secret {name} has no {key}: nodes wait for it")));
     let certificate = entry("tls.crt")?;
     let key = entry("tls.key")?;
     let trust = entry("ca.crt")?;
-    let config = config(called, &trust, &certificate, &key).map_err(|why| Unusable(format!("Secret {name}: {why}")))?;
-    Ok(Credentials { config, trust, certificate, key, signed_by: String::new(), good_until_s: u64::MAX })
+    let config =
+        config(cluster_name, &trust, &certificate, &key).map_err(|why| Unusable(format!("Secret {name}: {why}")))?;
+    Ok(Credentials { config, trust, certificate, key, signed_by: String::new(), renew_at_s: u64::MAX })
 }
 
 /// The one implementation of cryptography that the operator uses.
@@ -128,21 +130,26 @@ pub(super) fn key_of(pem: &str) -> Result<PrivateKeyDer<'static>, Unusable> {
     PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| Unusable("the key is no PEM".to_owned()))
 }
 
-fn config(called: &str, trust: &str, certificate: &str, key: &str) -> Result<Arc<ClientConfig>, Unusable> {
-    let words = |error: rustls::Error| Unusable(error.to_string());
+fn config(cluster_name: &str, trust: &str, certificate: &str, key: &str) -> Result<Arc<ClientConfig>, Unusable> {
+    let unusable = |error: rustls::Error| Unusable(error.to_string());
     let mut roots = RootCertStore::empty();
     for anchor in chain_of(trust)? {
-        roots.add(anchor).map_err(words)?;
+        roots.add(anchor).map_err(unusable)?;
     }
-    let verifier =
-        NodeOf { cluster: called.to_owned(), roots, algorithms: provider().signature_verification_algorithms };
+    let verifier = NodeVerifier {
+        cluster: cluster_name.to_owned(),
+        roots,
+        algorithms: provider().signature_verification_algorithms,
+    };
+
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])
-        .map_err(words)?
+        .map_err(unusable)?
+        // rustls calls any verifier of one's own dangerous. This one checks the chain, and then the node's URI.
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_auth_cert(chain_of(certificate)?, key_of(key)?)
-        .map_err(words)?;
+        .map_err(unusable)?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     config.resumption = Resumption::disabled();
     Ok(Arc::new(config))
@@ -151,13 +158,13 @@ fn config(called: &str, trust: &str, certificate: &str, key: &str) -> Result<Arc
 /// Accepts a server only if its certificate identifies the node that was meant. Host names are not compared, because
 /// certificates of the user may have any.
 #[derive(Debug)]
-struct NodeOf {
+struct NodeVerifier {
     cluster: String,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for NodeOf {
+impl ServerCertVerifier for NodeVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -168,14 +175,15 @@ impl ServerCertVerifier for NodeOf {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let parsed = ParsedCertificate::try_from(end_entity)?;
         verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, self.algorithms.all)?;
+
         let host = server_name.to_str();
         let pod = host.split('.').next().unwrap_or_default();
-        let shown = uris_of(end_entity);
-        if shown.iter().any(|uri| names::is_node(uri, &self.cluster, pod)) {
+        let uris = uris_of(end_entity);
+        if uris.iter().any(|uri| names::is_node(uri, &self.cluster, pod)) {
             return Ok(ServerCertVerified::assertion());
         }
-        let it = names::uri(&self.cluster, "node", pod);
-        Err(rustls::Error::General(format!("this is not {it}: its certificate is of {shown:?}")))
+        let expected = names::uri(&self.cluster, "node", pod);
+        Err(rustls::Error::General(format!("this is not {expected}: its certificate is of {uris:?}")))
     }
 
     fn verify_tls12_signature(

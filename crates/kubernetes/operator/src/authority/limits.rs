@@ -9,49 +9,55 @@ const REMEMBERED_MAX: usize = 4096;
 #[derive(Debug)]
 pub struct Limits {
     burst: f64,
-    every: Duration,
+    refill_period: Duration,
     buckets: BTreeMap<String, Bucket>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Bucket {
-    left: f64,
-    at: Duration,
+    tokens: f64,
+    updated_at: Duration,
+}
+
+impl Bucket {
+    /// The tokens that it would have by now, if it had no limit.
+    fn tokens_at(&self, now: Duration, refill_period: Duration) -> f64 {
+        self.tokens + now.saturating_sub(self.updated_at).as_secs_f64() / refill_period.as_secs_f64()
+    }
 }
 
 impl Limits {
-    /// Lets each requester ask `burst` times at once, and then once in each period of `every`.
-    pub fn new(burst: u32, every: Duration) -> Limits {
-        Limits { burst: f64::from(burst), every, buckets: BTreeMap::new() }
+    /// Lets each requester ask `burst` times at once, and then once in each period of `refill_period`.
+    pub fn new(burst: u32, refill_period: Duration) -> Limits {
+        Limits { burst: f64::from(burst), refill_period, buckets: BTreeMap::new() }
     }
 
     /// Whether the requester may ask now. `now` counts from any fixed moment.
-    pub fn take(&mut self, who: &str, now: Duration) -> bool {
-        if self.buckets.len() >= REMEMBERED_MAX && !self.buckets.contains_key(who) {
-            self.forget(now);
+    pub fn take(&mut self, requester: &str, now: Duration) -> bool {
+        if self.buckets.len() >= REMEMBERED_MAX && !self.buckets.contains_key(requester) {
+            self.evict(now);
         }
-        let full = Bucket { left: self.burst, at: now };
-        let bucket = self.buckets.entry(who.to_owned()).or_insert(full);
-        let gained = now.saturating_sub(bucket.at).as_secs_f64() / self.every.as_secs_f64();
-        bucket.left = (bucket.left + gained).min(self.burst);
-        bucket.at = now.max(bucket.at);
-        if bucket.left < 1.0 {
+        let full = Bucket { tokens: self.burst, updated_at: now };
+        let bucket = self.buckets.entry(requester.to_owned()).or_insert(full);
+        bucket.tokens = bucket.tokens_at(now, self.refill_period).min(self.burst);
+        bucket.updated_at = now.max(bucket.updated_at);
+        if bucket.tokens < 1.0 {
             return false;
         }
-        bucket.left -= 1.0;
+        bucket.tokens -= 1.0;
         true
     }
 
     /// Forgets full buckets, which are like new ones. If there is none, forgets the one that was used longest ago.
-    fn forget(&mut self, now: Duration) {
-        let burst = self.burst;
-        let every = self.every;
-        self.buckets.retain(|_, bucket| {
-            bucket.left + now.saturating_sub(bucket.at).as_secs_f64() / every.as_secs_f64() < burst
-        });
-        if self.buckets.len() >= REMEMBERED_MAX {
-            let silent = self.buckets.iter().min_by_key(|(_, bucket)| bucket.at).map(|(who, _)| who.clone());
-            silent.and_then(|who| self.buckets.remove(&who));
+    fn evict(&mut self, now: Duration) {
+        self.buckets.retain(|_, bucket| bucket.tokens_at(now, self.refill_period) < self.burst);
+        if self.buckets.len() < REMEMBERED_MAX {
+            return;
+        }
+        let oldest =
+            self.buckets.iter().min_by_key(|(_, bucket)| bucket.updated_at).map(|(requester, _)| requester.clone());
+        if let Some(requester) = oldest {
+            self.buckets.remove(&requester);
         }
     }
 }

@@ -9,20 +9,20 @@ use super::ca::Leaf;
 /// The operator's name as an administrator.
 const OPERATOR: &str = "dynamo-operator";
 /// How long the operator's own certificate is valid.
-const OWN_S: u64 = 86_400;
+const OPERATOR_LIFETIME_S: u64 = 86_400;
 const DAY_S: u64 = 86_400;
 
 /// What a node's certificate says.
-pub(super) fn node(cluster: &DynamoCluster, called: &str, pod: &str, zone: &str) -> Leaf {
+pub(super) fn node(cluster: &DynamoCluster, cluster_name: &str, pod: &str, zone: &str) -> Leaf {
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
     let mut hosts = Vec::new();
     for base in [format!("{pod}.{}", names::nodes_service(&name)), names::client_service(&name)] {
-        hosts.extend(within(&base, &namespace));
+        hosts.extend(dns_names(&base, &namespace));
     }
     hosts.extend(["localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()]);
     hosts.extend(of_spec(cluster, pod, zone));
-    let uri = Some(uri(called, "node", pod));
+    let uri = Some(uri(cluster_name, "node", pod));
     let seconds = u64::from(cluster.spec.tls.certificate_days) * DAY_S;
     Leaf { uri, common_name: pod.to_owned(), hosts, seconds }
 }
@@ -31,27 +31,28 @@ pub(super) fn node(cluster: &DynamoCluster, called: &str, pod: &str, zone: &str)
 pub(super) fn of_spec(cluster: &DynamoCluster, pod: &str, zone: &str) -> Vec<String> {
     let mut hosts = cluster.spec.tls.extra_names.clone();
     if cluster.spec.dynamodb.as_ref().is_some_and(|api| api.service.is_some()) {
-        hosts.extend(within(&names::dynamodb_service(&cluster.name_any()), &cluster.namespace().unwrap_or_default()));
+        hosts
+            .extend(dns_names(&names::dynamodb_service(&cluster.name_any()), &cluster.namespace().unwrap_or_default()));
     }
     hosts.extend(cluster.spec.clients.advertised(pod, zone).as_deref().and_then(host_of));
     hosts
 }
 
 /// What the operator's own certificate says.
-pub(super) fn operator(called: &str) -> Leaf {
-    let uri = Some(uri(called, "admin", OPERATOR));
-    Leaf { uri, common_name: OPERATOR.to_owned(), hosts: vec![], seconds: OWN_S }
+pub(super) fn operator(cluster_name: &str) -> Leaf {
+    let uri = Some(uri(cluster_name, "admin", OPERATOR));
+    Leaf { uri, common_name: OPERATOR.to_owned(), hosts: vec![], seconds: OPERATOR_LIFETIME_S }
 }
 
 /// What the certificate of a client in `spec.tls.clients` says.
-pub(super) fn client(called: &str, client: &TlsClient, days: u32) -> Leaf {
-    let uri = Some(uri(called, client.role.as_str(), &client.name));
+pub(super) fn client(cluster_name: &str, client: &TlsClient, days: u32) -> Leaf {
+    let uri = Some(uri(cluster_name, client.role.as_str(), &client.name));
     Leaf { uri, common_name: client.name.clone(), hosts: vec![], seconds: u64::from(days) * DAY_S }
 }
 
 /// The host names of a Service or a pod, from the same namespace and from others. `cluster.local` is the domain of
 /// nearly all Kubernetes clusters. If yours has another, the name that ends in `.svc` still resolves.
-fn within(base: &str, namespace: &str) -> [String; 4] {
+fn dns_names(base: &str, namespace: &str) -> [String; 4] {
     [
         base.to_owned(),
         format!("{base}.{namespace}"),
@@ -67,11 +68,12 @@ fn host_of(address: &str) -> Option<String> {
 }
 
 /// Whether a node accepts this URI for this pod. A `*` stands for any node, or for the last part of a cluster's name.
-pub(super) fn is_node(shown: &str, cluster: &str, pod: &str) -> bool {
+pub(super) fn is_node(presented: &str, cluster: &str, pod: &str) -> bool {
     let any_of_its_name = cluster.rsplit_once('/').map(|(resource, _)| format!("{resource}/*"));
-    let shown = shown.replace('*', &escape("*"));
+    let presented = presented.replace('*', &escape("*"));
     let mut clusters = [cluster].into_iter().chain(any_of_its_name.as_deref());
-    clusters.any(|cluster| [pod, "*"].iter().any(|name| shown == uri(cluster, "node", name)))
+    // Each of the two names of the cluster may come with the pod's name, or with `*`.
+    clusters.any(|cluster| [pod, "*"].iter().any(|name| presented == uri(cluster, "node", name)))
 }
 
 /// The URI `dynamo:/CLUSTER/ROLE/NAME`, as in docs/operating/SECURITY.md.
@@ -84,6 +86,7 @@ pub fn any_node(cluster: &str) -> String {
     format!("dynamo:/{}/node/*", escape(cluster))
 }
 
+/// Percent-encodes all but the unreserved characters of a URI.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -127,12 +130,12 @@ mod tests {
 
     #[test]
     fn a_star_stands_for_any_node_and_for_the_last_part_of_the_cluster_s_name() {
-        let accepts = |shown| is_node(&format!("dynamo:/prod%2F{shown}"), "prod/shop/1a2b3c4d", "shop-a-0");
-        for shown in ["shop%2F1a2b3c4d/node/shop-a-0", "shop%2F1a2b3c4d/node/*", "shop%2F*/node/*"] {
-            assert!(accepts(shown), "{shown}");
+        let accepts = |presented| is_node(&format!("dynamo:/prod%2F{presented}"), "prod/shop/1a2b3c4d", "shop-a-0");
+        for presented in ["shop%2F1a2b3c4d/node/shop-a-0", "shop%2F1a2b3c4d/node/*", "shop%2F*/node/*"] {
+            assert!(accepts(presented), "{presented}");
         }
-        for shown in ["shop%2F*/node/shop-b-0", "shop%2F*/admin/*", "shops%2F*/node/*", "*/node/*"] {
-            assert!(!accepts(shown), "{shown}");
+        for presented in ["shop%2F*/node/shop-b-0", "shop%2F*/admin/*", "shops%2F*/node/*", "*/node/*"] {
+            assert!(!accepts(presented), "{presented}");
         }
     }
 

@@ -16,7 +16,7 @@ use super::{
     ca::Unusable,
     state::{Data, State, Write},
 };
-use crate::{act::said, caches::Cache, context::is_wanted};
+use crate::{api_errors::api_message, caches::Cache, context::is_wanted};
 
 /// A request to the API server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl std::fmt::Display for Call {
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// The API server refused, or was not reached.
-    #[error("{call}: {}", said(source))]
+    #[error("{call}: {}", api_message(source))]
     Api {
         /// The request.
         call: Box<Call>,
@@ -56,10 +56,10 @@ pub enum AuthorityError {
         /// Its name.
         name: String,
     },
-    /// It can't be used.
+    /// A certificate or a key can't be used.
     #[error("{0}")]
     Unusable(#[from] Unusable),
-    /// The resource lacks a name or an identity.
+    /// The resource lacks a namespace or a uid.
     #[error("the resource has no namespace or no uid: it was not read from an API server")]
     Nameless,
 }
@@ -83,11 +83,11 @@ pub(super) struct Objects {
     owner: OwnerReference,
     /// Whether the objects are deleted with the resource. If the volumes stay, these objects stay, too. A cluster
     /// that uses the volumes again then keeps its authority, and can open the contexts that clients hold.
-    pub(super) goes: bool,
+    pub(super) is_deleted_with_resource: bool,
 }
 
 /// A kind of object whose data this module writes.
-pub(crate) trait Kept:
+pub(crate) trait DataObject:
     Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>
     + Clone
     + std::fmt::Debug
@@ -96,13 +96,16 @@ pub(crate) trait Kept:
 {
     const RESOURCE: &'static str;
     const KIND: &'static str;
+
     fn cached(watched: &Watched, namespace: &str, name: &str) -> Option<Arc<Self>>;
+    /// Its entries that are text.
     fn data(&self) -> Data;
+    /// Replaces all entries.
     fn set(&mut self, data: Data);
     fn empty(metadata: ObjectMeta) -> Self;
 }
 
-impl Kept for Secret {
+impl DataObject for Secret {
     const RESOURCE: &'static str = "secrets";
     const KIND: &'static str = "Secret";
 
@@ -124,7 +127,7 @@ impl Kept for Secret {
     }
 }
 
-impl Kept for ConfigMap {
+impl DataObject for ConfigMap {
     const RESOURCE: &'static str = "configmaps";
     const KIND: &'static str = "ConfigMap";
 
@@ -149,8 +152,15 @@ impl Objects {
     pub(super) fn of(client: &kube::Client, cluster: &DynamoCluster) -> Result<Self, AuthorityError> {
         let owner = cluster.controller_owner_ref(&()).ok_or(AuthorityError::Nameless)?;
         let namespace = cluster.namespace().ok_or(AuthorityError::Nameless)?;
-        let goes = cluster.spec.storage.reclaim.on_delete == ReclaimPolicy::Delete;
-        Ok(Self { client: client.clone(), watched: None, namespace, cluster: cluster.name_any(), owner, goes })
+        let is_deleted_with_resource = cluster.spec.storage.reclaim.on_delete == ReclaimPolicy::Delete;
+        Ok(Self {
+            client: client.clone(),
+            watched: None,
+            namespace,
+            cluster: cluster.name_any(),
+            owner,
+            is_deleted_with_resource,
+        })
     }
 
     /// Reads from these caches. Each write still names the version that it was planned on.
@@ -161,9 +171,12 @@ impl Objects {
     /// Asks the API server, not the cache, whether the resource exists and is not being deleted.
     pub(super) async fn are_wanted(&self, cluster: &DynamoCluster) -> Result<bool, AuthorityError> {
         is_wanted(&self.client, cluster).await.map_err(|source| {
-            let resource = "dynamoclusters";
-            let namespace = self.namespace.clone();
-            let call = Call { verb: "get", resource, namespace, name: self.cluster.clone() };
+            let call = Call {
+                verb: "get",
+                resource: "dynamoclusters",
+                namespace: self.namespace.clone(),
+                name: self.cluster.clone(),
+            };
             AuthorityError::Api { call: Box::new(call), source }
         })
     }
@@ -172,10 +185,10 @@ impl Objects {
         let secret: Option<Secret> = self.get(&names::authority(&self.cluster)).await?;
         let trust: Option<ConfigMap> = self.get(&names::trust(&self.cluster)).await?;
         let mut state = State::read(
-            &secret.as_ref().map(Kept::data).unwrap_or_default(),
-            &trust.as_ref().map(Kept::data).unwrap_or_default(),
+            &secret.as_ref().map(DataObject::data).unwrap_or_default(),
+            &trust.as_ref().map(DataObject::data).unwrap_or_default(),
         );
-        state.trust_misowned = trust.as_ref().is_some_and(|trust| self.rightly_owned(trust).is_some());
+        state.trust_has_wrong_owner = trust.as_ref().is_some_and(|trust| self.corrected_owners(trust).is_some());
         state.secret_version = secret.and_then(|secret| secret.resource_version());
         state.trust_version = trust.and_then(|trust| trust.resource_version());
         Ok(state)
@@ -196,15 +209,15 @@ impl Objects {
     /// Reads an object from the cache, or from the API server if the cache does not have it. The object may belong to
     /// something else, or may have lost its label and thus not be watched. The cache may be old, so each write names
     /// the version that it was planned on.
-    pub(super) async fn get<K: Kept>(&self, name: &str) -> Result<Option<K>, AuthorityError> {
-        let heard = self.watched.as_ref().and_then(|watched| K::cached(watched, &self.namespace, name));
-        match heard.filter(|heard| self.owns(&**heard)) {
-            Some(heard) => Ok(Some(Arc::unwrap_or_clone(heard))),
-            None => self.read_one(name).await,
+    pub(super) async fn get<K: DataObject>(&self, name: &str) -> Result<Option<K>, AuthorityError> {
+        let cached = self.watched.as_ref().and_then(|watched| K::cached(watched, &self.namespace, name));
+        match cached.filter(|cached| self.owns(&**cached)) {
+            Some(cached) => Ok(Some(Arc::unwrap_or_clone(cached))),
+            None => self.read_uncached(name).await,
         }
     }
 
-    async fn read_one<K: Kept>(&self, name: &str) -> Result<Option<K>, AuthorityError> {
+    async fn read_uncached<K: DataObject>(&self, name: &str) -> Result<Option<K>, AuthorityError> {
         let found = self.api::<K>().get_opt(name).await.map_err(|error| self.refused::<K>("get", name, error))?;
         match found {
             Some(found) if !self.owns(&found) => Err(AuthorityError::NotOurs { kind: K::KIND, name: name.to_owned() }),
@@ -212,8 +225,9 @@ impl Objects {
         }
     }
 
-    /// Creates the object if there was none when it was read. Otherwise changes only these entries of it.
-    pub(super) async fn put<K: Kept>(
+    /// Creates the object if there was none when it was read. Otherwise changes only these entries of it. An entry with
+    /// `None` is removed.
+    pub(super) async fn put<K: DataObject>(
         &self,
         name: &str,
         version: Option<&str>,
@@ -223,35 +237,39 @@ impl Objects {
             let mut object = K::empty(self.metadata(name));
             object.set(entries.into_iter().filter_map(|(key, text)| Some((key, text?))).collect());
             let created = self.api::<K>().create(&params(), &object).await;
-            return created.map(drop).map_err(|error| self.refused::<K>("create", name, error));
+            created.map_err(|error| self.refused::<K>("create", name, error))?;
+            return Ok(());
         };
-        let Some(mut object) = self.read_one::<K>(name).await? else { return Ok(()) };
+
+        let Some(mut object) = self.read_uncached::<K>(name).await? else { return Ok(()) };
+        // With the version that the caller has read, the write fails if the object has changed since.
         object.meta_mut().resource_version = Some(version.to_owned());
-        if let Some(owners) = self.rightly_owned(&object) {
+        if let Some(owners) = self.corrected_owners(&object) {
             object.meta_mut().owner_references = Some(owners);
         }
         let mut data = object.data();
         for (key, text) in entries {
             match text {
-                Some(text) => drop(data.insert(key, text)),
-                None => drop(data.remove(&key)),
-            }
+                Some(text) => data.insert(key, text),
+                None => data.remove(&key),
+            };
         }
         object.set(data);
         let replaced = self.api::<K>().replace(name, &params(), &object).await;
-        replaced.map(drop).map_err(|error| self.refused::<K>("update", name, error))
+        replaced.map_err(|error| self.refused::<K>("update", name, error))?;
+        Ok(())
     }
 
-    pub(super) async fn own_trust(&self) -> Result<bool, AuthorityError> {
+    pub(super) async fn correct_trust_owners(&self) -> Result<bool, AuthorityError> {
         match self.get::<ConfigMap>(&names::trust(&self.cluster)).await? {
-            Some(trust) => self.own(&trust).await,
+            Some(trust) => self.correct_owners(&trust).await,
             None => Ok(false),
         }
     }
 
     /// Corrects the owners of an object. Returns whether they were wrong.
-    pub(super) async fn own<K: Kept>(&self, found: &K) -> Result<bool, AuthorityError> {
-        let Some(owners) = self.rightly_owned(found) else { return Ok(false) };
+    pub(super) async fn correct_owners<K: DataObject>(&self, found: &K) -> Result<bool, AuthorityError> {
+        let Some(owners) = self.corrected_owners(found) else { return Ok(false) };
         let mut object = found.clone();
         object.meta_mut().owner_references = Some(owners);
         let name = object.name_any();
@@ -260,7 +278,7 @@ impl Objects {
     }
 
     pub(super) fn is_rightly_owned(&self, object: &impl Resource) -> bool {
-        self.rightly_owned(object).is_none()
+        self.corrected_owners(object).is_none()
     }
 
     /// Whether an object belongs to this cluster: by its owner, or by its label if it was kept without an owner. A
@@ -268,16 +286,23 @@ impl Objects {
     /// collector is about to delete that.
     pub(super) fn owns(&self, object: &impl Resource) -> bool {
         let owners = object.owner_references();
-        let kept = owners.is_empty() && object.labels().get(names::LABEL_CLUSTER) == Some(&self.cluster);
-        kept || owners.iter().any(|owner| owner.uid == self.owner.uid)
+        let is_retained = owners.is_empty() && object.labels().get(names::LABEL_CLUSTER) == Some(&self.cluster);
+        is_retained || owners.iter().any(|owner| owner.uid == self.owner.uid)
     }
 
     /// The owners that the object should have. `None`: they are right.
-    fn rightly_owned(&self, object: &impl Resource) -> Option<Vec<OwnerReference>> {
-        let is_mine = |owner: &&OwnerReference| owner.uid == self.owner.uid;
-        let (mine, others): (Vec<_>, Vec<_>) = object.owner_references().iter().partition(is_mine);
-        let owner = self.goes.then(|| self.owner.clone());
-        (mine.is_empty() == self.goes).then(|| others.into_iter().cloned().chain(owner).collect())
+    fn corrected_owners(&self, object: &impl Resource) -> Option<Vec<OwnerReference>> {
+        let mut owners = object.owner_references().to_vec();
+        let is_owned = owners.iter().any(|owner| owner.uid == self.owner.uid);
+        if is_owned == self.is_deleted_with_resource {
+            return None;
+        }
+        if is_owned {
+            owners.retain(|owner| owner.uid != self.owner.uid);
+        } else {
+            owners.push(self.owner.clone());
+        }
+        Some(owners)
     }
 
     pub(super) fn metadata(&self, name: &str) -> ObjectMeta {
@@ -286,16 +311,16 @@ impl Objects {
             namespace: Some(self.namespace.clone()),
             labels: Some(names::labels(&self.cluster)),
             annotations: Some(names::never_pruned()),
-            owner_references: self.goes.then(|| vec![self.owner.clone()]),
+            owner_references: self.is_deleted_with_resource.then(|| vec![self.owner.clone()]),
             ..ObjectMeta::default()
         }
     }
 
-    pub(super) fn api<K: Kept>(&self) -> Api<K> {
+    pub(super) fn api<K: DataObject>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    pub(super) fn refused<K: Kept>(&self, verb: &'static str, name: &str, source: kube::Error) -> AuthorityError {
+    pub(super) fn refused<K: DataObject>(&self, verb: &'static str, name: &str, source: kube::Error) -> AuthorityError {
         let call = Call { verb, resource: K::RESOURCE, namespace: self.namespace.clone(), name: name.to_owned() };
         AuthorityError::Api { call: Box::new(call), source }
     }

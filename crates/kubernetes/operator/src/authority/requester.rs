@@ -1,7 +1,7 @@
 //! Finds out which pod a token belongs to, and whether that pod is a node of a cluster. The API server answers both.
 //!
 //! A ServiceAccount token that is bound to a pod names that pod. The API server reviews the token, and refuses it
-//! once the pod is gone. But whoever may create pods in a namespace may use any of its ServiceAccounts. So the pod
+//! once the pod is gone. But a user who may create pods in a namespace may use any of its ServiceAccounts. So the pod
 //! also has to belong to a cluster's StatefulSet, which is looked up, too.
 
 use dynamo_crd::{DynamoCluster, TlsMode, names};
@@ -56,7 +56,7 @@ pub struct Requester {
     /// Its cluster.
     pub cluster: DynamoCluster,
     /// The nodes' name for their cluster.
-    pub called: String,
+    pub cluster_name: String,
     /// Its pod's name, which is also the node's.
     pub pod: String,
     /// Its zone.
@@ -67,8 +67,8 @@ pub struct Requester {
 pub async fn review(client: &kube::Client, token: &str) -> Result<Holder, Refusal> {
     let reviews: Api<TokenReview> = Api::all(client.clone());
     let spec = TokenReviewSpec { audiences: Some(vec![AUDIENCE.to_owned()]), token: Some(token.to_owned()) };
-    let asked = TokenReview { spec, ..TokenReview::default() };
-    let response = reviews.create(&PostParams::default(), &asked).await.map_err(|error| asks_again(&error))?;
+    let review = TokenReview { spec, ..TokenReview::default() };
+    let response = reviews.create(&PostParams::default(), &review).await.map_err(|error| api_unavailable(&error))?;
     holder(response.status.unwrap_or_default())
 }
 
@@ -84,13 +84,14 @@ pub fn holder(status: TokenReviewStatus) -> Result<Holder, Refusal> {
     if !status.audiences.unwrap_or_default().iter().any(|audience| audience == AUDIENCE) {
         return unknown("the token is not for the audience dynamo-operator");
     }
+
     let user = status.user.unwrap_or_default();
     let extra = user.extra.unwrap_or_default();
-    let one = |key: &str| extra.get(key).and_then(|values| values.first()).cloned();
+    let first_value = |key: &str| extra.get(key).and_then(|values| values.first()).cloned();
     let username = user.username.unwrap_or_default();
     let account = username.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
     let Some((namespace, account)) = account else { return unknown("the token is not of a ServiceAccount") };
-    let (Some(pod), Some(uid)) = (one(POD_NAME), one(POD_UID)) else {
+    let (Some(pod), Some(uid)) = (first_value(POD_NAME), first_value(POD_UID)) else {
         return unknown("the token is not bound to a pod: it has to be a projected one");
     };
     Ok(Holder { namespace: namespace.to_owned(), account: account.to_owned(), pod, uid })
@@ -99,19 +100,23 @@ pub fn holder(status: TokenReviewStatus) -> Result<Holder, Refusal> {
 /// Looks up the holder's pod, the StatefulSet that created it, and the cluster.
 pub async fn look_up(client: &kube::Client, holder: &Holder) -> Result<Requester, Refusal> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), &holder.namespace);
-    let pod = pods.get_opt(&holder.pod).await.map_err(|error| asks_again(&error))?;
+    let pod = pods.get_opt(&holder.pod).await.map_err(|error| api_unavailable(&error))?;
     let (pod, cluster, set) = node_of(holder, pod)?;
+
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), &holder.namespace);
-    let found = sets.get_opt(&set.name).await.map_err(|error| asks_again(&error))?;
+    let found = sets.get_opt(&set.name).await.map_err(|error| api_unavailable(&error))?;
     let clusters: Api<DynamoCluster> = Api::namespaced(client.clone(), &holder.namespace);
-    let resource = clusters.get_opt(&cluster).await.map_err(|error| asks_again(&error))?;
+    let resource = clusters.get_opt(&cluster).await.map_err(|error| api_unavailable(&error))?;
     let cluster = cluster_of(&pod, &set, found, resource)?;
+
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), &holder.namespace);
-    let founders = maps.get_opt(&names::founders(&cluster.name_any())).await.map_err(|error| asks_again(&error))?;
-    let called = founders.and_then(|founders| founders.annotations().get(ANNOTATION_NAME).cloned());
-    let called = called.ok_or_else(|| Refusal::NotNow("the cluster is not founded yet: ask again".to_owned()))?;
+    let founders =
+        maps.get_opt(&names::founders(&cluster.name_any())).await.map_err(|error| api_unavailable(&error))?;
+    let cluster_name = founders.and_then(|founders| founders.annotations().get(ANNOTATION_NAME).cloned());
+    let cluster_name =
+        cluster_name.ok_or_else(|| Refusal::NotNow("the cluster is not founded yet: ask again".to_owned()))?;
     let zone = pod.labels().get(names::LABEL_ZONE).cloned().unwrap_or_default();
-    Ok(Requester { cluster, called, pod: holder.pod.clone(), zone })
+    Ok(Requester { cluster, cluster_name, pod: holder.pod.clone(), zone })
 }
 
 /// Returns the pod if the token belongs to it, with the cluster that its label names and the StatefulSet that created
@@ -125,11 +130,13 @@ pub fn node_of(holder: &Holder, pod: Option<Pod>) -> Result<(Pod, String, OwnerR
     let Some(cluster) = pod.labels().get(names::LABEL_CLUSTER).cloned() else {
         return refused(format!("pod {name} has no label {}: it is no node of a cluster", names::LABEL_CLUSTER));
     };
+
     let account = names::node_account(&cluster);
     let runs_as = pod.spec.as_ref().and_then(|spec| spec.service_account_name.as_deref());
     if holder.account != account || runs_as != Some(&account) {
         return refused(format!("pod {name} does not run as ServiceAccount {account}, as the nodes of {cluster} do"));
     }
+
     let owner = pod.owner_references().iter().find(|owner| owner.controller == Some(true));
     let Some(set) = owner.filter(|owner| owner.kind == "StatefulSet").cloned() else {
         // While its StatefulSet is being recreated, a pod has no owner for a moment.
@@ -168,7 +175,7 @@ pub fn cluster_of(
 }
 
 /// The refusal if the API server can't be asked. The details go to the operator's log, not to the requester.
-pub(super) fn asks_again(error: &kube::Error) -> Refusal {
+pub(super) fn api_unavailable(error: &kube::Error) -> Refusal {
     tracing::warn!("the signer could not ask the API server: {error}");
     Refusal::NotNow("the API server could not be asked: ask again".to_owned())
 }

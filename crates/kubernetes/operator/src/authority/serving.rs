@@ -16,7 +16,7 @@ use dynamo_crd::names;
 use dynamo_operator_planner::certificates::Lifetime;
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{Api, ResourceExt, api::PostParams};
-use rcgen::KeyPair;
+
 use rustls::{
     ServerConfig,
     server::{ClientHello, ResolvesServerCert},
@@ -25,28 +25,31 @@ use rustls::{
 };
 
 use super::{
-    ca::{Ca, Leaf, Unusable},
+    ca::{Ca, Leaf, Unusable, common_name, generate_key},
     credentials::{chain_of, key_of, provider},
-    objects::{AuthorityError, Call, Kept},
+    objects::{AuthorityError, Call, DataObject},
     state::Data,
 };
+use crate::api_errors::is_conflict;
 
 /// The name of the Secret in the operator's namespace.
 pub const SECRET: &str = "dynamo-operator-signer";
 const DAY_S: u64 = 86_400;
-const CA_S: u64 = 3650 * DAY_S;
-const LEAF_S: u64 = 30 * DAY_S;
+const AUTHORITY_LIFETIME_S: u64 = 3650 * DAY_S;
+const CERTIFICATE_LIFETIME_S: u64 = 30 * DAY_S;
 /// The age at which an authority begins to sign, if there is an older one.
-const KNOWN_S: u64 = DAY_S;
+const DISTRIBUTED_S: u64 = DAY_S;
 /// How often the Secret is read.
-const LOOK: Duration = Duration::from_secs(600);
+const CHECK_INTERVAL: Duration = Duration::from_secs(600);
+/// The pause after a failure.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The signer's certificate.
 pub struct Serving {
     client: kube::Client,
     namespace: String,
     host: String,
-    now: ArcSwapOption<Loaded>,
+    loaded: ArcSwapOption<Loaded>,
 }
 
 struct Loaded {
@@ -65,32 +68,32 @@ impl std::fmt::Debug for Serving {
 
 impl ResolvesServerCert for Serving {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.now.load().as_ref().map(|loaded| loaded.certified.clone())
+        self.loaded.load().as_ref().map(|loaded| loaded.certified.clone())
     }
 }
 
 impl Serving {
     /// Creates it, for the host name by which nodes reach the signer.
     pub fn new(client: kube::Client, namespace: &str, host: &str) -> Arc<Serving> {
-        let now = ArcSwapOption::empty();
-        Arc::new(Serving { client, namespace: namespace.to_owned(), host: host.to_owned(), now })
+        let loaded = ArcSwapOption::empty();
+        Arc::new(Serving { client, namespace: namespace.to_owned(), host: host.to_owned(), loaded })
     }
 
     /// The certificates of the authorities that may have signed the port's certificate. Empty until they have been
     /// read.
     pub fn bundle(&self) -> String {
-        self.now.load().as_ref().map(|loaded| loaded.bundle.clone()).unwrap_or_default()
+        self.loaded.load().as_ref().map(|loaded| loaded.bundle.clone()).unwrap_or_default()
     }
 
     /// Whether there is a certificate to serve with.
     pub fn is_ready(&self) -> bool {
-        self.now.load().is_some()
+        self.loaded.load().is_some()
     }
 
     /// The TLS configuration of the port. Nodes use TLS 1.3, but other clients may use 1.2.
     ///
     /// # Errors
-    /// The certificate's configuration is invalid, by rustls' account.
+    /// rustls refuses the configuration.
     pub fn config(self: &Arc<Self>) -> Result<Arc<ServerConfig>, rustls::Error> {
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13, &TLS12])?
@@ -104,11 +107,11 @@ impl Serving {
     /// stays in use.
     pub async fn run(self: Arc<Self>) {
         loop {
-            let wait = match self.keep(wall_s()).await {
-                Ok(()) => LOOK,
+            let wait = match self.ensure(wall_s()).await {
+                Ok(()) => CHECK_INTERVAL,
                 Err(error) => {
                     tracing::error!("the signer's certificate could not be checked or renewed: {error}");
-                    Duration::from_secs(5)
+                    RETRY_INTERVAL
                 }
             };
             tokio::time::sleep(wait).await;
@@ -119,13 +122,13 @@ impl Serving {
     ///
     /// # Errors
     /// The API server refuses.
-    pub async fn keep(&self, now_s: u64) -> Result<(), AuthorityError> {
+    pub async fn ensure(&self, now_s: u64) -> Result<(), AuthorityError> {
         let found = self.read().await?;
-        let data = found.as_ref().map(Kept::data).unwrap_or_default();
-        if let Some(wanted) = next(&data, &self.namespace, now_s)? {
+        let data = found.as_ref().map(DataObject::data).unwrap_or_default();
+        if let Some(wanted) = next_data(&data, &self.namespace, now_s)? {
             self.write(found, wanted).await?;
             // Read it again, because another replica may have been faster.
-            let data = self.read().await?.as_ref().map(Kept::data).unwrap_or_default();
+            let data = self.read().await?.as_ref().map(DataObject::data).unwrap_or_default();
             return self.load(&data, now_s);
         }
         self.load(&data, now_s)
@@ -156,30 +159,39 @@ impl Serving {
         };
         match written {
             // Another replica was faster.
-            Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
-            written => written.map(drop).map_err(|source| self.refused(verb, source)),
+            Err(error) if is_conflict(&error) => Ok(()),
+            Err(error) => Err(self.refused(verb, error)),
+            Ok(_) => Ok(()),
         }
     }
 
+    /// Issues the port's certificate, unless the present one is still right for these authorities.
     fn load(&self, data: &Data, now_s: u64) -> Result<(), AuthorityError> {
         let authorities = authorities(data);
         let signer = signer(&authorities, now_s).ok_or_else(|| Unusable("the signer has no authority".to_owned()))?;
         let bundle: String = authorities.iter().map(|ca| ca.anchor.certificate.as_str()).collect();
-        if let Some(loaded) = self.now.load().as_ref()
+        if let Some(loaded) = self.loaded.load().as_ref()
             && loaded.signed_by == signer.anchor.fingerprint
             && now_s < loaded.renew_at_s
             && loaded.bundle == bundle
         {
             return Ok(());
         }
-        let key = KeyPair::generate().map_err(|error| Unusable(format!("no key can be made: {error}")))?;
+
+        let key = generate_key()?;
         let hosts = vec![self.host.clone()];
-        let leaf = Leaf { uri: None, common_name: names::FIELD_MANAGER.to_owned(), hosts, seconds: LEAF_S };
+        let leaf =
+            Leaf { uri: None, common_name: names::FIELD_MANAGER.to_owned(), hosts, seconds: CERTIFICATE_LIFETIME_S };
         let certificate = signer.sign(&key, &leaf, now_s)?;
         let certified = CertifiedKey::from_der(chain_of(&certificate)?, key_of(&key.serialize_pem())?, &provider());
         let certified = Arc::new(certified.map_err(|error| Unusable(error.to_string()))?);
         let signed_by = signer.anchor.fingerprint.clone();
-        self.now.store(Some(Arc::new(Loaded { bundle, signed_by, renew_at_s: now_s + LEAF_S / 2, certified })));
+        self.loaded.store(Some(Arc::new(Loaded {
+            bundle,
+            signed_by,
+            renew_at_s: now_s + CERTIFICATE_LIFETIME_S / 2,
+            certified,
+        })));
         Ok(())
     }
 
@@ -195,23 +207,23 @@ impl Serving {
 
 /// The usable authorities, newest first.
 fn authorities(data: &Data) -> Vec<Ca> {
-    let of = |(name, certificate): (&String, &String)| {
+    let read_authority = |(name, certificate): (&String, &String)| {
         let key = data.get(&format!("{}.key", name.strip_suffix(".crt")?))?;
         Ca::read(certificate, key).ok()
     };
-    let mut found: Vec<Ca> = data.iter().filter_map(of).collect();
+    let mut found: Vec<Ca> = data.iter().filter_map(read_authority).collect();
     found.sort_by_key(|ca| std::cmp::Reverse((ca.anchor.lifetime.from_s, ca.anchor.fingerprint.clone())));
     found
 }
 
 /// The authority that signs: the newest that every node knows, or else the oldest.
 fn signer(authorities: &[Ca], now_s: u64) -> Option<&Ca> {
-    let known = authorities.iter().find(|ca| ca.anchor.lifetime.from_s + KNOWN_S <= now_s);
+    let known = authorities.iter().find(|ca| ca.anchor.lifetime.from_s + DISTRIBUTED_S <= now_s);
     known.or(authorities.last())
 }
 
 /// The data that the Secret should have. `None`: it is right as it is.
-fn next(data: &Data, namespace: &str, now_s: u64) -> Result<Option<Data>, Unusable> {
+fn next_data(data: &Data, namespace: &str, now_s: u64) -> Result<Option<Data>, Unusable> {
     let found = authorities(data);
     let mut wanted = Data::new();
     let put = |wanted: &mut Data, ca: &Ca| {
@@ -219,12 +231,17 @@ fn next(data: &Data, namespace: &str, now_s: u64) -> Result<Option<Data>, Unusab
         wanted.insert(format!("{}.key", ca.anchor.fingerprint), ca.key.clone());
     };
     if found.first().is_none_or(|newest| newest.anchor.lifetime.followed_at_s() <= now_s) {
-        let common_name: String = format!("dynamo-operator {namespace}").chars().take(64).collect();
-        put(&mut wanted, &Ca::make(&common_name, Lifetime { from_s: now_s, until_s: now_s + CA_S })?);
+        let common_name: String = common_name(&format!("dynamo-operator {namespace}"));
+        put(
+            &mut wanted,
+            &Ca::generate(&common_name, Lifetime { from_s: now_s, until_s: now_s + AUTHORITY_LIFETIME_S })?,
+        );
     }
-    found.iter().filter(|ca| ca.anchor.lifetime.until_s > now_s).for_each(|ca| put(&mut wanted, ca));
-    let named = |data: &Data| data.keys().cloned().collect::<Vec<_>>();
-    Ok((named(&wanted) != named(data)).then_some(wanted))
+    for ca in found.iter().filter(|ca| ca.anchor.lifetime.until_s > now_s) {
+        put(&mut wanted, ca);
+    }
+    // An entry is named after its fingerprint, so the names tell whether anything has changed.
+    if wanted.keys().eq(data.keys()) { Ok(None) } else { Ok(Some(wanted)) }
 }
 
 /// The wall clock, in seconds.
@@ -236,43 +253,43 @@ pub fn wall_s() -> u64 {
 mod tests {
     use super::*;
 
-    fn told(data: &Data, now_s: u64) -> Data {
-        next(data, "dynamo-system", now_s).unwrap().unwrap_or_else(|| data.clone())
+    fn written(data: &Data, now_s: u64) -> Data {
+        next_data(data, "dynamo-system", now_s).unwrap().unwrap_or_else(|| data.clone())
     }
 
     #[test]
     fn the_first_authority_is_made_once_and_signs_at_once() {
-        let made = told(&Data::new(), 1000);
+        let made = written(&Data::new(), 1000);
         assert_eq!(made.len(), 2, "a certificate and its key");
-        assert_eq!(next(&made, "dynamo-system", 1001).unwrap(), None);
+        assert_eq!(next_data(&made, "dynamo-system", 1001).unwrap(), None);
         assert!(signer(&authorities(&made), 1000).is_some());
     }
 
     #[test]
     fn an_authority_is_followed_by_one_that_signs_when_nodes_know_it_and_goes_at_its_end() {
-        let first = told(&Data::new(), 1000);
+        let first = written(&Data::new(), 1000);
         let old = authorities(&first)[0].anchor.fingerprint.clone();
         let due = authorities(&first)[0].anchor.lifetime.followed_at_s();
-        assert_eq!(told(&first, due - 1), first);
-        let both = told(&first, due);
+        assert_eq!(written(&first, due - 1), first);
+        let both = written(&first, due);
         assert_eq!(authorities(&both).len(), 2);
         let signs = |now_s| signer(&authorities(&both), now_s).unwrap().anchor.fingerprint.clone();
-        assert_eq!(signs(due + KNOWN_S - 1), old);
-        assert_ne!(signs(due + KNOWN_S), old);
-        let later = told(&both, 1000 + CA_S);
+        assert_eq!(signs(due + DISTRIBUTED_S - 1), old);
+        assert_ne!(signs(due + DISTRIBUTED_S), old);
+        let later = written(&both, 1000 + AUTHORITY_LIFETIME_S);
         assert_eq!(authorities(&later).len(), 1);
         assert_ne!(authorities(&later)[0].anchor.fingerprint, old);
     }
 
     #[test]
     fn what_was_broken_by_hand_is_made_anew() {
-        let mut data = told(&Data::new(), 1000);
+        let mut data = written(&Data::new(), 1000);
         for (key, text) in &mut data {
             if key.ends_with(".key") {
                 *text = "nonsense".to_owned();
             }
         }
-        let mended = told(&data, 1000);
-        assert_eq!((authorities(&data).len(), authorities(&mended).len(), mended.len()), (0, 1, 2));
+        let repaired = written(&data, 1000);
+        assert_eq!((authorities(&data).len(), authorities(&repaired).len(), repaired.len()), (0, 1, 2));
     }
 }

@@ -53,13 +53,16 @@ const TOKEN_BYTES_MAX: usize = 16 << 10;
 const CONNECTIONS_MAX: usize = 128;
 /// The longest time for a connection, from its beginning to its end.
 const TIMEOUT: Duration = Duration::from_secs(30);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause after a failed `accept`.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// Limits for one pod. A node asks once in weeks, and again if the response was lost.
 const POD_BURST: u32 = 5;
-const POD_EVERY: Duration = Duration::from_secs(30);
+const POD_REFILL: Duration = Duration::from_secs(30);
 /// Limits for all pods together, because each request leads to requests to the API server. A thousand nodes that
 /// start at once all get their certificates within twenty seconds.
 const ALL_BURST: u32 = 200;
-const ALL_EVERY: Duration = Duration::from_millis(20);
+const ALL_REFILL: Duration = Duration::from_millis(20);
 
 /// The state of the endpoint.
 pub struct Signer {
@@ -70,14 +73,14 @@ pub struct Signer {
 }
 
 /// A response without a certificate.
-struct Refused {
+struct ErrorResponse {
     status: StatusCode,
     why: String,
 }
 
-impl Refused {
-    fn new(status: StatusCode, why: impl Into<String>) -> Refused {
-        Refused { status, why: why.into() }
+impl ErrorResponse {
+    fn new(status: StatusCode, why: impl Into<String>) -> ErrorResponse {
+        ErrorResponse { status, why: why.into() }
     }
 
     /// The word for the metric.
@@ -92,27 +95,27 @@ impl Refused {
     }
 }
 
-impl IntoResponse for Refused {
+impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
         (self.status, format!("{}\n", self.why)).into_response()
     }
 }
 
-impl From<Refusal> for Refused {
-    fn from(refusal: Refusal) -> Refused {
+impl From<Refusal> for ErrorResponse {
+    fn from(refusal: Refusal) -> ErrorResponse {
         let status = match &refusal {
             Refusal::Unknown(_) => StatusCode::UNAUTHORIZED,
             Refusal::NoNode(_) => StatusCode::FORBIDDEN,
             Refusal::NotNow(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
-        Refused::new(status, refusal.to_string())
+        ErrorResponse::new(status, refusal.to_string())
     }
 }
 
-impl From<AuthorityError> for Refused {
-    fn from(error: AuthorityError) -> Refused {
+impl From<AuthorityError> for ErrorResponse {
+    fn from(error: AuthorityError) -> ErrorResponse {
         tracing::warn!("the signer can't sign: {error}");
-        Refused::new(StatusCode::SERVICE_UNAVAILABLE, "the operator can't sign now: ask again")
+        ErrorResponse::new(StatusCode::SERVICE_UNAVAILABLE, "the operator can't sign now: ask again")
     }
 }
 
@@ -133,7 +136,7 @@ pub async fn serve(
 /// Serves a port that is already open, until `stop` ends.
 ///
 /// # Errors
-/// The certificate's configuration is invalid, by rustls' account.
+/// rustls refuses the configuration.
 pub async fn serve_at(
     listener: TcpListener,
     serving: Arc<Serving>,
@@ -142,10 +145,10 @@ pub async fn serve_at(
 ) -> anyhow::Result<()> {
     let acceptor = TlsAcceptor::from(serving.config()?);
     let router = router(client);
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let accepting = async {
         loop {
-            let place = places.clone().acquire_owned().await.expect("the semaphore is never closed");
+            let permit = permits.clone().acquire_owned().await.expect("the semaphore is never closed");
             match listener.accept().await {
                 Ok((stream, _)) => {
                     let acceptor = acceptor.clone();
@@ -153,12 +156,12 @@ pub async fn serve_at(
                     tokio::spawn(async move {
                         // This may be a failed handshake or a lost connection. No client is left to report it to.
                         let _ = timeout(TIMEOUT, connection(stream, acceptor, router)).await;
-                        drop(place);
+                        drop(permit);
                     });
                 }
                 Err(error) => {
                     tracing::warn!("the signer's port can't accept a connection: {error}");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    tokio::time::sleep(ACCEPT_RETRY).await;
                 }
             }
         }
@@ -173,7 +176,7 @@ pub async fn serve_at(
 async fn connection(stream: TcpStream, acceptor: TlsAcceptor, router: Router) -> anyhow::Result<()> {
     let stream = acceptor.accept(stream).await?;
     let mut http = hyper::server::conn::http1::Builder::new();
-    http.keep_alive(false).timer(TokioTimer::new()).header_read_timeout(Duration::from_secs(10));
+    http.keep_alive(false).timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     Ok(http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)).await?)
 }
 
@@ -181,42 +184,46 @@ fn router(client: kube::Client) -> Router {
     let signer = Signer {
         client,
         began: Instant::now(),
-        pods: Mutex::new(Limits::new(POD_BURST, POD_EVERY)),
-        all: Mutex::new(Limits::new(ALL_BURST, ALL_EVERY)),
+        pods: Mutex::new(Limits::new(POD_BURST, POD_REFILL)),
+        all: Mutex::new(Limits::new(ALL_BURST, ALL_REFILL)),
     };
-    Router::new().route("/sign", post(sign)).fallback(nothing).with_state(Arc::new(signer))
+    Router::new().route("/sign", post(sign)).fallback(not_found).with_state(Arc::new(signer))
 }
 
-async fn nothing() -> Refused {
-    Refused::new(StatusCode::NOT_FOUND, "there is only POST /sign here")
+async fn not_found() -> ErrorResponse {
+    ErrorResponse::new(StatusCode::NOT_FOUND, "there is only POST /sign here")
 }
 
 async fn sign(Shared(signer): Shared<Arc<Signer>>, request: Request) -> Result<Response, Infallible> {
-    Ok(match signer.signed(request).await {
+    Ok(match signer.handle(request).await {
         Ok(certificate) => {
             metrics::counter!("dynamo_operator_signed_total", "outcome" => "signed").increment(1);
             let pem = [(header::CONTENT_TYPE, "application/x-pem-file")];
             (StatusCode::OK, pem, certificate).into_response()
         }
-        Err(refused) => {
-            metrics::counter!("dynamo_operator_signed_total", "outcome" => refused.kind()).increment(1);
-            refused.into_response()
+        Err(error) => {
+            metrics::counter!("dynamo_operator_signed_total", "outcome" => error.kind()).increment(1);
+            error.into_response()
         }
     })
 }
 
 impl Signer {
-    async fn signed(&self, request: Request) -> Result<String, Refused> {
+    /// Checks a request, and returns the certificate in PEM.
+    async fn handle(&self, request: Request) -> Result<String, ErrorResponse> {
         let token = token(request.headers())?;
         let body = body(request.into_body()).await?;
-        let asked = CertificateSigningRequestParams::from_pem(&body).map_err(|error| {
-            Refused::new(StatusCode::BAD_REQUEST, format!("this is no certificate request as PEM: {error}"))
+        let signing_request = CertificateSigningRequestParams::from_pem(&body).map_err(|error| {
+            ErrorResponse::new(StatusCode::BAD_REQUEST, format!("this is no certificate request as PEM: {error}"))
         })?;
+
+        // The limit for all comes before the review, which asks the API server. The pod is known only after it.
         self.limit(&self.all, "", "too many nodes ask at once: ask again")?;
         let holder = requester::review(&self.client, &token).await?;
         self.limit(&self.pods, &holder.uid, "this pod has asked too often: ask again in a minute")?;
+
         let requester = requester::look_up(&self.client, &holder).await?;
-        let certificate = self.certificate(&requester, &asked).await?;
+        let certificate = self.certificate(&requester, &signing_request).await?;
         tracing::info!(
             cluster = requester.cluster.name_any(),
             namespace = holder.namespace,
@@ -229,41 +236,41 @@ impl Signer {
     async fn certificate(
         &self,
         requester: &Requester,
-        asked: &CertificateSigningRequestParams,
-    ) -> Result<String, Refused> {
+        signing_request: &CertificateSigningRequestParams,
+    ) -> Result<String, ErrorResponse> {
         let cluster: &DynamoCluster = &requester.cluster;
-        let not_now = |why: &str| Refused::new(StatusCode::SERVICE_UNAVAILABLE, why);
+        let not_now = |why: &str| ErrorResponse::new(StatusCode::SERVICE_UNAVAILABLE, why);
         let state = Objects::of(&self.client, cluster)?.read().await?;
         let authority = state.signer().ok_or_else(|| not_now("no authority of this cluster signs yet: ask again"))?;
-        let leaf = names::node(cluster, &requester.called, &requester.pod, &requester.zone);
-        let signed = authority.sign(&asked.public_key, &leaf, wall_s());
+        let leaf = names::node(cluster, &requester.cluster_name, &requester.pod, &requester.zone);
+        let signed = authority.sign(&signing_request.public_key, &leaf, wall_s());
         signed.map_err(|why| AuthorityError::from(why).into())
     }
 
-    fn limit(&self, limits: &Mutex<Limits>, who: &str, why: &str) -> Result<(), Refused> {
-        let taken = limits.lock().unwrap_or_else(PoisonError::into_inner).take(who, self.began.elapsed());
-        if taken { Ok(()) } else { Err(Refused::new(StatusCode::TOO_MANY_REQUESTS, why)) }
+    fn limit(&self, limits: &Mutex<Limits>, requester: &str, why: &str) -> Result<(), ErrorResponse> {
+        let is_allowed = limits.lock().unwrap_or_else(PoisonError::into_inner).take(requester, self.began.elapsed());
+        if is_allowed { Ok(()) } else { Err(ErrorResponse::new(StatusCode::TOO_MANY_REQUESTS, why)) }
     }
 }
 
-fn token(headers: &HeaderMap) -> Result<String, Refused> {
-    let given = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let token = given.and_then(|given| given.strip_prefix("Bearer ")).map(str::trim);
+fn token(headers: &HeaderMap) -> Result<String, ErrorResponse> {
+    let header_value = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    let token = header_value.and_then(|header_value| header_value.strip_prefix("Bearer ")).map(str::trim);
     match token {
         Some(token) if !token.is_empty() && token.len() <= TOKEN_BYTES_MAX => Ok(token.to_owned()),
-        _ => Err(Refused::new(StatusCode::UNAUTHORIZED, "there is no bearer token: send the pod's own")),
+        _ => Err(ErrorResponse::new(StatusCode::UNAUTHORIZED, "there is no bearer token: send the pod's own")),
     }
 }
 
-async fn body(body: Body) -> Result<String, Refused> {
+async fn body(body: Body) -> Result<String, ErrorResponse> {
     let too_large = || {
         let why = format!("a certificate request has at most {REQUEST_BYTES_MAX} bytes");
-        Refused::new(StatusCode::PAYLOAD_TOO_LARGE, why)
+        ErrorResponse::new(StatusCode::PAYLOAD_TOO_LARGE, why)
     };
     let bytes = to_bytes(body, READ_BYTES_MAX).await.map_err(|_| too_large())?;
     if bytes.len() > REQUEST_BYTES_MAX {
         return Err(too_large());
     }
     String::from_utf8(bytes.to_vec())
-        .map_err(|_| Refused::new(StatusCode::BAD_REQUEST, "this is no certificate request as PEM"))
+        .map_err(|_| ErrorResponse::new(StatusCode::BAD_REQUEST, "this is no certificate request as PEM"))
 }

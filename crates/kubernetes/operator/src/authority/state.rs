@@ -7,7 +7,7 @@ use dynamo_crd::DynamoCluster;
 use dynamo_operator_planner::certificates::{Authorities, Lifetime, Step};
 use kube::ResourceExt;
 
-use super::ca::{Anchor, Ca, Unusable};
+use super::ca::{self, Anchor, Ca, Unusable};
 use crate::render;
 
 /// The ConfigMap's entry with the authorities that nodes and clients trust, the signing one first.
@@ -48,7 +48,7 @@ pub struct State {
     pub(super) secret_version: Option<String>,
     pub(super) trust_version: Option<String>,
     /// Whether the ConfigMap's owner is wrong, so that it would be deleted, or kept, against the spec.
-    pub(super) trust_misowned: bool,
+    pub(super) trust_has_wrong_owner: bool,
 }
 
 /// Leaves out the keys.
@@ -71,7 +71,9 @@ impl State {
             let Some(name) = name.strip_suffix(".crt") else { continue };
             let key = secret.get(&key_entry(name)).map(String::as_str).unwrap_or_default();
             match Ca::read(certificate, key) {
-                Ok(ca) if ca.anchor.fingerprint == name => drop(keys.insert(name.to_owned(), ca)),
+                Ok(ca) if ca.anchor.fingerprint == name => {
+                    keys.insert(name.to_owned(), ca);
+                }
                 Ok(_) => {
                     tracing::warn!(entry = name, "a certificate authority is stored under the wrong name: not used")
                 }
@@ -102,7 +104,7 @@ impl State {
     /// The authority that signs the operator's own certificate. This is the signing authority, or, if that one has
     /// expired or lost its key, the newest that nodes should trust. A node that has not loaded that one yet refuses
     /// the operator.
-    pub fn speaker(&self, wall_s: u64) -> Option<&Ca> {
+    pub fn operator_signer(&self, wall_s: u64) -> Option<&Ca> {
         let is_valid = |ca: &&Ca| ca.anchor.lifetime.until_s > wall_s;
         let trusted = self.keys.values().filter(|ca| self.trusts(&ca.anchor.fingerprint)).filter(is_valid);
         let newest = || trusted.max_by_key(|ca| (ca.anchor.lifetime.from_s, ca.anchor.fingerprint.clone()));
@@ -125,18 +127,21 @@ impl State {
             self.keys.iter().map(|(name, ca)| (name.clone(), ca.anchor.lifetime)).collect();
         let trusted: BTreeSet<String> = self.trusted.iter().map(|anchor| anchor.fingerprint.clone()).collect();
         let mut authorities = Authorities { lifetimes, wall_s, trusted, signing: self.signing(), rotate: None };
-        let newest = authorities.newest().cloned();
-        let older =
-            |name: &String| requested_s(cluster).is_some_and(|asked| authorities.lifetimes[name].from_s < asked);
-        authorities.rotate = newest.filter(older);
+        // A request for a rotation is fulfilled by an authority that was created after it.
+        if let Some(requested_s) = requested_s(cluster)
+            && let Some(newest) = authorities.newest()
+            && authorities.lifetimes[newest].from_s < requested_s
+        {
+            authorities.rotate = Some(newest.clone());
+        }
         authorities
     }
 
     /// The write that repairs the objects, if one is needed: the bundle's order, the name of the signing authority,
     /// or entries that were deleted or edited by hand.
-    pub fn tidy(&self, signer_bundle: &str) -> Option<Write> {
+    pub fn repair_write(&self, signer_bundle: &str) -> Option<Write> {
         let mut wanted = Data::new();
-        let bundle = self.in_order();
+        let bundle = self.ordered_bundle();
         if !bundle.is_empty() && self.trust.get(TRUST_KEY) != Some(&bundle) {
             wanted.insert(TRUST_KEY.to_owned(), bundle);
         }
@@ -146,6 +151,7 @@ impl State {
         if !wanted.is_empty() {
             return Some(Write::Trust(wanted));
         }
+
         // Record the signing authority in the Secret, so that it is known even if the bundle is lost.
         let signing = self.signing().filter(|name| self.signing.as_ref() != Some(name))?;
         Some(Write::Secret([(SIGNING_KEY.to_owned(), Some(signing))].into()))
@@ -153,10 +159,11 @@ impl State {
 
     /// The trust bundle as it should be. A bundle that was lost gets all authorities whose keys exist, because the
     /// nodes' certificates are from these.
-    fn in_order(&self) -> String {
-        let mut anchors: Vec<Anchor> = match self.trusted.is_empty() {
-            true => self.keys.values().map(|ca| ca.anchor.clone()).collect(),
-            false => self.trusted.clone(),
+    fn ordered_bundle(&self) -> String {
+        let mut anchors: Vec<Anchor> = if self.trusted.is_empty() {
+            self.keys.values().map(|ca| ca.anchor.clone()).collect()
+        } else {
+            self.trusted.clone()
         };
         let first = self.signing();
         anchors.sort_by_key(|anchor| (Some(&anchor.fingerprint) != first.as_ref(), anchor.fingerprint.clone()));
@@ -167,12 +174,13 @@ impl State {
     ///
     /// # Errors
     /// No key can be made, or the step's authority does not exist any more.
-    pub fn after(&self, cluster: &DynamoCluster, step: &Step, wall_s: u64) -> Result<Option<Write>, Unusable> {
+    pub fn write_for_step(&self, cluster: &DynamoCluster, step: &Step, wall_s: u64) -> Result<Option<Write>, Unusable> {
         match step {
             Step::Make => {
-                let made = Ca::make(&common_name(cluster), self.next_lifetime(cluster, wall_s))?;
-                let name = &made.anchor.fingerprint;
-                let entries = [(certificate_entry(name), made.anchor.certificate.clone()), (key_entry(name), made.key)];
+                let authority = Ca::generate(&common_name(cluster), self.next_lifetime(cluster, wall_s))?;
+                let name = &authority.anchor.fingerprint;
+                let entries =
+                    [(certificate_entry(name), authority.anchor.certificate.clone()), (key_entry(name), authority.key)];
                 let entries = entries.into_iter().map(|(entry, text)| (entry, Some(text)));
                 Ok(Some(Write::Secret(entries.collect())))
             }
@@ -180,13 +188,13 @@ impl State {
             Step::Trust(name) => {
                 let gone = || Unusable(format!("authority {name} is not there any more"));
                 let certificate = &self.keys.get(name).ok_or_else(gone)?.anchor.certificate;
-                Ok(Some(self.trust(format!("{}{certificate}", self.bundle()))))
+                Ok(Some(self.write_bundle(format!("{}{certificate}", self.bundle()))))
             }
             Step::Sign(name) if self.signing.as_ref() == Some(name) => Ok(None),
             Step::Sign(name) => Ok(Some(Write::Secret([(SIGNING_KEY.to_owned(), Some(name.clone()))].into()))),
             Step::Distrust(name) => {
-                let stay = self.trusted.iter().filter(|anchor| anchor.fingerprint != *name);
-                Ok(Some(self.trust(stay.map(|anchor| anchor.certificate.as_str()).collect())))
+                let remaining = self.trusted.iter().filter(|anchor| anchor.fingerprint != *name);
+                Ok(Some(self.write_bundle(remaining.map(|anchor| anchor.certificate.as_str()).collect())))
             }
             Step::Forget(name) => {
                 Ok(Some(Write::Secret([(certificate_entry(name), None), (key_entry(name), None)].into())))
@@ -194,7 +202,7 @@ impl State {
         }
     }
 
-    fn trust(&self, bundle: String) -> Write {
+    fn write_bundle(&self, bundle: String) -> Write {
         Write::Trust([(TRUST_KEY.to_owned(), bundle)].into())
     }
 
@@ -211,14 +219,12 @@ impl State {
 /// too, because nodes ask for another certificate when the authority changes.
 fn requested_s(cluster: &DynamoCluster) -> Option<u64> {
     let maintenance = &cluster.spec.maintenance;
-    let asked = [&maintenance.ca_requested_at, &maintenance.certificates_requested_at];
-    asked.into_iter().flatten().filter_map(|time| u64::try_from(time.0.as_second()).ok()).max()
+    let requested = [&maintenance.ca_requested_at, &maintenance.certificates_requested_at];
+    requested.into_iter().flatten().filter_map(|time| u64::try_from(time.0.as_second()).ok()).max()
 }
 
 fn common_name(cluster: &DynamoCluster) -> String {
-    // A common name has at most 64 characters.
-    let name = format!("dynamo {}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any());
-    name.chars().take(64).collect()
+    ca::common_name(&format!("dynamo {}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any()))
 }
 
 fn certificate_entry(name: &str) -> String {

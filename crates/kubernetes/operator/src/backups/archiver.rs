@@ -46,14 +46,17 @@ pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule
     }
     let cluster = cluster_of(context, schedule, &spec.cluster);
     let rival = rival(context, schedule);
+    let mut task = None;
     if let Ok(cluster) = &cluster {
         old_release::check_status(cluster)?;
+        task = single::source(context, cluster, &spec.destination).map(|source| Task::archive(schedule, &source));
     }
-    let task = cluster.as_deref().ok().and_then(|cluster| {
-        let (called, image, continues) = single::source(context, cluster, &spec.destination)?;
-        Some(Task::archive(schedule, (cluster, called), image, continues))
-    });
-    let wanted = task.as_ref().filter(|_| spec.archive.is_some() && rival.is_none()).map(Task::deployment);
+    let wanted = match &task {
+        Some(task) if spec.archive.is_some() && rival.is_none() => Some(task.deployment()),
+        _ => None,
+    };
+
+    // A Deployment is never edited. One that is not wanted as it is goes first, and a later reconcile creates the next.
     let is_outdated =
         |found: &Deployment| is_owned_by(found, schedule) && pod_hash(found) != wanted.as_ref().and_then(pod_hash);
     let found = match api::<Deployment>(context, schedule).get_opt(&name).await? {
@@ -66,16 +69,27 @@ pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule
         }
         found => found,
     };
-    match (task, wanted) {
-        (Some(task), Some(wanted)) => run(context, schedule, &task, &wanted, found).await,
-        (Some(task), None) if spec.archive.is_none() && rival.is_none() => end(context, schedule, &task).await,
-        _ if spec.archive.is_none() => Ok(State::Off),
-        _ => {
-            rival.map_or(cluster.as_ref().map(drop).map_err(ReportedError::clone), Err)?;
-            let message = format!("waiting until cluster {} has started and has its data", spec.cluster);
-            Ok(State::Waiting(reported_error("ClusterNotReady", message)))
-        }
+
+    if spec.archive.is_none() {
+        return match &task {
+            Some(task) if rival.is_none() => end(context, schedule, task).await,
+            // Another schedule continues the archive, or there is no cluster to tell.
+            _ => Ok(State::Off),
+        };
     }
+    if let (Some(task), Some(wanted)) = (&task, &wanted) {
+        return run(context, schedule, task, wanted, found).await;
+    }
+
+    // The archiver is wanted, and can't run.
+    if let Some(rival) = rival {
+        return Err(rival);
+    }
+    if let Err(not_found) = &cluster {
+        return Err(not_found.clone());
+    }
+    let message = format!("waiting until cluster {} has started and has its data", spec.cluster);
+    Ok(State::Waiting(reported_error("ClusterNotReady", message)))
 }
 
 /// Whether a cluster has an archiver, and whether that still has a pod. If the API server does not say, it may have.
@@ -91,15 +105,16 @@ pub(crate) async fn of_cluster(context: &Context, cluster: &DynamoCluster) -> Ar
     if schedules.is_empty() { Archiver::None } else { Archiver::Stopped }
 }
 
-/// A cluster has one archiver: that of the oldest schedule that wants one.
+/// The error if another schedule runs the cluster's archiver. That is the oldest one that wants to.
 fn rival(context: &Context, schedule: &DynamoBackupSchedule) -> Option<ReportedError> {
     let all = context.caches.schedules.within(&schedule.namespace().unwrap_or_default()).into_iter();
-    let wanting = all.filter(|other| other.spec.cluster == schedule.spec.cluster && other.spec.archive.is_some());
-    let first = wanting.min_by_key(|other| (other.creation_timestamp(), other.name_any()))?.name_any();
+    let candidates = all.filter(|other| other.spec.cluster == schedule.spec.cluster && other.spec.archive.is_some());
+    let first = candidates.min_by_key(|other| (other.creation_timestamp(), other.name_any()))?.name_any();
     let message = format!("schedule {first} runs this cluster's archiver: remove spec.archive from one of the two");
     (first != schedule.name_any()).then(|| reported_error("OtherArchiver", message))
 }
 
+/// Creates the Deployment if it is missing, and otherwise reports its health.
 async fn run(
     context: &Context,
     schedule: &DynamoBackupSchedule,
@@ -116,12 +131,13 @@ async fn run(
         if let Some(job) = jobs::find(context, schedule, &names::archive_end_job(&schedule.name_any())).await? {
             delete(context, &job).await?;
         }
-        if let Some(made) = unless_stale(api(context, task.cluster).create(&PostParams::default(), wanted).await)? {
-            credentials::keep(context, task, &made).await?;
+        if let Some(created) = unless_stale(api(context, task.cluster).create(&PostParams::default(), wanted).await)? {
+            credentials::ensure(context, task, &created).await?;
         }
         return Ok(starting);
     };
-    credentials::keep(context, task, &deployment).await?;
+
+    credentials::ensure(context, task, &deployment).await?;
     let all_tables = schedule.spec.archive.as_ref().is_some_and(|archive| archive.all_tables);
     let is_silent = context.rings.last_seen(id_of(task.cluster)).is_archiver_silent(all_tables).await;
     let reports = if is_silent == Ok(true) { Reports::Nothing } else { Reports::Progress };
@@ -145,6 +161,7 @@ async fn run(
     }
 }
 
+/// Runs the Job that tells the cluster that the archive ends.
 async fn end(context: &Context, schedule: &DynamoBackupSchedule, task: &Task<'_>) -> Result<State, ReportedError> {
     let ending =
         State::Waiting(reported_error("Ending", format!("Job {} tells the cluster that the archive ends", task.name)));
@@ -157,7 +174,7 @@ async fn end(context: &Context, schedule: &DynamoBackupSchedule, task: &Task<'_>
         return Ok(ending);
     };
     if !progress::has_ended(&job) {
-        credentials::keep(context, task, &job).await?;
+        credentials::ensure(context, task, &job).await?;
     }
     match jobs::follow(context, &job).await? {
         Progress::Waiting(_) | Progress::Running(_) => Ok(ending),

@@ -88,12 +88,13 @@ impl CronDateTime for Local {
         let [month, day, hour, minute, second] =
             [at.month(), at.day(), at.hour(), at.minute(), at.second()].map(|part| part as i8);
         let wall = civil::DateTime::new(at.year() as i16, month, day, hour, minute, second, 0).map_err(invalid)?;
-        let with = |offset| TimeZone::fixed(offset).to_timestamp(wall).map(|at| Local(at.to_zoned(zone.clone())));
+        let with_offset =
+            |offset| TimeZone::fixed(offset).to_timestamp(wall).map(|at| Local(at.to_zoned(zone.clone())));
         let resolved = match zone.to_ambiguous_timestamp(wall).offset() {
             AmbiguousOffset::Gap { .. } => Ok(Resolution::Gap),
-            AmbiguousOffset::Unambiguous { offset } => with(offset).map(Resolution::Single),
+            AmbiguousOffset::Unambiguous { offset } => with_offset(offset).map(Resolution::Single),
             AmbiguousOffset::Fold { before, after } => {
-                with(before).and_then(|first| Ok(Resolution::Ambiguous(first, with(after)?)))
+                with_offset(before).and_then(|first| Ok(Resolution::Ambiguous(first, with_offset(after)?)))
             }
         };
         resolved.map_err(invalid)

@@ -60,14 +60,15 @@ pub(super) async fn reconcile(
 ) -> Result<(), ReportedError> {
     let namespace = schedule.namespace().unwrap_or_default();
     let clusters = context.caches.clusters.within(&namespace).into_iter();
-    let own = clusters.filter_map(|cluster| Some((scheduled_s(&cluster, schedule)?, cluster)));
-    let oldest = own.min_by_key(|(scheduled_s, _)| *scheduled_s);
+    let drill_clusters = clusters.filter_map(|cluster| Some((scheduled_s(&cluster, schedule)?, cluster)));
+    let oldest = drill_clusters.min_by_key(|(scheduled_s, _)| *scheduled_s);
     status.drill_cluster = oldest.as_ref().map(|(_, cluster)| cluster.name_any());
-    let done = match oldest {
-        Some((scheduled_s, cluster)) => follow(context, schedule, (scheduled_s, &cluster), status).await,
+
+    let outcome = match oldest {
+        Some((scheduled_s, cluster)) => follow(context, schedule, scheduled_s, &cluster, status).await,
         None => start(context, schedule, status).await,
     };
-    done.map_err(|why| match why.reason.as_str() {
+    outcome.map_err(|why| match why.reason.as_str() {
         "Forbidden" => reported_error(
             "DrillForbidden",
             format!(
@@ -79,14 +80,19 @@ pub(super) async fn reconcile(
     })
 }
 
+/// Creates the cluster of a drill that is due.
 async fn start(context: &Context, schedule: &DynamoBackupSchedule, status: &mut Status) -> Result<(), ReportedError> {
     let Some(drill) = &schedule.spec.drill else { return Ok(()) };
     let calendar = Calendar::new(&drill.schedule, &schedule.spec.time_zone)?;
     let last = status.last_drill.as_ref().map(|last| &last.scheduled_at);
-    let due =
-        schedule::due(schedule, &calendar, last, None, context.clock.now_s()).filter(|_| status.last_backup.is_some());
+    let due = match status.last_backup {
+        Some(_) => schedule::due(schedule, &calendar, last, None, context.clock.now_s()),
+        // There is nothing to restore yet.
+        None => None,
+    };
     let Ok(source) = cluster_of(context, schedule, &schedule.spec.cluster) else { return Ok(()) };
     old_release::check_status(&source)?;
+
     // A dry run after each edit shows a missing right or a refused cluster now, and not next Sunday.
     let is_checked = status::find(&status.conditions, DRILL_PASSED).is_some_and(|found| {
         found.observed_generation == schedule.metadata.generation && (found.status != "False" || found.reason == FAILED)
@@ -94,6 +100,7 @@ async fn start(context: &Context, schedule: &DynamoBackupSchedule, status: &mut 
     if due.is_none() && is_checked {
         return Ok(());
     }
+
     let name = name(schedule, due.unwrap_or_default());
     let found = context.caches.clusters.get(&schedule.namespace().unwrap_or_default(), &name);
     if found.is_some_and(|found| !is_owned_by(&*found, schedule)) {
@@ -109,26 +116,32 @@ async fn start(context: &Context, schedule: &DynamoBackupSchedule, status: &mut 
     Ok(())
 }
 
+/// Records the result of a drill once it has one, and deletes its cluster in a later reconcile.
 async fn follow(
     context: &Context,
     schedule: &DynamoBackupSchedule,
-    (scheduled_s, cluster): (u64, &DynamoCluster),
+    scheduled_s: u64,
+    cluster: &DynamoCluster,
     status: &mut Status,
 ) -> Result<(), ReportedError> {
-    let state = cluster.status.clone().unwrap_or_default();
+    assert!(is_owned_by(cluster, schedule), "a drill deletes only a cluster that its schedule owns");
+    let cluster_status = cluster.status.clone().unwrap_or_default();
     let now_s = context.clock.now_s();
-    let restored = status::find(&state.conditions, RESTORED);
+    let restored = status::find(&cluster_status.conditions, RESTORED);
     let ended = restored.filter(|restored| restored.status == "True" || restored.reason == restore::FAILED);
     let source = cluster_of(context, schedule, &schedule.spec.cluster);
     // The archive of a cluster that hibernates stands still.
-    let sleeps = source.is_ok_and(|source| source.spec.maintenance.hibernate);
-    let latest = state.restore.as_ref().and_then(|restore| restore.time.as_ref()).filter(|_| !sleeps);
+    let hibernates = source.is_ok_and(|source| source.spec.maintenance.hibernate);
+    let restored_time =
+        if hibernates { None } else { cluster_status.restore.as_ref().and_then(|restore| restore.time.as_ref()) };
+    // The drill's timeout counts from the last sign of life of its Job.
     let active_s = match jobs::find(context, cluster, &names::restore_job(&cluster.name_any())).await? {
         Some(job) => progress::last_ran_s(&job, &jobs::pods_of(context, &job).await?, now_s),
         None => created_s(cluster),
     };
+
     let view = DrillView {
-        behind_s: latest.map(|latest| created_s(cluster).saturating_sub(seconds(latest))),
+        behind_s: restored_time.map(|time| created_s(cluster).saturating_sub(seconds(time))),
         scheduled_s,
         deadline_s: schedule.spec.drill.as_ref().map(|drill| active_s + u64::from(drill.timeout_seconds)),
         restored: ended.map(|ended| ended.status == "True"),
@@ -137,23 +150,29 @@ async fn follow(
     let message = match step {
         DrillStep::Wait => return Ok(()),
         DrillStep::Remove => return remove(context, cluster).await,
-        DrillStep::Pass => status::sentence(&state.restore.clone().unwrap_or_default(), "was restored and verified"),
+        DrillStep::Pass => {
+            status::sentence(&cluster_status.restore.clone().unwrap_or_default(), "was restored and verified")
+        }
         DrillStep::Stale => format!(
             "{}, but the drill began {} minutes after that time, so a restore would lack the newer writes: read the \
              condition Archiving and the archiver's log",
-            status::sentence(&state.restore.clone().unwrap_or_default(), "was restored"),
+            status::sentence(&cluster_status.restore.clone().unwrap_or_default(), "was restored"),
             view.behind_s.unwrap_or_default() / 60
         ),
         DrillStep::Fail => ended.map(|ended| ended.message.clone()).unwrap_or_default(),
-        DrillStep::TimeOut => format!("the drill made no progress within drill.timeoutSeconds: {}", state.summary),
+        DrillStep::TimeOut => {
+            format!("the drill made no progress within drill.timeoutSeconds: {}", cluster_status.summary)
+        }
     };
+
     let passed = step == DrillStep::Pass;
     let scheduled_at = time(scheduled_s);
     let finished_at = time(now_s);
     if passed {
         status.last_passed_drill_time = Some(finished_at.clone());
     }
-    status.last_drill = Some(DrillResult { passed, message, scheduled_at, finished_at, restore: state.restore });
+    status.last_drill =
+        Some(DrillResult { passed, message, scheduled_at, finished_at, restore: cluster_status.restore });
     Ok(())
 }
 
@@ -175,11 +194,12 @@ fn spec(
     source: &DynamoCluster,
     backup: Option<String>,
 ) -> DynamoClusterSpec {
-    let like = source.spec.clone();
-    let image = source.status.as_ref().and_then(|status| status.image.clone()).or(like.image);
+    let original = source.spec.clone();
+    let image = source.status.as_ref().and_then(|status| status.image.clone()).or(original.image);
     let restore_from = RestoreFrom {
         source: schedule.spec.destination.clone(),
-        backup: backup.filter(|_| schedule.spec.archive.is_none()),
+        // With an archive, the drill restores the latest time instead of a backup.
+        backup: if schedule.spec.archive.is_some() { None } else { backup },
         time: schedule.spec.archive.as_ref().map(|_| "latest".to_owned()),
         history: None,
         allow_partial: false,
@@ -191,20 +211,20 @@ fn spec(
         job: JobSettings { timeout_seconds: drill.timeout_seconds, ..schedule.spec.job.clone() },
     };
     // A user's certificates name another cluster. Beside a cluster in plaintext, the operator may be unable to sign.
-    let is_plaintext = like.tls.mode == TlsMode::Plaintext;
+    let is_plaintext = original.tls.mode == TlsMode::Plaintext;
     let mode = if is_plaintext { TlsMode::Plaintext } else { TlsMode::OperatorCA };
     DynamoClusterSpec {
         replicas: Some(drill.replicas),
         // The comparison then reads each part of the backup the fewest times.
-        partitions: like.partitions.max(drill.replicas.next_power_of_two()),
+        partitions: original.partitions.max(drill.replicas.next_power_of_two()),
         zones: vec![Zone { node_label_value: Some(String::new()), ..Zone::named("a") }],
         replication: Replication { n: 1, ..Replication::default() },
         storage: storage(drill, &source.spec),
-        version: like.version.filter(|_| image.is_none()),
+        version: if image.is_some() { None } else { original.version },
         image,
-        resources: drill.resources.clone().or(like.resources),
+        resources: drill.resources.clone().or(original.resources),
         tls: Tls { mode, ..Tls::default() },
-        dynamodb: like.dynamodb.map(|api| DynamoDb {
+        dynamodb: original.dynamodb.map(|api| DynamoDb {
             keys_secret_name: None,
             certificate_secret_name: None,
             service: None,
@@ -212,28 +232,30 @@ fn spec(
             allow_from: Some(Vec::new()),
             ..api
         }),
-        network_policies: like.network_policies,
+        network_policies: original.network_policies,
         // The cluster holds real data, and only its Job has to reach it.
         clients: Clients { anonymous: Some(is_plaintext), allow_from: Some(Vec::new()), ..Clients::default() },
         // With the user's labels, the user's Services could lead to these pods.
-        pod_template: PodOverrides { labels: Default::default(), ..like.pod_template },
-        config: like.config,
+        pod_template: PodOverrides { labels: Default::default(), ..original.pod_template },
+        config: original.config,
         bootstrap: Some(Bootstrap { restore_from }),
         ..DynamoClusterSpec::default()
     }
 }
 
-fn storage(drill: &Drill, like: &DynamoClusterSpec) -> Storage {
+/// Volumes that are large enough for one copy of the data.
+fn storage(drill: &Drill, original: &DynamoClusterSpec) -> Storage {
     let any = Zone::named("a");
-    let largest = like.zones.iter().max_by_key(|zone| like.volume_bytes(zone).ok()).unwrap_or(&any);
-    let volumes = like.nodes().div_ceil(u32::from(like.replication.n) * drill.replicas);
-    let enough = like.volume_bytes(largest).unwrap_or_default().saturating_mul(volumes.into());
+    let largest = original.zones.iter().max_by_key(|zone| original.volume_bytes(zone).ok()).unwrap_or(&any);
+    // So many volumes of the original fit on one of the drill.
+    let volumes = original.nodes().div_ceil(u32::from(original.replication.n) * drill.replicas);
+    let enough = original.volume_bytes(largest).unwrap_or_default().saturating_mul(volumes.into());
     Storage {
         size: drill.storage_size.clone().unwrap_or_else(|| quantity(enough)),
-        storage_class_name: drill.storage_class_name.as_deref().or(like.storage_class(largest)).map(str::to_owned),
+        storage_class_name: drill.storage_class_name.as_deref().or(original.storage_class(largest)).map(str::to_owned),
         reclaim: Reclaim { on_delete: ReclaimPolicy::Delete, on_scale_down: ReclaimPolicy::Delete },
         // A provisioner may need the annotations. With the labels, the user's tools could take these claims for real.
-        annotations: like.storage.annotations.clone(),
+        annotations: original.storage.annotations.clone(),
         labels: Default::default(),
     }
 }

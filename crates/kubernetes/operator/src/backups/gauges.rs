@@ -54,9 +54,9 @@ impl Gauges {
         }
     }
 
-    fn success(&mut self, last: &Summary) {
-        let started = at(&last.started_at);
-        let finished = at(&last.finished_at);
+    fn set_last_success(&mut self, last: &Summary) {
+        let started = optional_seconds(&last.started_at);
+        let finished = optional_seconds(&last.finished_at);
         let took = started.zip(finished).map(|(started, finished)| finished.saturating_sub(started));
         self.set("dynamo_backup_last_success_timestamp_seconds", started);
         self.set("dynamo_backup_last_success_duration_seconds", took);
@@ -66,7 +66,7 @@ impl Gauges {
     }
 }
 
-fn at(time: &Option<Time>) -> Option<u64> {
+fn optional_seconds(time: &Option<Time>) -> Option<u64> {
     time.as_ref().map(seconds)
 }
 
@@ -75,18 +75,20 @@ pub(super) fn of_schedule(schedule: &DynamoBackupSchedule) -> Samples {
     let status = schedule.status.clone().unwrap_or_default();
     let mut gauges = Gauges::new(schedule.namespace(), &spec.cluster, schedule.name_any());
     let last = status.last_backup.unwrap_or_default();
-    gauges.success(&last);
+    gauges.set_last_success(&last);
     // A schedule that can't be read never runs, so it is overdue at once.
-    let since_s = at(&last.finished_at).unwrap_or(created_s(schedule));
+    let since_s = optional_seconds(&last.finished_at).unwrap_or(created_s(schedule));
     let calendar = Calendar::new(&spec.schedule, &spec.time_zone).ok();
+    // One scheduled time may pass without a backup, and the second one may not.
     let overdue_s = calendar.and_then(|calendar| calendar.after(calendar.after(since_s)?));
     gauges.set("dynamo_backup_overdue_timestamp_seconds", overdue_s.or(Some(since_s)));
-    let fails = |kind| find(&status.conditions, kind).map(|condition| u64::from(condition.status == "False"));
-    gauges.set("dynamo_backup_failed", fails(condition::BACKED_UP));
+
+    let is_false = |kind| find(&status.conditions, kind).map(|condition| u64::from(condition.status == "False"));
+    gauges.set("dynamo_backup_failed", is_false(condition::BACKED_UP));
     gauges.set("dynamo_backup_paused", Some(spec.pause.into()));
-    gauges.set("dynamo_backup_archiver_failed", fails(condition::ARCHIVING).or(Some(0)));
-    gauges.set("dynamo_backup_drill_failed", fails(condition::DRILL_PASSED));
-    gauges.set("dynamo_backup_drill_last_success_timestamp_seconds", at(&status.last_passed_drill_time));
+    gauges.set("dynamo_backup_archiver_failed", is_false(condition::ARCHIVING).or(Some(0)));
+    gauges.set("dynamo_backup_drill_failed", is_false(condition::DRILL_PASSED));
+    gauges.set("dynamo_backup_drill_last_success_timestamp_seconds", optional_seconds(&status.last_passed_drill_time));
     gauges.samples
 }
 
@@ -97,7 +99,7 @@ pub(super) fn of_single_backups(backups: &[Arc<DynamoBackup>]) {
         single.filter_map(|backup| Some(((backup.namespace(), &backup.spec.cluster), backup.result()?))).collect();
     for ((namespace, cluster), result) in last {
         let mut gauges = Gauges::new(namespace, cluster, String::new());
-        gauges.success(result);
+        gauges.set_last_success(result);
         gauges.samples.export();
     }
 }

@@ -29,10 +29,16 @@ use crate::{
     workloads::{credentials, is_orphan, pods},
 };
 
+/// How often within its timeout a Job records that its pod runs.
+const RECORDS_PER_TIMEOUT: u64 = 8;
+
 /// The Job of this owner, if it exists. An orphan of that name is deleted.
 pub(super) async fn find(context: &Context, owner: &impl Kind, name: &str) -> Result<Option<Job>, ReportedError> {
     match api::<Job>(context, owner).get_opt(name).await? {
-        Some(job) if is_orphan(&job) => delete(context, &job).await.map(|()| None),
+        Some(job) if is_orphan(&job) => {
+            delete(context, &job).await?;
+            Ok(None)
+        }
         Some(job) if !is_owned_by(&job, owner) => Err(name_is_taken::<Job>(name)),
         found => Ok(found),
     }
@@ -45,7 +51,7 @@ pub(super) async fn start(context: &Context, task: &Task<'_>) -> Result<Progress
         return Ok(waiting);
     }
     let job = api::<Job>(context, task.cluster).create(&PostParams::default(), &task.job()).await?;
-    credentials::keep(context, task, &job).await?;
+    credentials::ensure(context, task, &job).await?;
     Ok(progress::starting(&task.name))
 }
 
@@ -53,41 +59,48 @@ pub(super) async fn start(context: &Context, task: &Task<'_>) -> Result<Progress
 pub(super) async fn check(context: &Context, task: &Task<'_>) -> Result<(), ReportedError> {
     old_release::check_status(task.cluster)?;
     check_location(context, task).await?;
-    credentials::wanted(context, task, &BTreeMap::new()).await.map(drop)
+    credentials::wanted(context, task, &BTreeMap::new()).await?;
+    Ok(())
 }
 
 /// The wait for a pod of a deleted Job, which may still be writing.
-async fn earlier_pod(context: &Context, beside: &impl Kind, job: &str) -> Result<Option<Progress>, ReportedError> {
-    let pods = pods::list(context, beside, job).await?;
+async fn earlier_pod(context: &Context, neighbour: &impl Kind, job: &str) -> Result<Option<Progress>, ReportedError> {
+    let pods = pods::list(context, neighbour, job).await?;
     let pod = pods.iter().find(|pod| !pods::has_ended(pod));
     let message = pod.map(|pod| format!("waiting for pod {} of an earlier Job to end", pod.name_any()));
     Ok(message.map(|message| Progress::Waiting(reported_error("Queued", message))))
 }
 
+/// Checks that the Secrets and the claim exist with which the Job reaches its backups.
 async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), ReportedError> {
     let job = task.settings;
+    // A pod may get its credentials from a workload identity, or from variables. The operator can't check these.
     let may_have_identity = job.service_account_name.is_some() || !job.env.is_empty() || !job.env_from.is_empty();
     let no_credentials = |store: &str| {
         let message =
             format!("the Job has no credentials: set {store}.credentialsSecretName, or job.serviceAccountName");
         Err(reported_error("NoCredentials", message))
     };
-    match task.location.and_then(|location| Some(&location.azure.as_ref()?.credentials_secret_name)) {
-        Some(Some(name)) => {
-            let has = async |key| credentials::entries(context, task.cluster, name, &[key]).await;
-            if has("AZURE_STORAGE_SAS_TOKEN").await.is_err() {
-                has("AZURE_STORAGE_KEY").await?;
+
+    let Some(location) = task.location else { return Ok(()) };
+    if let Some(azure) = &location.azure {
+        if let Some(name) = &azure.credentials_secret_name {
+            // Either of the two will do.
+            if credentials::entries(context, task.cluster, name, &["AZURE_STORAGE_SAS_TOKEN"]).await.is_err() {
+                credentials::entries(context, task.cluster, name, &["AZURE_STORAGE_KEY"]).await?;
             }
+        } else if !may_have_identity {
+            return no_credentials("azure");
         }
-        Some(None) if !may_have_identity => return no_credentials("azure"),
-        _ => {}
     }
-    match task.location.and_then(|location| Some(&location.gcs.as_ref()?.credentials_secret_name)) {
-        Some(Some(name)) => drop(credentials::entries(context, task.cluster, name, &[GCS_KEY]).await?),
-        Some(None) if !may_have_identity => return no_credentials("gcs"),
-        _ => {}
+    if let Some(gcs) = &location.gcs {
+        if let Some(name) = &gcs.credentials_secret_name {
+            credentials::entries(context, task.cluster, name, &[GCS_KEY]).await?;
+        } else if !may_have_identity {
+            return no_credentials("gcs");
+        }
     }
-    if let Some(s3) = task.s3() {
+    if let Some(s3) = &location.s3 {
         let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
         if let Some(name) = s3.credentials_secret() {
             credentials::entries(context, task.cluster, name, &keys).await?;
@@ -100,7 +113,7 @@ async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Report
             credentials::entries(context, task.cluster, name, &["ca.crt"]).await?;
         }
     }
-    if let Some(volume) = task.location.and_then(|location| location.volume.as_ref())
+    if let Some(volume) = &location.volume
         && api::<PersistentVolumeClaim>(context, task.cluster).get_opt(&volume.claim_name).await?.is_none()
     {
         let message = format!("PersistentVolumeClaim {} does not exist: create it", volume.claim_name);
@@ -122,12 +135,15 @@ async fn end_if_idle(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), R
     let Some(spec) = job.spec.as_ref().filter(|spec| spec.active_deadline_seconds.is_none()) else { return Ok(()) };
     let containers = spec.template.spec.iter().flat_map(|pod| &pod.containers);
     let timeout = containers.flat_map(|container| container.env.iter().flatten()).find(|var| var.name == STALL_TIMEOUT);
-    let now_s = context.clock.now_s();
     let Some(timeout_s) = timeout.and_then(|var| var.value.as_ref()?.parse::<u64>().ok()) else { return Ok(()) };
+
+    let now_s = context.clock.now_s();
     let ran_s = progress::last_ran_s(job, pods, now_s);
+    let recorded_s = progress::last_ran_s(job, &[], now_s);
     let patch = if now_s >= ran_s + timeout_s {
         json!({ "spec": { "activeDeadlineSeconds": timeout_s } })
-    } else if ran_s > progress::last_ran_s(job, &[], now_s) + timeout_s / 8 {
+    } else if ran_s > recorded_s + timeout_s / RECORDS_PER_TIMEOUT {
+        // An evicted pod takes its times with it, so the Job records them now and then.
         json!({ "metadata": { "annotations": { progress::ANNOTATION_RAN: ran_s.to_string() } } })
     } else {
         return Ok(());
@@ -145,11 +161,12 @@ pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, Rep
         sidecars::end_if_held_up(context, job, &pods).await?;
         end_if_idle(context, job, &pods).await?;
     }
+
     let progress = progress::of(job, &pods);
     let is_late = context.clock.now_s() >= pods.first().map_or(created_s(job), created_s) + pods::START_S;
     if is_late
         && matches!(progress, Progress::Waiting(_))
-        && let Some(why) = pods::hindrance(context, job, pods.first()).await?
+        && let Some(why) = pods::start_problem(context, job, pods.first()).await?
     {
         return Err(reported_error(
             "PodNotStarted",

@@ -39,42 +39,48 @@ use crate::{
     status::ReportedError,
 };
 
-/// The pause between two passes. A pass sends requests only for the backups and drills that are under way.
-const PASS: Duration = Duration::from_secs(3);
+/// The pause between two rounds. A round sends requests only for the backups and drills that are under way.
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// How long an object that needs a person is left alone, unless its spec is edited.
 const BLOCKED_S: u64 = 15;
 
 /// Reconciles all backups and schedules until it is dropped. It takes one at a time, so two backups never both find
 /// their destination free.
 pub async fn run(context: &Context) {
-    let mut pace = Pace::default();
+    let mut back_off = BackOff::default();
     loop {
         let mut backups = context.caches.backups.everywhere();
         backups.retain(|backup| is_reconciled(context, &**backup, &backup.spec.cluster));
         backups.sort_by_key(|backup| backup.creation_timestamp());
         gauges::of_single_backups(&backups);
+
         let is_done = |backup: &DynamoBackup| {
             let observed = backup.status.as_ref().and_then(|status| status.observed_generation);
             backup.phase().is_final() && observed == backup.metadata.generation
         };
         for backup in backups.iter().filter(|backup| !is_done(backup)) {
-            pace.reconcile(context, &**backup, single::reconcile(context, backup)).await;
+            back_off.reconcile(context, &**backup, single::reconcile(context, backup)).await;
         }
+
         for schedule in context.caches.schedules.everywhere() {
             if is_reconciled(context, &*schedule, &schedule.spec.cluster) {
                 context.gauges.show(&*schedule, gauges::of_schedule(&schedule));
-                pace.reconcile(context, &*schedule, schedule::reconcile(context, &schedule)).await;
+                back_off.reconcile(context, &*schedule, schedule::reconcile(context, &schedule)).await;
             }
         }
-        sleep(context.clock.pause(PASS)).await;
+        sleep(context.clock.pause(POLL_INTERVAL)).await;
     }
 }
 
-/// Until when blocked objects are left alone, by uid and generation.
+/// Leaves objects alone for a while after their reconcile has failed.
 #[derive(Default)]
-struct Pace(BTreeMap<(Option<String>, Option<i64>), u64>);
+struct BackOff {
+    /// Until when, by uid and generation.
+    until_s: BTreeMap<(Option<String>, Option<i64>), u64>,
+}
 
-impl Pace {
+impl BackOff {
+    /// Runs `reconcile`, unless the object is still to be left alone.
     async fn reconcile<K: Kind>(
         &mut self,
         context: &Context,
@@ -82,8 +88,8 @@ impl Pace {
         reconcile: impl Future<Output = Result<(), ReportedError>>,
     ) {
         let key = (object.uid(), object.meta().generation);
-        self.0.retain(|_, until_s| *until_s > context.clock.now_s());
-        if self.0.contains_key(&key) {
+        self.until_s.retain(|_, until_s| *until_s > context.clock.now_s());
+        if self.until_s.contains_key(&key) {
             return;
         }
         if let Err(ReportedError { reason, message }) = with_timeout(reconcile).await {
@@ -91,11 +97,12 @@ impl Pace {
             let kind = K::kind(&());
             let name = object.name_any();
             tracing::warn!(namespace, %kind, name, reason, "{message}");
-            self.0.insert(key, context.clock.now_s() + BLOCKED_S);
+            self.until_s.insert(key, context.clock.now_s() + BLOCKED_S);
         }
     }
 }
 
+/// Whether it is this operator's job to reconcile the object.
 fn is_reconciled(context: &Context, object: &impl Kind, cluster: &str) -> bool {
     object.meta().deletion_timestamp.is_none() && is_mine(context, &object.namespace().unwrap_or_default(), cluster)
 }

@@ -54,16 +54,17 @@ struct Report {
 /// The state of a Job. `pods` are its pods, the newest first.
 pub(super) fn of(job: &Job, pods: &[Pod]) -> Progress {
     let name = job.name_any();
-    let ends = || pods.iter().filter_map(|pod| state(pod)?.terminated.as_ref());
-    let noted = job.annotations().get(ANNOTATION_RESULT);
-    if noted.is_some() || holds(job, "Complete").is_some() {
-        let report = noted.or_else(|| ends().find(|end| end.exit_code == 0)?.message.as_ref());
+    let terminations = || pods.iter().filter_map(|pod| state(pod)?.terminated.as_ref());
+    let annotated = job.annotations().get(ANNOTATION_RESULT);
+    if annotated.is_some() || true_condition(job, "Complete").is_some() {
+        let report = annotated.or_else(|| terminations().find(|end| end.exit_code == 0)?.message.as_ref());
         let report = report.and_then(|text| serde_json::from_str(text).ok());
         return Progress::Succeeded(summary(job, report.unwrap_or_default()));
     }
-    let error = ends().find(|end| end.exit_code != 0).map(error);
-    if let Some(failed) = holds(job, "Failed") {
-        return Progress::Failed(if ends().any(|end| end.exit_code == EXIT_STALLED) {
+
+    let error = terminations().find(|end| end.exit_code != 0).map(error);
+    if let Some(failed) = true_condition(job, "Failed") {
+        return Progress::Failed(if terminations().any(|end| end.exit_code == EXIT_STALLED) {
             reported_error("TimedOut", format!("Job {name} made no progress within job.timeoutSeconds"))
         } else if failed.reason.as_deref() == Some("DeadlineExceeded") {
             reported_error("TimedOut", format!("Job {name} did not finish within job.timeoutSeconds"))
@@ -74,6 +75,7 @@ pub(super) fn of(job: &Job, pods: &[Pod]) -> Progress {
             )
         });
     }
+
     if pods.first().and_then(state).is_none_or(|state| state.waiting.is_some()) {
         return starting(&name);
     }
@@ -93,8 +95,8 @@ pub(super) fn last_ran_s(job: &Job, pods: &[Pod], now_s: u64) -> u64 {
         }
         state.terminated.as_ref()?.finished_at.as_ref().map(seconds)
     };
-    let noted = job.annotations().get(ANNOTATION_RAN).and_then(|text| text.parse().ok());
-    pods.iter().filter_map(ran_until).chain(noted).fold(created_s(job), u64::max)
+    let annotated = job.annotations().get(ANNOTATION_RAN).and_then(|text| text.parse().ok());
+    pods.iter().filter_map(ran_until).chain(annotated).fold(created_s(job), u64::max)
 }
 
 pub(super) fn starting(job: &str) -> Progress {
@@ -102,23 +104,24 @@ pub(super) fn starting(job: &str) -> Progress {
 }
 
 pub(super) fn has_ended(job: &Job) -> bool {
-    holds(job, "Complete").or(holds(job, "Failed")).is_some() || job.annotations().contains_key(ANNOTATION_RESULT)
+    true_condition(job, "Complete").or(true_condition(job, "Failed")).is_some()
+        || job.annotations().contains_key(ANNOTATION_RESULT)
 }
 
-fn holds<'a>(job: &'a Job, kind: &str) -> Option<&'a JobCondition> {
+fn true_condition<'a>(job: &'a Job, kind: &str) -> Option<&'a JobCondition> {
     job.status.as_ref()?.conditions.iter().flatten().find(|found| found.type_ == kind && found.status == "True")
 }
 
 fn summary(job: &Job, report: Report) -> Summary {
     let status = job.status.clone().unwrap_or_default();
-    // Kubernetes stores whole seconds. With a fraction, the status would differ from the stored one at each pass.
-    let whole = |at: Time| time(seconds(&at));
+    // Kubernetes stores whole seconds. With a fraction, the status would differ from the stored one at each reconcile.
+    let whole_seconds = |at: Time| time(seconds(&at));
     Summary {
         id: report.backup.filter(|id| !id.is_empty()),
         empty: report.empty,
-        time: report.time.map(whole),
-        started_at: report.started.or(status.start_time).map(whole),
-        finished_at: report.finished.or(status.completion_time).map(whole),
+        time: report.time.map(whole_seconds),
+        started_at: report.started.or(status.start_time).map(whole_seconds),
+        finished_at: report.finished.or(status.completion_time).map(whole_seconds),
         keys: report.keys,
         bytes: report.bytes,
         stored_bytes: report.stored_bytes,

@@ -31,9 +31,9 @@ use super::{
 use crate::{
     context::{Context, id_of},
     events::Notice,
-    observe::{ANNOTATION_NAME, Seen},
+    observe::{ANNOTATION_NAME, Observation},
     render::job::Task,
-    status::{ReportedError, STARTING, cut},
+    status::{ReportedError, SETTLED, STARTING, SUMMARY_MAX, cut},
     workloads::credentials,
 };
 
@@ -54,13 +54,13 @@ pub enum Record {
     /// The cluster is closed until it is restored.
     Pending,
     /// The cluster was restored.
-    Done(Box<Done>),
+    Done(Box<FinishedRestore>),
 }
 
 /// A finished restore.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Done {
-    /// The place that the backup came from.
+pub struct FinishedRestore {
+    /// The location that the backup came from.
     pub source: String,
     /// What the Job reported.
     pub result: Summary,
@@ -82,15 +82,18 @@ impl Record {
     /// The record in the cache. That of an earlier cluster of this name says nothing about this one.
     pub fn cached(context: &Context, cluster: &DynamoCluster) -> Record {
         let (namespace, name) = id_of(cluster);
-        let called = cluster.status.as_ref().and_then(|status| status.cluster_name.as_ref());
+        let cluster_name = cluster.status.as_ref().and_then(|status| status.cluster_name.as_ref());
         let founders = context.caches.config_maps.get(&namespace, &names::founders(&name));
-        let founders = founders.filter(|founders| founders.annotations().get(ANNOTATION_NAME) == called);
+        let founders = founders.filter(|founders| founders.annotations().get(ANNOTATION_NAME) == cluster_name);
         Record::of(context, cluster, founders.as_deref())
     }
 
     /// The restore, if it is done and has brought data.
-    pub fn filled(&self) -> Option<&Done> {
-        if let Record::Done(done) = self { Some(&**done).filter(|done| !done.result.empty) } else { None }
+    pub fn filled(&self) -> Option<&FinishedRestore> {
+        match self {
+            Record::Done(done) if !done.result.empty => Some(done),
+            _ => None,
+        }
     }
 
     /// Whether the cluster may have items that were rescued from their TTL. A finished restore tells that itself,
@@ -115,10 +118,12 @@ fn is_old_copy(context: &Context, cluster: &DynamoCluster, founders: &ConfigMap)
         && claims.any(|claim| claim.creation_timestamp() < founders.creation_timestamp())
 }
 
+/// The condition `Restored` in the present status.
 fn restored(cluster: &DynamoCluster) -> Option<&Condition> {
     status::find(&cluster.status.as_ref()?.conditions, RESTORED)
 }
 
+/// Whether that condition says that the cluster is closed to clients.
 fn is_closed(restored: &Condition) -> bool {
     restored.status != "True" && restored.reason != SKIPPED
 }
@@ -137,20 +142,35 @@ pub enum State {
 }
 
 /// Takes the restore's next step. `None`: the cluster has nothing to do with a restore, or is not founded.
-pub async fn reconcile(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Option<State> {
-    seen.observed.founders.as_ref()?;
-    match &seen.restore {
+pub async fn reconcile(
+    context: &Context,
+    cluster: &DynamoCluster,
+    observation: &Observation,
+    plan: &Plan,
+) -> Option<State> {
+    observation.observed.founders.as_ref()?;
+    match &observation.restore {
         Record::Done(done) => Some(State::Restored(done.result.clone())),
         Record::None if !restored(cluster).is_some_and(is_closed) => {
-            cluster.spec.bootstrap.is_some().then_some(State::Skipped)
+            if cluster.spec.bootstrap.is_some() {
+                Some(State::Skipped)
+            } else {
+                None
+            }
         }
-        _ => Some(with_timeout(advance(context, cluster, seen, plan)).await.unwrap_or_else(State::Blocked)),
+        // The restore is pending, or a user has just removed its record, and its Job has to be stopped.
+        _ => Some(with_timeout(advance(context, cluster, observation, plan)).await.unwrap_or_else(State::Blocked)),
     }
 }
 
-async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Result<State, ReportedError> {
+async fn advance(
+    context: &Context,
+    cluster: &DynamoCluster,
+    observation: &Observation,
+    plan: &Plan,
+) -> Result<State, ReportedError> {
     let name = cluster.name_any();
-    let inputs = seen.inputs(cluster);
+    let inputs = observation.inputs(cluster);
     let task = cluster.spec.bootstrap.as_ref().map(|bootstrap| Task::restore(&bootstrap.restore_from, &inputs));
     let job = jobs::find(context, cluster, &names::restore_job(&name)).await?;
     let view = match (&job, &task) {
@@ -158,12 +178,14 @@ async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: 
         (Some(job), Some(task)) if task.is_run_by(job) => RestoreJob::Current,
         (Some(_), _) => RestoreJob::Outdated,
     };
-    let obstacle = obstacle(cluster, seen, plan);
-    match (backups::restore(seen.restore == Record::Pending, task.is_some(), view, obstacle.is_none()), job, task) {
+    let obstacle = obstacle(cluster, observation, plan);
+    let is_pending = observation.restore == Record::Pending;
+    let step = backups::restore(is_pending, task.is_some(), view, obstacle.is_none());
+    match (step, job, task) {
         (RestoreStep::Skip, ..) => Ok(State::Skipped),
         (RestoreStep::Incomplete, ..) => Err(incomplete(&name)),
-        (RestoreStep::Start, _, Some(task)) => start(context, seen, &task).await,
-        (RestoreStep::Follow, Some(job), Some(task)) => follow(context, seen, &task, &job).await,
+        (RestoreStep::Start, _, Some(task)) => start(context, observation, &task).await,
+        (RestoreStep::Follow, Some(job), Some(task)) => follow(context, observation, &task, &job).await,
         (RestoreStep::Stop, Some(job), _) => {
             delete(context, &job).await?;
             Ok(State::Restoring(format!("stopping Job {}, because the restore was edited", job.name_any())))
@@ -173,13 +195,13 @@ async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: 
 }
 
 /// Why the Job may not start yet.
-fn obstacle(cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Option<&'static str> {
+fn obstacle(cluster: &DynamoCluster, observation: &Observation, plan: &Plan) -> Option<&'static str> {
     if cluster.spec.maintenance.pause || cluster.spec.maintenance.plan_only {
         return Some("the restore does not start while maintenance.pause or planOnly is set");
     }
     // The Job's profile takes the nodes from the status.
     let has_nodes = cluster.status.as_ref().is_some_and(|status| !status.nodes.is_empty());
-    let serves = has_nodes && crate::controller::is_well(&seen.observed, plan);
+    let serves = has_nodes && crate::controller::is_healthy(&observation.observed, plan);
     (!serves).then_some("the restore starts when all nodes serve")
 }
 
@@ -192,24 +214,34 @@ fn incomplete(cluster: &str) -> ReportedError {
     reported_error("RestoreIncomplete", message)
 }
 
-async fn start(context: &Context, seen: &Seen, task: &Task<'_>) -> Result<State, ReportedError> {
+async fn start(context: &Context, observation: &Observation, task: &Task<'_>) -> Result<State, ReportedError> {
+    assert_eq!(observation.restore, Record::Pending, "a restore never runs over live data");
     // The cache may still say `pending` after the cluster has opened.
     let fresh = api::<ConfigMap>(context, task.cluster).get(&names::founders(&task.cluster.name_any())).await?;
-    if seen.objects.founders.as_ref().is_none_or(|cached| cached.resource_version() != fresh.resource_version()) {
+    if observation.objects.founders.as_ref().is_none_or(|cached| cached.resource_version() != fresh.resource_version())
+    {
         return Ok(State::Restoring("the record of the restore has changed".to_owned()));
     }
     Ok(state_of(task, jobs::start(context, task).await?))
 }
 
-async fn follow(context: &Context, seen: &Seen, task: &Task<'_>, job: &Job) -> Result<State, ReportedError> {
+/// Follows the Job, and replaces `pending` by the result once the Job has succeeded.
+async fn follow(
+    context: &Context,
+    observation: &Observation,
+    task: &Task<'_>,
+    job: &Job,
+) -> Result<State, ReportedError> {
     if !progress::has_ended(job) {
-        credentials::keep(context, task, job).await?;
+        credentials::ensure(context, task, job).await?;
     }
     let progress = jobs::follow(context, job).await?;
-    if let (Progress::Succeeded(result), Some(founders)) = (&progress, &seen.objects.founders) {
-        let source = task.place();
-        let disabled_ttl = disables_ttl(task.cluster);
-        let done = Done { source, result: result.clone(), disabled_ttl };
+    if let (Progress::Succeeded(result), Some(founders)) = (&progress, &observation.objects.founders) {
+        let done = FinishedRestore {
+            source: task.location_text(),
+            result: result.clone(),
+            disabled_ttl: disables_ttl(task.cluster),
+        };
         let mut founders = ConfigMap::clone(founders);
         let text = serde_json::to_string(&done).expect("plain data can be written");
         founders.annotations_mut().insert(ANNOTATION.to_owned(), text);
@@ -239,8 +271,7 @@ impl State {
 
     /// Adds the restore to a cluster's status. Returns the event, if there is news.
     pub fn report(self, cluster: &DynamoCluster, status: &mut DynamoClusterStatus, now_s: u64) -> Option<Notice> {
-        let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-        let conditions = Conditions { before, generation: cluster.metadata.generation, now_s };
+        let conditions = Conditions::of_cluster(cluster, now_s);
         let warning =
             matches!(self, State::Blocked(_) | State::Skipped | State::Restored(Summary { warning: Some(_), .. }));
         let restored = match self {
@@ -265,10 +296,11 @@ impl State {
                 conditions.make(RESTORED, Some(true), reason, &message)
             }
         };
+
         if is_closed(&restored) {
             close(status, &restored, &conditions);
         }
-        let notice = Notice { warning, reason: restored.reason.clone(), note: restored.message.clone() };
+        let notice = Notice::of_condition(&restored, warning);
         let is_news = conditions.is_news(&restored);
         status.conditions.push(restored);
         is_news.then_some(notice)
@@ -278,16 +310,17 @@ impl State {
 /// Reports a cluster as unavailable although its nodes serve.
 fn close(status: &mut DynamoClusterStatus, restored: &Condition, conditions: &Conditions<'_>) {
     for condition in &mut status.conditions {
-        let is = |kind: ConditionKind| condition.type_ == kind.as_str();
-        let holds = match () {
-            () if is(ConditionKind::Available) && condition.reason != STARTING => false,
-            () if is(ConditionKind::Progressing) && restored.reason == RESTORING => true,
-            () => continue,
+        let holds = if condition.type_ == ConditionKind::Available.as_str() && condition.reason != STARTING {
+            false
+        } else if condition.type_ == ConditionKind::Progressing.as_str() && restored.reason == RESTORING {
+            true
+        } else {
+            continue;
         };
         *condition = conditions.make(&condition.type_, Some(holds), &restored.reason, &restored.message);
     }
-    if status.reason.as_deref() == Some("settled") {
+    if status.reason.as_deref() == Some(SETTLED) {
         status.reason = Some(restored.reason.clone());
-        status.summary = cut(&restored.message, 256);
+        status.summary = cut(&restored.message, SUMMARY_MAX);
     }
 }

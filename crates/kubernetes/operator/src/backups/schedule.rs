@@ -28,8 +28,9 @@ use crate::{
 };
 
 pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule) -> Result<(), ReportedError> {
+    // Without the list of backups, the schedule might start one beside another that runs.
     let known = match context.caches.backups.is_known(&schedule.namespace().unwrap_or_default()) {
-        Err(Missing::Unheard(_)) => return Ok(()),
+        Err(Missing::NotListed(_)) => return Ok(()),
         known => known.map_err(|missing| reported_error("Forbidden", missing.to_string())),
     };
     let before = schedule.status.clone().unwrap_or_default();
@@ -38,25 +39,31 @@ pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule
         Status { observed_generation: schedule.metadata.generation, next_schedule_time: None, ..before.clone() };
     let results = before.last_backup.iter().chain(backups.iter().rev().filter_map(|backup| backup.result()));
     status.last_backup = results.max_by_key(|result| result.started_at.clone()).cloned();
-    let ran = match known {
-        Ok(()) => run(context, schedule, &backups, &mut status).await,
+
+    let scheduled = match known {
+        Ok(()) => start_and_prune(context, schedule, &backups, &mut status).await,
         unknown => unknown,
     };
-    let drilled = drill::reconcile(context, schedule, &mut status).await;
-    let archived = archiver::reconcile(context, schedule).await;
+    let drill_outcome = drill::reconcile(context, schedule, &mut status).await;
+    let archive_outcome = archiver::reconcile(context, schedule).await;
+
     let generation = schedule.metadata.generation;
     let now_s = context.clock.now_s();
     let conditions = Conditions { before: &before.conditions, generation, now_s };
-    status.conditions = vec![ready(schedule, &ran, &backups, &conditions), backed_up(&backups, &conditions)];
-    status.conditions.extend(drill::condition(schedule, &status, &drilled, &conditions));
-    status.conditions.extend(archiver::condition(&archived, &conditions));
-    let sleeps =
+    status.conditions = vec![ready(schedule, &scheduled, &backups, &conditions), backed_up(&backups, &conditions)];
+    status.conditions.extend(drill::condition(schedule, &status, &drill_outcome, &conditions));
+    status.conditions.extend(archiver::condition(&archive_outcome, &conditions));
+    let hibernates =
         cluster_of(context, schedule, &schedule.spec.cluster).is_ok_and(|cluster| cluster.spec.maintenance.hibernate);
-    status.conditions.extend(unready(&status.conditions, sleeps, &conditions));
+    status.conditions.extend(unready(&status.conditions, hibernates, &conditions));
+
     if status != before && status::write(context, schedule, &status).await? {
         context.recorder.send(schedule, events(&before, &status, &conditions)).await;
     }
-    ran.and(drilled).and(archived.map(drop))
+    scheduled?;
+    drill_outcome?;
+    archive_outcome?;
+    Ok(())
 }
 
 /// The backups with the schedule's label, the newest first. Users may add their own.
@@ -70,7 +77,8 @@ fn backups_of(context: &Context, schedule: &DynamoBackupSchedule) -> Vec<Arc<Dyn
     backups
 }
 
-async fn run(
+/// Creates the backup that is due, and deletes the backup objects that are old or outdated.
+async fn start_and_prune(
     context: &Context,
     schedule: &DynamoBackupSchedule,
     backups: &[Arc<DynamoBackup>],
@@ -79,28 +87,37 @@ async fn run(
     let spec = &schedule.spec;
     let now_s = context.clock.now_s();
     let calendar = Calendar::new(&spec.schedule, &spec.time_zone)?;
-    status.next_schedule_time = calendar.after(now_s).filter(|_| !spec.pause).map(time);
-    let own: Vec<&DynamoBackup> = backups.iter().map(Arc::as_ref).filter(|one| is_owned_by(*one, schedule)).collect();
-    let runs: Vec<Run> = own.iter().map(|backup| run_of(backup, schedule)).collect();
+    if !spec.pause {
+        status.next_schedule_time = calendar.after(now_s).map(time);
+    }
+
+    let owned: Vec<&DynamoBackup> =
+        backups.iter().map(Arc::as_ref).filter(|backup| is_owned_by(*backup, schedule)).collect();
+    let runs: Vec<Run> = owned.iter().map(|backup| run_of(backup, schedule)).collect();
     let cluster = cluster_of(context, schedule, &spec.cluster);
     let restored = cluster.as_deref().ok().filter(|cluster| Record::cached(context, cluster).filled().is_some());
     let restored_s = restored.map(created_s);
     let due = due(schedule, &calendar, status.last_schedule_time.as_ref(), restored_s, now_s);
     let plan = backups::schedule(due, &runs, spec.history_limit as usize);
-    for at in plan.delete {
-        delete(context, own[at]).await?;
-        if runs[at] == Run::Outdated {
+
+    for index in plan.delete {
+        delete(context, owned[index]).await?;
+        if runs[index] == Run::Outdated {
             // Its time is due again.
             status.last_schedule_time = None;
         }
     }
+
+    // Old backup objects are deleted even without the cluster.
     cluster?;
     if let Some(due_s) = plan.start {
         // The name has the scheduled time, so a repeated attempt creates no second backup.
         let name = format!("{}-{}", schedule.name_any(), time(due_s).0.strftime("%Y%m%d-%H%M%S"));
         let mut backup = DynamoBackup { metadata: child(schedule, name), spec: spec.backup(), status: None };
-        // The restore may have been the wrong one, and the next attempt needs the older backups.
-        backup.spec.retention.take_if(|_| plan.start == restored_s);
+        if Some(due_s) == restored_s {
+            // The restore may have been the wrong one, and the next attempt needs the older backups.
+            backup.spec.retention = None;
+        }
         unless_stale(api(context, schedule).create(&PostParams::default(), &backup).await)?;
         status.last_schedule_time = Some(time(due_s));
     }
@@ -115,6 +132,9 @@ pub(super) fn due(
     restored_s: Option<u64>,
     now_s: u64,
 ) -> Option<u64> {
+    if schedule.spec.pause {
+        return None;
+    }
     let timing = Timing {
         created_s: created_s(schedule),
         immediate: schedule.spec.immediate,
@@ -122,7 +142,7 @@ pub(super) fn due(
         latest_s: calendar.latest(now_s),
         last_run_s: last.map(seconds),
     };
-    timing.due().filter(|_| !schedule.spec.pause)
+    timing.due()
 }
 
 /// The metadata of an object that is deleted with the schedule.
@@ -135,10 +155,13 @@ pub(super) fn child(schedule: &DynamoBackupSchedule, name: String) -> ObjectMeta
     }
 }
 
+/// A backup as the planner sees it.
 fn run_of(backup: &DynamoBackup, schedule: &DynamoBackupSchedule) -> Run {
     let mut wanted = schedule.spec.backup();
-    // The backup after a restore has none.
-    wanted.retention.take_if(|_| backup.spec.retention.is_none());
+    // The backup after a restore has no retention, and that does not make it outdated.
+    if backup.spec.retention.is_none() {
+        wanted.retention = None;
+    }
     match backup.phase() {
         Phase::Pending if backup.spec != wanted => Run::Outdated,
         Phase::Pending | Phase::Running => Run::Active,
@@ -147,9 +170,10 @@ fn run_of(backup: &DynamoBackup, schedule: &DynamoBackupSchedule) -> Run {
     }
 }
 
+/// The condition `Ready`: whether backups start as scheduled.
 fn ready(
     schedule: &DynamoBackupSchedule,
-    ran: &Result<(), ReportedError>,
+    scheduled: &Result<(), ReportedError>,
     backups: &[Arc<DynamoBackup>],
     conditions: &Conditions<'_>,
 ) -> Condition {
@@ -162,12 +186,13 @@ fn ready(
             "spec.pause is true: no backup and no drill starts",
         );
     }
-    let mut pending = backups.iter().filter(|one| one.phase() == Phase::Pending && is_owned_by(&***one, schedule));
+    let mut pending =
+        backups.iter().filter(|backup| backup.phase() == Phase::Pending && is_owned_by(&***backup, schedule));
     let blocked = pending.find_map(|backup| {
-        let why = backup.progress().filter(|why| !single::PASSING.contains(&why.reason.as_str()))?;
+        let why = backup.progress().filter(|why| !single::TRANSIENT_REASONS.contains(&why.reason.as_str()))?;
         Some(reported_error(&why.reason, format!("DynamoBackup {} can't start: {}", backup.name_any(), why.message)))
     });
-    match ran.clone().err().or(blocked) {
+    match scheduled.clone().err().or(blocked) {
         Some(why) => conditions.failing(condition::READY, &why),
         None => conditions.make(condition::READY, Some(true), "Scheduled", "backups start as scheduled"),
     }
@@ -175,16 +200,17 @@ fn ready(
 
 /// The condition `Reconciling` or `Stalled`, if backups, drills or the archiver can't start. How a backup or a drill
 /// has ended says nothing about the spec.
-fn unready(all: &[Condition], sleeps: bool, conditions: &Conditions<'_>) -> Option<Condition> {
+fn unready(all: &[Condition], hibernates: bool, conditions: &Conditions<'_>) -> Option<Condition> {
     let unmet = all.iter().find(|condition| match condition.type_.as_str() {
         condition::READY => condition.status != "True",
-        condition::ARCHIVING => condition.status == "False" || (condition.status != "True" && !sleeps),
+        condition::ARCHIVING => condition.status == "False" || (condition.status != "True" && !hibernates),
         condition::DRILL_PASSED => condition.status == "False" && condition.reason != drill::FAILED,
         _ => false,
     })?;
     Some(conditions.unready(unmet, (unmet.status == "False").then_some(TIMEOUT_S)))
 }
 
+/// The condition `BackedUp`: how the last backup has ended. It outlasts that backup's object.
 fn backed_up(backups: &[Arc<DynamoBackup>], conditions: &Conditions<'_>) -> Condition {
     let kind = condition::BACKED_UP;
     let last = backups.iter().find(|backup| backup.phase().is_final()).and_then(|backup| backup.progress());
@@ -195,22 +221,34 @@ fn backed_up(backups: &[Arc<DynamoBackup>], conditions: &Conditions<'_>) -> Cond
 }
 
 fn events(before: &Status, after: &Status, conditions: &Conditions<'_>) -> Vec<Notice> {
-    let mut told = Vec::new();
-    let mut tell = |warning, reason: &str, note: String| told.push(Notice { warning, reason: reason.to_owned(), note });
-    if let Some(due) = after.last_schedule_time.as_ref().filter(|due| Some(*due) != before.last_schedule_time.as_ref())
+    let mut notices = Vec::new();
+    if after.last_schedule_time != before.last_schedule_time
+        && let Some(due) = &after.last_schedule_time
     {
-        tell(false, "BackupCreated", format!("created the backup that was due at {}", due.0));
+        notices.push(Notice::normal("BackupCreated", format!("created the backup that was due at {}", due.0)));
     }
-    if let Some(name) = after.drill_cluster.as_ref().filter(|_| after.drill_cluster != before.drill_cluster) {
-        tell(false, "DrillStarted", format!("restoring the newest state into DynamoCluster {name}"));
+    if after.drill_cluster != before.drill_cluster
+        && let Some(name) = &after.drill_cluster
+    {
+        notices.push(Notice::normal("DrillStarted", format!("restoring the newest state into DynamoCluster {name}")));
     }
-    if let Some(drill) = after.last_drill.as_ref().filter(|_| after.last_drill != before.last_drill) {
-        tell(!drill.passed, if drill.passed { "DrillPassed" } else { "DrillFailed" }, drill.message.clone());
+    if after.last_drill != before.last_drill
+        && let Some(drill) = &after.last_drill
+    {
+        notices.push(if drill.passed {
+            Notice::normal("DrillPassed", &drill.message)
+        } else {
+            Notice::warning("DrillFailed", &drill.message)
+        });
     }
-    let is_problem =
-        |found: &&Condition| (found.status == "False" && found.reason != drill::FAILED) || found.reason == PAUSED;
-    for problem in after.conditions.iter().filter(is_problem).filter(|found| conditions.is_news(found)) {
-        tell(problem.reason != PAUSED, &problem.reason, problem.message.clone());
+
+    for condition in &after.conditions {
+        let is_paused = condition.reason == PAUSED;
+        // A failed drill has its event above.
+        let is_problem = condition.status == "False" && condition.reason != drill::FAILED;
+        if (is_problem || is_paused) && conditions.is_news(condition) {
+            notices.push(Notice::of_condition(condition, !is_paused));
+        }
     }
-    told
+    notices
 }

@@ -20,7 +20,10 @@ use crate::{context::Context, render::job::INDEXED, status::ReportedError, workl
 /// How the program has ended, if another container keeps the pod running.
 fn held_up(pod: &Pod) -> Option<&ContainerStateTerminated> {
     let has_sidecar = pod.status.as_ref()?.container_statuses.as_ref()?.len() > 1;
-    pods::state(pod)?.terminated.as_ref().filter(|_| has_sidecar && !pods::has_ended(pod))
+    if !has_sidecar || pods::has_ended(pod) {
+        return None;
+    }
+    pods::state(pod)?.terminated.as_ref()
 }
 
 pub(super) async fn end_if_held_up(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), ReportedError> {
@@ -28,13 +31,16 @@ pub(super) async fn end_if_held_up(context: &Context, job: &Job, pods: &[Pod]) -
     let params = PatchParams::default();
     if end.exit_code != 0 {
         let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid()}, "spec": {"activeDeadlineSeconds": 1}}));
-        return unless_stale(api::<Pod>(context, job).patch(&pod.name_any(), &params, &patch).await).map(drop);
+        unless_stale(api::<Pod>(context, job).patch(&pod.name_any(), &params, &patch).await)?;
+        return Ok(());
     }
+
     // An indexed Job is complete once it needs no pods. Any other one can only run into its deadline.
     let is_indexed = job.spec.as_ref().is_some_and(|spec| spec.completion_mode.as_deref() == Some(INDEXED));
     let spec =
         if is_indexed { json!({"completions": 0, "parallelism": 0}) } else { json!({"activeDeadlineSeconds": 1}) };
     let annotations = json!({ANNOTATION_RESULT: end.message.as_deref().unwrap_or_default()});
     let patch = Patch::Merge(json!({"metadata": {"uid": job.uid(), "annotations": annotations}, "spec": spec}));
-    unless_stale(api::<Job>(context, job).patch(&job.name_any(), &params, &patch).await).map(drop)
+    unless_stale(api::<Job>(context, job).patch(&job.name_any(), &params, &patch).await)?;
+    Ok(())
 }

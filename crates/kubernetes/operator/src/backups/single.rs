@@ -23,13 +23,13 @@ use crate::{
     events::Notice,
     observe::ANNOTATION_NAME,
     readiness::TIMEOUT_S,
-    render::job::{ANNOTATION_LOCATION, LABEL_COMPONENT, Task},
+    render::job::{ANNOTATION_LOCATION, BackupSource, LABEL_COMPONENT, Task},
     status::{ReportedError, STARTING},
     workloads::credentials,
 };
 
 /// The reasons of waits that need no person.
-pub(super) const PASSING: [&str; 3] = ["Starting", "Queued", "ClusterNotReady"];
+pub(super) const TRANSIENT_REASONS: [&str; 3] = ["Starting", "Queued", "ClusterNotReady"];
 
 pub(super) async fn reconcile(context: &Context, backup: &DynamoBackup) -> Result<(), ReportedError> {
     let before = backup.status.clone().unwrap_or_default();
@@ -37,23 +37,25 @@ pub(super) async fn reconcile(context: &Context, backup: &DynamoBackup) -> Resul
     let now_s = context.clock.now_s();
     let conditions = Conditions { before: &before.conditions, generation, now_s };
     if before.phase.is_final() {
-        // An earlier release has ended it.
+        // The backup has ended, and only its summary is missing or outdated: an earlier release wrote none.
         let mut status = before.clone();
         status
             .conditions
             .retain(|condition| [condition::COMPLETE, condition::FAILED].contains(&condition.type_.as_str()));
-        return status::write(context, backup, &summed_up(status, &conditions)).await.map(drop);
+        status::write(context, backup, &with_readiness(status, &conditions)).await?;
+        return Ok(());
     }
+
     let progress = advance(context, backup).await;
     let status = status_of(backup, &progress, &conditions);
     let complete = &status.conditions[0];
     if status != before && status::write(context, backup, &status).await? && conditions.is_news(complete) {
         let warns = status.result.as_ref().is_some_and(|result| result.warning.is_some());
         let warning = warns || progress.is_err() || status.phase == Phase::Failed;
-        let notice = Notice { warning, reason: complete.reason.clone(), note: complete.message.clone() };
-        context.recorder.send(backup, [notice]).await;
+        context.recorder.send(backup, [Notice::of_condition(complete, warning)]).await;
     }
-    progress.map(drop)
+    progress?;
+    Ok(())
 }
 
 /// The backup's id in the destination. A Job that is repeated resumes it, and a new object of the same name does not.
@@ -69,8 +71,8 @@ async fn advance(context: &Context, backup: &DynamoBackup) -> Result<Progress, R
     if !progress::has_ended(&job) {
         // The Job must not go on with an empty successor of its cluster.
         let is_same = |cluster: &&DynamoCluster| {
-            let called = cluster.status.as_ref().and_then(|status| status.cluster_name.as_ref());
-            called.is_none_or(|called| job.annotations().get(ANNOTATION_NAME) == Some(called))
+            let cluster_name = cluster.status.as_ref().and_then(|status| status.cluster_name.as_ref());
+            cluster_name.is_none_or(|cluster_name| job.annotations().get(ANNOTATION_NAME) == Some(cluster_name))
         };
         let Some(cluster) = cluster.as_deref().ok().filter(is_same) else {
             delete(context, &job).await?;
@@ -78,12 +80,13 @@ async fn advance(context: &Context, backup: &DynamoBackup) -> Result<Progress, R
             return Ok(Progress::Failed(reported_error("ClusterDeleted", message)));
         };
         if let Some(task) = task(context, backup, cluster) {
-            credentials::keep(context, &task, &job).await?;
+            credentials::ensure(context, &task, &job).await?;
         }
     }
     jobs::follow(context, &job).await
 }
 
+/// Starts the Job, unless the backup has to wait.
 async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster) -> Result<Progress, ReportedError> {
     let Some(task) = task(context, backup, cluster) else {
         let message = format!("waiting until cluster {} has started and has its data", backup.spec.cluster);
@@ -98,11 +101,13 @@ async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster
         );
         return Ok(Progress::Waiting(reported_error("PossibleLoss", message)));
     }
-    let place = task.place();
-    let all = ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup"));
+
+    // One Job at a time writes to a destination.
+    let location = task.location_text();
+    let backup_jobs = ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup"));
     let writes_there =
-        |job: &Job| !progress::has_ended(job) && job.annotations().get(ANNOTATION_LOCATION) == Some(&place);
-    if let Some(other) = api::<Job>(context, backup).list(&all).await?.into_iter().find(writes_there) {
+        |job: &Job| !progress::has_ended(job) && job.annotations().get(ANNOTATION_LOCATION) == Some(&location);
+    if let Some(other) = api::<Job>(context, backup).list(&backup_jobs).await?.into_iter().find(writes_there) {
         let message = format!("waiting for Job {}, which writes to the same destination", other.name_any());
         return Ok(Progress::Waiting(reported_error("Queued", message)));
     }
@@ -111,18 +116,18 @@ async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster
 
 /// The work for the Job. `None`: the cluster has not started, hibernates, or is still being restored.
 fn task<'a>(context: &Context, backup: &'a DynamoBackup, cluster: &'a DynamoCluster) -> Option<Task<'a>> {
-    let (called, image, continues) = source(context, cluster, &backup.spec.destination)?;
-    Some(Task::backup(backup, &id(backup), (cluster, called), image, continues))
+    let source = source(context, cluster, &backup.spec.destination)?;
+    Some(Task::backup(backup, &id(backup), &source))
 }
 
-/// The name and the image of a cluster that has its data, and whether that data came from the destination.
+/// A cluster as the source of a backup or an archive. `None`: it does not run, or does not have its data yet.
 pub(super) fn source<'a>(
     context: &Context,
     cluster: &'a DynamoCluster,
     destination: &Location,
-) -> Option<(&'a str, &'a str, bool)> {
+) -> Option<BackupSource<'a>> {
     let status = cluster.status.as_ref()?;
-    let called = status.cluster_name.as_ref()?;
+    let cluster_name = status.cluster_name.as_ref()?;
     let record = Record::cached(context, cluster);
     let is_away =
         [STARTING, HIBERNATING, HIBERNATED].contains(&status.condition(ConditionKind::Available)?.reason.as_str());
@@ -131,7 +136,7 @@ pub(super) fn source<'a>(
     }
     // Only a cluster with the destination's data may continue its backups. An empty one would displace them.
     let continues = record.filled().is_some_and(|done| done.source == destination.to_string());
-    Some((called, status.image.as_ref()?, continues))
+    Some(BackupSource { cluster, cluster_name, image: status.image.as_ref()?, continues })
 }
 
 /// Says what the flag that an error names is called in Kubernetes.
@@ -156,19 +161,28 @@ fn status_of(
             (Phase::Completed, reported_error("Completed", status::sentence(summary, "is complete")))
         }
     };
-    let both = [(condition::COMPLETE, Phase::Completed), (condition::FAILED, Phase::Failed)]
+    let outcomes = [(condition::COMPLETE, Phase::Completed), (condition::FAILED, Phase::Failed)]
         .map(|(kind, when)| conditions.make(kind, Some(phase == when), &reason, &message));
-    summed_up(DynamoBackupStatus { observed_generation: None, phase, conditions: both.into(), result }, conditions)
+    with_readiness(
+        DynamoBackupStatus { observed_generation: None, phase, conditions: outcomes.into(), result },
+        conditions,
+    )
 }
 
 /// Adds what tools such as helm read to a status that has `Complete` and `Failed`.
-fn summed_up(mut status: DynamoBackupStatus, conditions: &Conditions<'_>) -> DynamoBackupStatus {
+fn with_readiness(mut status: DynamoBackupStatus, conditions: &Conditions<'_>) -> DynamoBackupStatus {
     status.observed_generation = conditions.generation;
     let Some(complete) = status::find(&status.conditions, condition::COMPLETE) else { return status };
     let ready = Condition { type_: condition::READY.to_owned(), ..complete.clone() };
-    let passes = ready.reason == "Running" || PASSING.contains(&ready.reason.as_str());
-    let timeout_s = if status.phase == Phase::Failed { Some(0) } else { (!passes).then_some(TIMEOUT_S) };
-    let unready = (status.phase != Phase::Completed).then(|| conditions.unready(&ready, timeout_s));
-    status.conditions.extend([ready].into_iter().chain(unready));
+    let is_transient = ready.reason == "Running" || TRANSIENT_REASONS.contains(&ready.reason.as_str());
+    let timeout_s = match status.phase {
+        Phase::Failed => Some(0),
+        _ if is_transient => None,
+        _ => Some(TIMEOUT_S),
+    };
+    status.conditions.push(ready.clone());
+    if status.phase != Phase::Completed {
+        status.conditions.push(conditions.unready(&ready, timeout_s));
+    }
     status
 }

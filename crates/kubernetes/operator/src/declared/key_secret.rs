@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 use super::key_file::KeyPair;
 use crate::{
-    authority::{DYNAMODB_ENDPOINT, Kept, TRUST},
+    api_errors::is_conflict,
+    authority::{DYNAMODB_ENDPOINT, DataObject, TRUST},
     context::{Context, id_of},
     dependent::{api, is_owned_by, name_is_taken, reported_error, seconds},
     status::ReportedError,
@@ -28,6 +29,8 @@ const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
 const TRUSTED_FOLDERS: &str = "SSL_CERT_DIR";
 /// Where Linux distributions keep the public authorities.
 const SYSTEM_FOLDERS: &str = "/etc/ssl/certs:/etc/pki/tls/certs";
+/// How many pods are listed in one request.
+const PAGE_SIZE: u32 = 200;
 
 /// The resource's Secret, if it exists. The API server is asked unless the cache has the resource's own.
 pub(super) async fn find(context: &Context, key: &DynamoAccessKey) -> Result<Option<Secret>, ReportedError> {
@@ -58,9 +61,10 @@ pub(super) fn pair_in(secret: &Secret) -> Option<KeyPair> {
 }
 
 /// Writes the Secret unless `found` has its owner, this key, and the present endpoint and authorities.
-pub(super) async fn keep(
+pub(super) async fn ensure(
     context: &Context,
-    (key, cluster): (&DynamoAccessKey, &DynamoCluster),
+    key: &DynamoAccessKey,
+    cluster: &DynamoCluster,
     pair: &KeyPair,
     found: &mut Option<Secret>,
 ) -> Result<(), ReportedError> {
@@ -71,6 +75,7 @@ pub(super) async fn keep(
     if found.as_ref().is_some_and(|found| found.data() == data && is_owned_by(found, key)) {
         return Ok(());
     }
+
     let owner = key.owner_ref(&()).map(|owner| OwnerReference { controller: Some(true), ..owner });
     let metadata = ObjectMeta { name: Some(key.secret_name()), ..ObjectMeta::default() };
     let mut secret = found.clone().unwrap_or_else(|| Secret::empty(metadata));
@@ -79,6 +84,7 @@ pub(super) async fn keep(
     }
     secret.labels_mut().insert(names::LABEL_CLUSTER.to_owned(), cluster.name_any());
     secret.set(data);
+
     let secrets = api::<Secret>(context, key);
     let params = PostParams::default();
     let written = match found {
@@ -86,7 +92,7 @@ pub(super) async fn keep(
         None => secrets.create(&params, &secret).await,
     };
     match written {
-        Err(kube::Error::Api(status)) if status.code == 409 => {
+        Err(error) if is_conflict(&error) => {
             return Err(reported_error("Updating", "the Secret has changed meanwhile: the operator looks again"));
         }
         written => *found = Some(written?),
@@ -94,13 +100,15 @@ pub(super) async fn keep(
     Ok(())
 }
 
-/// All TLS clients of a process read that variable. So an application that runs without it does not get it. Nor does a
-/// trigger, whose `caSecretName` names the only authorities for its handler.
+/// Whether the Secret gets [`TRUSTED_FOLDERS`]. All TLS clients of a process read that variable. So an application that
+/// runs without it does not get it. Nor does a trigger, whose `caSecretName` names the only authorities for its
+/// handler.
 fn gets_trusted_folders(key: &DynamoAccessKey, found: Option<&Secret>) -> bool {
     let is_of_trigger = key.owner_references().iter().any(|owner| owner.kind == DynamoTrigger::kind(&()));
     !is_of_trigger && found.is_none_or(|found| found.data().contains_key(TRUSTED_FOLDERS))
 }
 
+/// The variables and files that the Secret should have.
 fn data(
     context: &Context,
     key: &DynamoAccessKey,
@@ -110,8 +118,8 @@ fn data(
     let (namespace, name) = id_of(cluster);
     let name = names::connection(&name);
     let connection = context.caches.secrets.get(&namespace, &name).map(|secret| secret.data()).unwrap_or_default();
-    let waits = || reported_error("ClusterNotReady", format!("waiting until Secret {name} has the API's endpoint"));
-    let endpoint = connection.get(DYNAMODB_ENDPOINT).ok_or_else(waits)?;
+    let not_ready = || reported_error("ClusterNotReady", format!("waiting until Secret {name} has the API's endpoint"));
+    let endpoint = connection.get(DYNAMODB_ENDPOINT).ok_or_else(not_ready)?;
     let region = cluster.spec.region.as_ref().map_or("us-east-1", |region| &region.name);
     let mut data = vec![
         (ID, pair.id.as_str()),
@@ -124,11 +132,14 @@ fn data(
         ("AWS_RETRY_MODE", "standard"),
         ("AWS_MAX_ATTEMPTS", "10"),
     ];
+
     let path = format!("{}/{TRUST}", key.spec.mount_path);
     let folders = format!("{}:{SYSTEM_FOLDERS}", key.spec.mount_path);
     // The operator does not know the authority of the user's own certificate.
-    let has_own = cluster.spec.dynamodb.as_ref().is_some_and(|api| api.certificate_secret_name.is_some());
-    if let Some(trust) = connection.get(TRUST).filter(|_| !has_own) {
+    let has_own_certificate = cluster.spec.dynamodb.as_ref().is_some_and(|api| api.certificate_secret_name.is_some());
+    if let Some(trust) = connection.get(TRUST)
+        && !has_own_certificate
+    {
         data.extend([(TRUST, trust.as_str()), ("AWS_CA_BUNDLE", &path), ("NODE_EXTRA_CA_CERTS", &path)]);
         data.push((TRUSTED_FOLDERS, &folders));
     }
@@ -152,7 +163,7 @@ pub(super) async fn old_pods(
     };
     // In pages, because these pods are in no cache, and a namespace may have thousands.
     let mut old = Vec::new();
-    let mut page = ListParams::default().limit(200);
+    let mut page = ListParams::default().limit(PAGE_SIZE);
     loop {
         let listed = pods.list(&page).await?;
         old.extend(listed.items.iter().filter(is_old).map(ResourceExt::name_any));

@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     apply::hash,
-    authority::{DECLARED, Kept, wall_s},
+    authority::{DECLARED, DataObject, wall_s},
     context::{ClusterId, Context, id_of},
     dependent::{self, Conditions, api, cluster_of, is_mine, reported_error, unless_stale, with_timeout},
     events::Notice,
@@ -44,6 +44,7 @@ const ANNOTATION_KEYS: &str = "dynamo-k8s.io/access-keys";
 
 type Entries = BTreeMap<String, String>;
 
+/// The Secret that the nodes mount.
 fn mounted(context: &Context, (namespace, cluster): &ClusterId) -> Option<Arc<Secret>> {
     context.caches.secrets.get(namespace, &names::generated_keys(cluster))
 }
@@ -58,8 +59,8 @@ pub(super) fn are_given_out(context: &Context, id: &ClusterId) -> bool {
     secret.iter().flat_map(|secret| secret.data.iter().flatten()).any(|(name, _)| name.starts_with(DECLARED))
 }
 
-/// Looks at the cluster's keys if something has changed, or it is time. Returns whether there are any.
-pub(super) async fn pass(context: &Context, id: &ClusterId, due: &mut Due) -> bool {
+/// Reconciles the cluster's keys if something has changed, or it is time. Returns whether there are any.
+pub(super) async fn reconcile_if_due(context: &Context, id: &ClusterId, due: &mut Due) -> bool {
     let caches = &context.caches;
     let (namespace, name) = id;
     // A list that is not known yet would revoke all keys.
@@ -69,7 +70,10 @@ pub(super) async fn pass(context: &Context, id: &ClusterId, due: &mut Due) -> bo
     let mut keys = caches.keys.within(namespace);
     keys.retain(|key| key.spec.cluster == *name && key.metadata.deletion_timestamp.is_none());
     keys.sort_by_key(|key| key.name_any());
-    keys.iter().for_each(|key| context.gauges.show(&**key, gauge_of(&**key, name, key.conditions())));
+    for key in &keys {
+        context.gauges.show(&**key, gauge_of(&**key, name, key.conditions()));
+    }
+
     let cluster = caches.clusters.get(namespace, name).filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
     let has_keys = !keys.is_empty() || (cluster.is_some() && are_given_out(context, id));
     let specs = Vec::from_iter(keys.iter().map(|key| (key.uid(), key.metadata.generation)));
@@ -89,7 +93,8 @@ pub(super) async fn pass(context: &Context, id: &ClusterId, due: &mut Due) -> bo
 /// What the ready nodes have loaded, or why that is not known.
 type Loaded = Result<BTreeMap<PodId, Vec<AccessKeyRights>>, ReportedError>;
 
-/// Returns the seconds until the next reconcile.
+/// Advances all keys, stores their records in one write, and then reports on each. Returns the seconds until the next
+/// reconcile.
 async fn reconcile(
     context: &Context,
     id: &ClusterId,
@@ -99,26 +104,29 @@ async fn reconcile(
     let secret = mounted(context, id);
     let before = secret.as_deref().map(entries_of).unwrap_or_default();
     let loaded = loaded(context, cluster).await;
+
     let mut after = Entries::new();
-    let mut looks = Vec::new();
+    let mut reconcilers = Vec::new();
     for key in keys {
         let entry = format!("{DECLARED}{}", key.uid().unwrap_or_default());
         let record = before.get(&entry).and_then(|entry| KeyRecord::parse(entry)).unwrap_or_default();
-        let mut look = KeyReconciler { context, key, record, told: Vec::new(), rotation: None };
-        let outcome = with_timeout(look.advance(secret.is_some(), &loaded)).await;
-        if look.record != KeyRecord::default() {
-            after.insert(entry, look.record.entry(key));
+        let mut reconciler = KeyReconciler { context, key, record, notices: Vec::new(), rotation: None };
+        let outcome = with_timeout(reconciler.advance(secret.is_some(), &loaded)).await;
+        if reconciler.record != KeyRecord::default() {
+            after.insert(entry, reconciler.record.entry(key));
         }
-        looks.push((look, outcome));
+        reconcilers.push((reconciler, outcome));
     }
+
     if let (Some(secret), Some(cluster)) = (&secret, cluster) {
         let written = match with_timeout(write_entries(context, secret, &before, &after)).await {
             // The Secret has changed, and that causes the next reconcile.
             Ok(false) => return Ok(0),
             Ok(true) => with_timeout(refresh_mounts(context, cluster, &after)).await,
             Err(why) => {
-                for (look, outcome) in &mut looks {
-                    look.told = Vec::new();
+                // The records were not stored, so the steps have not happened.
+                for (reconciler, outcome) in &mut reconcilers {
+                    reconciler.notices = Vec::new();
                     *outcome = Err(why.clone());
                 }
                 Err(why)
@@ -128,13 +136,15 @@ async fn reconcile(
             tracing::warn!(namespace = id.0, cluster = id.1, reason = why.reason, "access keys: {}", why.message);
         }
     }
+
     let mut pause_s = SETTLED_S;
-    for (look, outcome) in looks {
-        pause_s = pause_s.min(with_timeout(look.report(outcome)).await?);
+    for (reconciler, outcome) in reconcilers {
+        pause_s = pause_s.min(with_timeout(reconciler.report(outcome)).await?);
     }
     Ok(pause_s)
 }
 
+/// Asks each ready node which keys it has loaded.
 async fn loaded(context: &Context, cluster: Option<&DynamoCluster>) -> Loaded {
     let cluster = cluster.ok_or_else(|| reported_error("ClusterNotReady", "waiting for the cluster"))?;
     serving(cluster)?;
@@ -168,8 +178,10 @@ async fn write_entries(
     let others = secret.data().into_iter().filter(|(name, _)| !before.contains_key(name));
     written.set(others.chain(after.clone()).collect());
     let replaced = api::<Secret>(context, secret).replace(&secret.name_any(), &PostParams::default(), &written).await;
-    for entry in before.keys().filter(|entry| replaced.is_ok() && !after.contains_key(*entry)) {
-        tracing::info!(namespace = secret.namespace(), entry, "revoked the keys of a deleted DynamoAccessKey");
+    if replaced.is_ok() {
+        for entry in before.keys().filter(|entry| !after.contains_key(*entry)) {
+            tracing::info!(namespace = secret.namespace(), entry, "revoked the keys of a deleted DynamoAccessKey");
+        }
     }
     Ok(unless_stale(replaced)?.is_some())
 }
@@ -180,10 +192,10 @@ async fn refresh_mounts(context: &Context, cluster: &DynamoCluster, entries: &En
     // Readers of pods must learn nothing about the secrets.
     let is_secret = |line: &&str| line.starts_with("# ") || line.starts_with("aws_secret_access_key");
     let lines = entries.values().flat_map(|entry| entry.lines()).filter(|line| !is_secret(line));
-    let mark = hash(&json!(Vec::from_iter(lines)));
+    let entries_hash = hash(&json!(Vec::from_iter(lines)));
     for (name, pod) in context.caches.pods.of(&namespace, &name) {
-        if pod.annotations().get(ANNOTATION_KEYS) != Some(&mark) {
-            let patch = Patch::Merge(json!({"metadata": {"annotations": {ANNOTATION_KEYS: mark}}}));
+        if pod.annotations().get(ANNOTATION_KEYS) != Some(&entries_hash) {
+            let patch = Patch::Merge(json!({"metadata": {"annotations": {ANNOTATION_KEYS: entries_hash}}}));
             unless_stale(api::<Pod>(context, cluster).patch(&name, &PatchParams::default(), &patch).await)?;
         }
     }
@@ -195,7 +207,7 @@ struct KeyReconciler<'a> {
     context: &'a Context,
     key: &'a DynamoAccessKey,
     record: KeyRecord,
-    told: Vec<Notice>,
+    notices: Vec<Notice>,
     /// What a rotation waits for.
     rotation: Option<ReportedError>,
 }
@@ -212,6 +224,7 @@ impl KeyReconciler<'_> {
         if !is_mounted {
             return Err(reported_error("ClusterNotReady", "waiting until the cluster has started"));
         }
+
         let mut secret = key_secret::find(context, key).await?;
         let published = secret.as_ref().and_then(key_secret::pair_in);
         if self.record == KeyRecord::default() {
@@ -219,17 +232,19 @@ impl KeyReconciler<'_> {
             self.record.current.clone_from(&published);
             self.record.requested_at.clone_from(&key.spec.rotation_requested_at);
         }
+
         let mut old_pods = None;
         loop {
             match access_keys::next(&self.view(loaded, published.as_ref(), old_pods.take())) {
                 KeyStep::Generate => {
+                    assert!(self.record.previous.is_none(), "at most two keys of a resource are valid");
                     self.record.next = Some(KeyPair::generate()?);
                     self.record.requested_at.clone_from(&key.spec.rotation_requested_at);
                 }
                 KeyStep::Publish => {
                     let next = self.record.next.clone().expect("the planner publishes only a next key");
-                    key_secret::keep(context, (key, &cluster), &next, &mut secret).await?;
-                    self.tell("KeyPublished", format!("Secret {} has the key {}", key.secret_name(), next.id));
+                    key_secret::ensure(context, key, &cluster, &next, &mut secret).await?;
+                    self.notify("KeyPublished", format!("Secret {} has the key {}", key.secret_name(), next.id));
                     self.record.previous = std::mem::replace(&mut self.record.current, self.record.next.take());
                     self.record.published_s = wall_s();
                 }
@@ -238,26 +253,33 @@ impl KeyReconciler<'_> {
                 }
                 KeyStep::Revoke => {
                     let id = self.record.previous.take().map(|previous| previous.id).unwrap_or_default();
-                    self.tell("KeyRevoked", format!("the previous key {id} is revoked"));
+                    self.notify("KeyRevoked", format!("the previous key {id} is revoked"));
                 }
-                waits => break self.rotation = self.explain(waits, loaded),
+                wait => {
+                    self.rotation = self.explain(wait, loaded);
+                    break;
+                }
             }
         }
-        let Some(current) = &self.record.current else { return self.rotation.take().map_or(Ok(()), Err) };
-        key_secret::keep(context, (key, &cluster), current, &mut secret).await?;
+
+        let Some(current) = &self.record.current else {
+            // The first key is on its way, and the resource is not ready before it has arrived.
+            return self.rotation.take().map_or(Ok(()), Err);
+        };
+        key_secret::ensure(context, key, &cluster, current, &mut secret).await?;
         self.check_loaded(current, loaded)
     }
 
     fn view(&self, loaded: &Loaded, published: Option<&KeyPair>, old_pods: Option<Vec<String>>) -> KeysView {
         let record = &self.record;
-        let asked = &self.key.spec.rotation_requested_at;
+        let requested_at = &self.key.spec.rotation_requested_at;
         let is_loaded = |next| published == Some(next) || self.check_loaded(next, loaded).is_ok();
         KeysView {
             has_current: record.current.is_some(),
             next_is_loaded: record.next.as_ref().map(is_loaded),
             overlap_left_s: record.previous.as_ref().map(|_| self.overlap_end_s().saturating_sub(wall_s())),
             old_pods,
-            is_rotation_asked: asked.is_some() && *asked != record.requested_at,
+            is_rotation_asked: requested_at.is_some() && *requested_at != record.requested_at,
         }
     }
 
@@ -268,18 +290,13 @@ impl KeyReconciler<'_> {
     /// Checks that all ready nodes give a key the rights and limits of the spec.
     fn check_loaded(&self, pair: &KeyPair, loaded: &Loaded) -> Result<(), ReportedError> {
         let spec = self.key.spec.clone();
-        let [read_units, write_units] = [spec.read_units, spec.write_units].map(|units| units.unwrap_or(0).into());
-        let id = pair.id.clone();
-        let read = spec.read;
-        let write = spec.write;
-        let manage = spec.manage;
         let wanted = AccessKeyRights {
-            id,
-            read,
-            write,
-            manage,
-            read_units,
-            write_units,
+            id: pair.id.clone(),
+            read: spec.read,
+            write: spec.write,
+            manage: spec.manage,
+            read_units: spec.read_units.unwrap_or(0).into(),
+            write_units: spec.write_units.unwrap_or(0).into(),
             export_to: spec.export_to,
             import_from: spec.import_from,
         };
@@ -291,6 +308,7 @@ impl KeyReconciler<'_> {
         Err(reported_error("Loading", format!("waiting for {} to load the key {}", listed(behind), pair.id)))
     }
 
+    /// What a step waits for, for the status.
     fn explain(&self, step: KeyStep, loaded: &Loaded) -> Option<ReportedError> {
         let until = time(self.overlap_end_s()).0;
         match step {
@@ -309,8 +327,8 @@ impl KeyReconciler<'_> {
         }
     }
 
-    fn tell(&mut self, reason: &str, note: String) {
-        self.told.push(Notice { warning: false, reason: reason.to_owned(), note });
+    fn notify(&mut self, reason: &str, note: String) {
+        self.notices.push(Notice::normal(reason, note));
     }
 
     /// Writes the status, and returns the seconds until the next reconcile.
@@ -325,13 +343,17 @@ impl KeyReconciler<'_> {
             Some(why) => condition_of(&conditions, kind, why),
             None => conditions.make(kind, Some(true), reason, message),
         };
+
         let why = outcome.as_ref().err();
         let is_rotated = record.current.is_some() && record.next.is_none() && record.previous.is_none();
-        let rotation = self
-            .rotation
-            .as_ref()
-            .or(why.filter(|_| !is_rotated || key.spec.rotation_requested_at != record.requested_at));
+        let is_rotation_open = !is_rotated || key.spec.rotation_requested_at != record.requested_at;
+        // What keeps the resource from being ready also holds up a rotation.
+        let rotation = match &self.rotation {
+            None if is_rotation_open => why,
+            rotation => rotation.as_ref(),
+        };
         let id = |pair: &Option<KeyPair>| pair.as_ref().map(|pair| pair.id.clone());
+
         let mut status = DynamoAccessKeyStatus {
             observed_generation: generation,
             conditions: vec![
@@ -342,13 +364,14 @@ impl KeyReconciler<'_> {
             access_key_id: id(&record.current),
             previous_access_key_id: id(&record.previous),
         };
+
         status.conditions.extend(unready(&conditions, &status.conditions[0]));
         let is_stale = key.status.as_ref() != Some(&status) && !dependent::write(context, key, &status).await?;
         if !is_stale {
-            self.told.extend(warnings(&conditions, &status.conditions));
-            self.told.dedup();
+            self.notices.extend(warnings(&conditions, &status.conditions));
+            self.notices.dedup();
         }
-        context.recorder.send(key, self.told).await;
+        context.recorder.send(key, self.notices).await;
         Ok(if is_stale { 0 } else { pause_s(&status.conditions) })
     }
 }

@@ -46,14 +46,20 @@ use crate::{
     status::ReportedError,
 };
 
-/// The pause between two passes over the caches.
-const PASS: Duration = Duration::from_secs(1);
-/// When a resource is looked at again: while it changes, while it needs a person, and while it is as it should be.
+/// The pause between two rounds over the caches.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// When a resource is reconciled again: while it changes, while it needs a person, and while it is as it should be.
 const SOON_S: u64 = 2;
 const BLOCKED_S: u64 = 15;
 const SETTLED_S: u64 = 60;
-/// The most unchanged tables that a pass looks at. Describing a table asks every partition for its count.
-const TABLES_A_PASS: usize = 4;
+/// The most unchanged tables that a round reconciles. Describing a table asks every partition for its count.
+const TABLES_PER_ROUND: usize = 4;
+/// The most edited tables that a round reconciles beside these.
+const EDITED_PER_ROUND: usize = 32;
+/// The urgency of a table whose spec was edited, and of one whose other inputs have changed. Any other table has the
+/// time at which it is due, which is a larger number.
+const EDITED: u64 = 0;
+const INPUTS_CHANGED: u64 = 1;
 
 /// Reconciles all tables, keys and triggers until it is dropped.
 pub async fn run(context: &Context) {
@@ -63,7 +69,7 @@ pub async fn run(context: &Context) {
         || caches.tables.everywhere().iter().map(|table| named(table.namespace(), &table.spec.cluster)).collect();
     let with_keys = || {
         let declared = caches.keys.everywhere().into_iter().map(|key| named(key.namespace(), &key.spec.cluster));
-        // Their resources may be gone.
+        // A cluster may still have the keys of resources that are gone, and these have to be revoked.
         let existing = caches.clusters.everywhere().into_iter().map(|cluster| id_of(&cluster));
         declared.chain(existing.filter(|id| keys::are_given_out(context, id))).collect()
     };
@@ -85,13 +91,17 @@ async fn for_each_cluster<Loop: Future<Output = ClusterId>>(
 ) {
     let mut loops = FuturesUnordered::new();
     let mut running = BTreeSet::new();
-    let mut passes = interval(context.clock.pause(PASS));
-    passes.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = interval(context.clock.pause(POLL_INTERVAL));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            Some(id) = loops.next() => drop(running.remove(&id)),
-            _ = passes.tick() => {
-                loops.extend(clusters().into_iter().filter(|id| running.insert(id.clone())).map(&reconcile));
+            Some(id) = loops.next() => { running.remove(&id); }
+            _ = ticks.tick() => {
+                for id in clusters() {
+                    if running.insert(id.clone()) {
+                        loops.push(reconcile(id));
+                    }
+                }
             }
         }
     }
@@ -99,18 +109,20 @@ async fn for_each_cluster<Loop: Future<Output = ClusterId>>(
 
 async fn reconcile_keys(context: &Context, id: ClusterId) -> ClusterId {
     let mut due = Due::default();
-    while keys::pass(context, &id, &mut due).await {
-        sleep(context.clock.pause(PASS)).await;
+    while keys::reconcile_if_due(context, &id, &mut due).await {
+        sleep(context.clock.pause(POLL_INTERVAL)).await;
     }
     id
 }
 
 async fn reconcile_triggers(context: &Context, id: ClusterId) -> ClusterId {
+    let (namespace, name) = &id;
+    // When each trigger is due again, by its uid and generation. So an edited trigger is due at once.
     let mut due = BTreeMap::new();
     loop {
-        let mut triggers = context.caches.triggers.within(&id.0);
-        triggers.retain(|trigger| trigger.spec.cluster == id.1 && trigger.metadata.deletion_timestamp.is_none());
-        if triggers.is_empty() || !is_mine(context, &id.0, &id.1) {
+        let mut triggers = context.caches.triggers.within(namespace);
+        triggers.retain(|trigger| trigger.spec.cluster == *name && trigger.metadata.deletion_timestamp.is_none());
+        if triggers.is_empty() || !is_mine(context, namespace, name) {
             return id;
         }
         due.retain(|_, at_s| *at_s > context.clock.now_s());
@@ -119,28 +131,30 @@ async fn reconcile_triggers(context: &Context, id: ClusterId) -> ClusterId {
                 entry.insert(trigger::reconcile(context, &trigger).await + context.clock.now_s());
             }
         }
-        sleep(context.clock.pause(PASS)).await;
+        sleep(context.clock.pause(POLL_INTERVAL)).await;
     }
 }
 
 async fn reconcile_tables(context: &Context, id: ClusterId) -> ClusterId {
+    let (namespace, name) = &id;
     let mut due = BTreeMap::new();
     loop {
-        let mut tables = context.caches.tables.within(&id.0);
-        tables.retain(|table| table.spec.cluster == id.1);
-        if tables.is_empty() || !is_mine(context, &id.0, &id.1) {
+        let mut tables = context.caches.tables.within(namespace);
+        tables.retain(|table| table.spec.cluster == *name);
+        if tables.is_empty() || !is_mine(context, namespace, name) {
             return id;
         }
-        pass_over_tables(context, &id, tables, &mut due).await;
-        sleep(context.clock.pause(PASS)).await;
+        reconcile_due_tables(context, &id, tables, &mut due).await;
+        sleep(context.clock.pause(POLL_INTERVAL)).await;
     }
 }
 
-/// When to look again, unless the inputs change before.
+/// When to reconcile again, unless the inputs change before.
 #[derive(Debug, Clone, Default)]
 struct Due {
+    /// All that the last reconcile depended on, as text. It is only compared.
     inputs: String,
-    /// When the operator first looked with these inputs.
+    /// When the operator first reconciled with these inputs.
     since_s: u64,
     at_s: u64,
 }
@@ -153,9 +167,10 @@ struct Claimants {
     leaving: Vec<String>,
 }
 
-async fn pass_over_tables(
+/// One round over a cluster's tables. `due` is by their uids.
+async fn reconcile_due_tables(
     context: &Context,
-    id: &ClusterId,
+    (namespace, cluster_name): &ClusterId,
     mut tables: Vec<Arc<DynamoTable>>,
     due: &mut BTreeMap<Option<String>, Due>,
 ) {
@@ -164,10 +179,13 @@ async fn pass_over_tables(
     for table in &tables {
         let Claimants { all, leaving } = claimants.entry(table.table_name()).or_default();
         all.push(table.name_any());
-        leaving.extend(table.metadata.deletion_timestamp.as_ref().map(|_| table.name_any()));
-        context.gauges.show(&**table, gauge_of(&**table, &id.1, table.conditions()));
+        if table.metadata.deletion_timestamp.is_some() {
+            leaving.push(table.name_any());
+        }
+        context.gauges.show(&**table, gauge_of(&**table, cluster_name, table.conditions()));
     }
-    let cluster = context.caches.clusters.get(&id.0, &id.1);
+
+    let cluster = context.caches.clusters.get(namespace, cluster_name);
     // A table's condition follows that of its cluster at once.
     let status = cluster.as_ref().and_then(|cluster| cluster.status.as_ref());
     let replicated =
@@ -176,23 +194,29 @@ async fn pass_over_tables(
     let inputs = |table: &DynamoTable| {
         let meta = &table.metadata;
         let claimants = &claimants[&table.table_name()];
-        let replicated = replicated.as_ref().filter(|_| meta.deletion_timestamp.is_none());
+        let replicated = if meta.deletion_timestamp.is_some() { None } else { replicated.as_ref() };
         format!("{:?}", (meta.generation, &meta.finalizers, &meta.deletion_timestamp, claimants, &state, replicated))
     };
+
+    // Forget the tables that are gone.
     *due = tables.iter().filter_map(|table| due.remove_entry(&table.uid())).collect();
     // Edits come first, then other changes, and then the checks for drift.
     let urgency = |table: &DynamoTable| {
-        let is_seen = table
-            .status
-            .as_ref()
-            .is_some_and(|dynamo_table| dynamo_table.observed_generation == table.metadata.generation);
-        due.get(&table.uid()).filter(|due| due.inputs == inputs(table)).map_or(u64::from(is_seen), |due| due.at_s)
+        let is_observed =
+            table.status.as_ref().is_some_and(|status| status.observed_generation == table.metadata.generation);
+        match due.get(&table.uid()) {
+            Some(due) if due.inputs == inputs(table) => due.at_s,
+            _ if is_observed => INPUTS_CHANGED,
+            _ => EDITED,
+        }
     };
     let now_s = context.clock.now_s();
-    let mut chosen: Vec<_> = tables.iter().map(|table| (urgency(table), table)).filter(|its| its.0 <= now_s).collect();
+    let mut chosen: Vec<_> = tables.iter().map(|table| (urgency(table), table)).collect();
+    chosen.retain(|(urgency, _)| *urgency <= now_s);
     chosen.sort_by_key(|(urgency, _)| *urgency);
-    let edited = chosen.iter().filter(|(urgency, _)| *urgency == 0).count().min(8 * TABLES_A_PASS);
-    for (_, table) in chosen.into_iter().take(edited + TABLES_A_PASS) {
+    let edited = chosen.iter().filter(|(urgency, _)| *urgency == EDITED).count().min(EDITED_PER_ROUND);
+
+    for (_, table) in chosen.into_iter().take(edited + TABLES_PER_ROUND) {
         let inputs = inputs(table);
         let since_s = due.get(&table.uid()).filter(|due| due.inputs == inputs).map_or(now_s, |due| due.since_s);
         let pause_s = table::reconcile(context, table, &claimants[&table.table_name()], now_s - since_s).await;
@@ -213,7 +237,7 @@ fn serving(cluster: &DynamoCluster) -> Result<(), ReportedError> {
     }
 }
 
-/// The condition for a problem. Its status is `Unknown` if the operator only can't look at present.
+/// The condition for a problem. Its status is `Unknown` if the operator only can't observe the resource at present.
 fn condition_of(conditions: &Conditions<'_>, kind: &str, why: &ReportedError) -> Condition {
     // Nothing changes while the cluster hibernates, so what held for this spec still does.
     let held = |former: &Condition| former.status == "True" && former.observed_generation == conditions.generation;
@@ -226,28 +250,32 @@ fn condition_of(conditions: &Conditions<'_>, kind: &str, why: &ReportedError) ->
 
 /// The condition `Reconciling` or `Stalled`, unless the resource is ready.
 fn unready(conditions: &Conditions<'_>, ready: &Condition) -> Option<Condition> {
-    (ready.status != "True").then(|| conditions.unready(ready, needs_a_person(ready).then_some(TIMEOUT_S)))
+    if ready.status == "True" {
+        return None;
+    }
+    let timeout_s = needs_a_person(ready).then_some(TIMEOUT_S);
+    Some(conditions.unready(ready, timeout_s))
 }
 
-/// How soon to look again at a resource with these conditions.
+/// How soon to reconcile again a resource with these conditions.
 fn pause_s(conditions: &[Condition]) -> u64 {
-    let of = |condition: &Condition| match condition.reason.as_str() {
+    let pause_for = |condition: &Condition| match condition.reason.as_str() {
         _ if condition.status == "True" => SETTLED_S,
         HIBERNATED | "Paused" => SETTLED_S,
         "Overlap" | "GracePeriod" | "ReplicaGracePeriod" | "StillDeclared" => BLOCKED_S,
         _ if needs_a_person(condition) => BLOCKED_S,
         _ => SOON_S,
     };
-    conditions.iter().map(of).min().unwrap_or(SOON_S)
+    conditions.iter().map(pause_for).min().unwrap_or(SOON_S)
 }
 
 /// The warnings for the conditions that have begun to need a person.
 fn warnings(before: &Conditions<'_>, now: &[Condition]) -> Vec<Notice> {
     let new = now.iter().filter(|condition| needs_a_person(condition) && before.is_news(condition));
-    new.map(|condition| Notice { warning: true, reason: condition.reason.clone(), note: condition.message.clone() })
-        .collect()
+    new.map(|condition| Notice::of_condition(condition, true)).collect()
 }
 
+/// The gauge that says whether a resource needs a person.
 fn gauge_of<K: Kind>(resource: &K, cluster: &str, conditions: &[Condition]) -> Samples {
     let labels = [
         ("namespace", resource.namespace().unwrap_or_default()),

@@ -48,6 +48,7 @@ pub(super) async fn reconcile(context: &Context, trigger: &DynamoTrigger) -> u64
     })
 }
 
+/// Ensures the key and the Deployment. `stored` gets the trigger's state in the cluster, even if a later step fails.
 async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option<State>) -> Result<(), ReportedError> {
     let spec = &trigger.spec;
     let name = names::trigger(&trigger.name_any());
@@ -57,22 +58,31 @@ async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option
         deployment::remove(context, trigger, &name).await?;
     }
     serving(&cluster)?;
-    let found = read(context, trigger, &cluster).await;
-    let is_running = found.map(|found| stored.insert(found).seen_ms.saturating_add(SILENCE_MS) > wall_s() * 1000);
-    let key_id = keep_key(context, trigger, &name).await?;
+
+    // The key is ensured even if the state can't be read. That error comes afterwards.
+    let is_running = read(context, trigger, &cluster).await.map(|state| {
+        let state = stored.insert(state);
+        state.seen_ms.saturating_add(SILENCE_MS) > wall_s() * 1000
+    });
+    let key_id = ensure_key(context, trigger, &name).await?;
+
     let mut annotations = spec.pod_annotations.clone();
     annotations.insert(ANNOTATION_KEY.to_owned(), key_id);
-    let resources = spec.resources.clone();
-    let labels = spec.pod_labels.clone();
-    let settings = JobSettings { resources, labels, annotations, ..JobSettings::default() };
+    let settings = JobSettings {
+        resources: spec.resources.clone(),
+        labels: spec.pod_labels.clone(),
+        annotations,
+        ..JobSettings::default()
+    };
     let image = cluster.status.as_ref().and_then(|status| status.image.as_deref()).unwrap_or_default();
     let task = Task::trigger(trigger, &settings, &cluster, image);
+
     let is_running = is_running?;
     if !is_running {
         check_stream(context, &cluster, &spec.table).await?;
     }
     let reports = if is_running { Reports::Progress } else { Reports::Nothing };
-    match deployment::keep(context, &task, trigger, reports).await? {
+    match deployment::ensure(context, &task, trigger, reports).await? {
         Health::Working => Ok(()),
         Health::Silent(advice) => {
             Err(reported_error("TriggerSilent", format!("it does not report, and records wait: {advice}")))
@@ -85,15 +95,16 @@ async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option
 }
 
 /// Returns the id of the key, once the nodes accept it.
-async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Result<String, ReportedError> {
+async fn ensure_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Result<String, ReportedError> {
     let spec = &trigger.spec;
-    let state = format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table);
+    let state_table = format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table);
     let rights = json!({
-        "cluster": spec.cluster, "read": [spec.table, state], "write": [state], "manage": [state],
+        "cluster": spec.cluster, "read": [spec.table, state_table], "write": [state_table], "manage": [state_table],
         "mountPath": CLIENT_DIR,
     });
     let mut wanted = DynamoAccessKey::new(name, serde_json::from_value(rights).expect("that is the spec of a key"));
     wanted.owner_references_mut().extend(trigger.controller_owner_ref(&()));
+
     let keys = api::<DynamoAccessKey>(context, trigger);
     let loading = format!("waiting for DynamoAccessKey {name}");
     let Some(found) = context.caches.keys.get(&trigger.namespace().unwrap_or_default(), name) else {
@@ -109,6 +120,7 @@ async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Res
         delete(context, &*found).await?;
         return Err(reported_error("Loading", loading));
     }
+
     match (found.status.as_ref().and_then(|status| status.access_key_id.clone()), find(found.conditions(), READY)) {
         (Some(id), Some(ready)) if ready.status == "True" => Ok(id),
         (_, Some(ready)) if ready.status == "False" => {
@@ -151,6 +163,7 @@ async fn read(context: &Context, trigger: &DynamoTrigger, cluster: &DynamoCluste
     Ok(if state.position.is_some() { state } else { State::default() })
 }
 
+/// Writes the status and the gauges, and returns the seconds until the next reconcile.
 async fn report(
     context: &Context,
     trigger: &DynamoTrigger,
@@ -175,6 +188,7 @@ async fn report(
         }
         _ => outcome.clone(),
     };
+
     let condition = |kind, holds: &Result<(), ReportedError>, reason, message| match holds {
         Ok(()) => conditions.make(kind, Some(true), reason, message),
         Err(why) => condition_of(&conditions, kind, why),
@@ -187,6 +201,7 @@ async fn report(
     let missed = delivering.as_ref().err().filter(|why| why.reason == MISSED);
     let stalled = missed.map(|why| conditions.make(STALLED, Some(true), &why.reason, &why.message));
     status.conditions.extend(stalled.or_else(|| unready(&conditions, &status.conditions[0])));
+
     let mut samples = gauge_of(trigger, &trigger.spec.cluster, &status.conditions[..1]);
     if let Some(stored) = stored {
         let waiting_s = if stored.position.is_some() { stored.waiting_ms(wall_s() * 1000) / 1000 } else { 0 };
@@ -199,10 +214,11 @@ async fn report(
         samples.set("dynamo_trigger_missed_records", &labels, f64::from(stored.gap.is_some()));
     }
     context.gauges.show(trigger, samples);
+
     if trigger.status.as_ref() != Some(&status) && dependent::write(context, trigger, &status).await? {
-        let mut told = warnings(&conditions, &status.conditions);
-        told.dedup();
-        context.recorder.send(trigger, told).await;
+        let mut notices = warnings(&conditions, &status.conditions);
+        notices.dedup();
+        context.recorder.send(trigger, notices).await;
     }
     // A table or a stream that is declared with the trigger comes within seconds.
     Ok(pause_s(&status.conditions).min(RECONCILE_S))

@@ -27,8 +27,8 @@ fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<N
     super::of_status(before, after, None)
 }
 
-fn reasons(told: &[Notice]) -> Vec<&str> {
-    told.iter().map(|notice| notice.reason.as_str()).collect()
+fn reasons(notices: &[Notice]) -> Vec<&str> {
+    notices.iter().map(|notice| notice.reason.as_str()).collect()
 }
 
 #[test]
@@ -134,8 +134,8 @@ fn nodes_that_catch_up_cause_a_warning_only_after_an_absence_or_on_another_disk(
     let warnings = |state, incarnation| {
         let before = status("True", state, 0, 1);
         let after = status("False", NodeState::Serving, 8, incarnation);
-        let told = super::of_status(&before, &after, None).into_iter();
-        told.filter(|notice| notice.warning && ["Unavailable", "DataAtRisk"].contains(&&*notice.reason)).count()
+        let notices = super::of_status(&before, &after, None).into_iter();
+        notices.filter(|notice| notice.warning && ["Unavailable", "DataAtRisk"].contains(&&*notice.reason)).count()
     };
     assert_eq!(warnings(NodeState::Serving, 1), 0);
     assert_eq!(warnings(NodeState::Serving, 2), 2);

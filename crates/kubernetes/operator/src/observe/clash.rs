@@ -17,8 +17,10 @@ pub fn with_an_older(
     let name = cluster.name_any();
     others.into_iter().find_map(|other| {
         let other = other.as_ref();
-        let is_older = age(other) < age(cluster);
-        is_older.then(|| names::clash(&name, &zones, &other.name_any(), &zones_of(other)))?
+        if age(other) >= age(cluster) {
+            return None;
+        }
+        names::clash(&name, &zones, &other.name_any(), &zones_of(other))
     })
 }
 
@@ -60,8 +62,8 @@ mod tests {
         let older = made("a", "b-c", 1);
         let younger = made("a-b", "c", 2);
         let both = || [older.clone(), younger.clone()].into_iter();
-        let told = with_an_older(&younger, &[place("c")], both()).unwrap();
-        assert_eq!((told.object.1.as_str(), told.other.as_str()), ("a-b-c", "a"));
+        let reported = with_an_older(&younger, &[place("c")], both()).unwrap();
+        assert_eq!((reported.object.1.as_str(), reported.other.as_str()), ("a-b-c", "a"));
         assert_eq!(with_an_older(&older, &[place("b-c")], both()), None);
         let apart = made("a-b", "d", 2);
         assert_eq!(with_an_older(&apart, &[place("d")], [older.clone()].into_iter()), None);

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 /// A machine that has not been ready for longer than this does not count.
 const NOT_READY_S: u64 = 300;
 /// Taints that Kubernetes sets and removes by itself. A cordoned machine is recognized by its spec instead.
-const PASSING: [&str; 8] = [
+const TRANSIENT_TAINTS: [&str; 8] = [
     "node.kubernetes.io/not-ready",
     "node.kubernetes.io/unreachable",
     "node.kubernetes.io/unschedulable",
@@ -27,11 +27,15 @@ pub fn takes(machine: &Node, pods: &PodOverrides, now_s: u64) -> bool {
     let cordoned = spec.is_some_and(|spec| spec.unschedulable == Some(true));
     let taints = spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     let tolerated = |taint: &Taint| {
-        let passes = taint.effect == "PreferNoSchedule" || PASSING.contains(&taint.key.as_str());
-        passes || pods.tolerations.iter().any(|toleration| tolerates(toleration, taint))
+        let is_harmless = taint.effect == "PreferNoSchedule" || TRANSIENT_TAINTS.contains(&taint.key.as_str());
+        is_harmless || pods.tolerations.iter().any(|toleration| tolerates(toleration, taint))
     };
     let selected = pods.node_selector.iter().all(|(key, value)| machine.labels().get(key) == Some(value));
-    !cordoned && !is_off(machine, now_s) && selected && suits(machine, pods) && taints.into_iter().all(tolerated)
+    !cordoned
+        && !is_off(machine, now_s)
+        && selected
+        && meets_affinity(machine, pods)
+        && taints.into_iter().all(tolerated)
 }
 
 /// Whether a machine has not been ready for long. A machine without this condition is new.
@@ -43,26 +47,27 @@ fn is_off(machine: &Node, now_s: u64) -> bool {
     since_s.is_some_and(|since| now_s.saturating_sub(since) > NOT_READY_S)
 }
 
+/// Whether a toleration matches a taint, by the scheduler's rules.
 fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
+    let non_empty = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
     let exists = toleration.operator.as_deref() == Some("Exists");
-    let same_value = exists || given(&toleration.value) == given(&taint.value);
-    let same_key = match given(&toleration.key) {
+    let same_value = exists || non_empty(&toleration.value) == non_empty(&taint.value);
+    let same_key = match non_empty(&toleration.key) {
         Some(key) => key == taint.key,
         None => exists,
     };
-    same_key && same_value && given(&toleration.effect).is_none_or(|effect| effect == taint.effect)
+    same_key && same_value && non_empty(&toleration.effect).is_none_or(|effect| effect == taint.effect)
 }
 
 /// Whether the machine meets the node affinity that the pods require.
-fn suits(machine: &Node, pods: &PodOverrides) -> bool {
+fn meets_affinity(machine: &Node, pods: &PodOverrides) -> bool {
     let affinity = pods.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
-    let Some(demanded) = affinity.and_then(|node| node.required_during_scheduling_ignored_during_execution.as_ref())
+    let Some(required) = affinity.and_then(|node| node.required_during_scheduling_ignored_during_execution.as_ref())
     else {
         return true;
     };
     // One matching term is enough, and an empty term matches nothing.
-    demanded.node_selector_terms.iter().any(|term| matches(machine, term))
+    required.node_selector_terms.iter().any(|term| matches(machine, term))
 }
 
 /// Whether a machine has the labels and the name that a term asks for.
@@ -145,10 +150,10 @@ mod tests {
         let selector = |value: &str| json!({"nodeSelector": {"arch": value}});
         assert!(is_taken(machine.clone(), selector("arm64")) && !is_taken(machine.clone(), selector("amd64")));
         let affine = |term: Value| {
-            let demanded = json!({"nodeSelectorTerms": [{"matchExpressions": [
+            let required = json!({"nodeSelectorTerms": [{"matchExpressions": [
                 {"key": "arch", "operator": "In", "values": ["s390x"]},
             ]}, term]});
-            json!({"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": demanded}}})
+            json!({"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}})
         };
         let rule = |key: &str, operator: &str, values: &[&str]| {
             let expression = json!({"key": key, "operator": operator, "values": values});

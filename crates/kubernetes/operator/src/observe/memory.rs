@@ -13,21 +13,23 @@ const MEMTABLES: u64 = 4;
 pub fn short(spec: &DynamoClusterSpec) -> Option<MemoryShort> {
     let limits = spec.resources.as_ref().and_then(|resources| resources.limits.as_ref())?;
     let limit_bytes = quantity::bytes(&limits.get("memory")?.0).ok()?;
-    let set = |key: &str| {
+    let configured_bytes = |key: &str| {
         let mib = spec.config.get(key).and_then(|value| value.parse::<u64>().ok()).filter(|mib| *mib > 0);
         mib.map(|mib| mib.saturating_mul(MIB))
     };
-    // If a setting is missing or 0, the node chooses it like this (docs/reference/CONFIGURATION.md).
-    let setting =
-        |key, part: u64, least: u64, most: u64| set(key).unwrap_or((limit_bytes / part).clamp(least * MIB, most * MIB));
+    // If a setting is missing or 0, the node chooses it as a fraction of the limit, within bounds
+    // (docs/reference/CONFIGURATION.md).
+    let setting = |key, divisor: u64, min_mib: u64, max_mib: u64| {
+        configured_bytes(key).unwrap_or((limit_bytes / divisor).clamp(min_mib * MIB, max_mib * MIB))
+    };
+
     let caches = setting("storage.cache_mib", 8, 16, 4096).saturating_add(setting("storage.records_mib", 8, 16, 4096));
     let memtables = setting("storage.memtable_mib", 64, 4, 64).saturating_mul(MEMTABLES);
     let requests = if spec.dynamodb.is_some() { setting("dynamodb.memory_mib", 4, 16, 4096) } else { 0 };
     // Only large requests use this budget, so it counts only if someone has set it.
-    let large_requests = set("limits.memory_mib").unwrap_or(0);
-    let needed_bytes =
-        [caches, memtables, requests, large_requests].into_iter().fold(BASE_BYTES, u64::saturating_add).div_ceil(MIB)
-            * MIB;
+    let large_requests = configured_bytes("limits.memory_mib").unwrap_or(0);
+    let sum_bytes = [caches, memtables, requests, large_requests].into_iter().fold(BASE_BYTES, u64::saturating_add);
+    let needed_bytes = sum_bytes.div_ceil(MIB) * MIB;
     (limit_bytes < needed_bytes).then_some(MemoryShort { limit_bytes, needed_bytes })
 }
 

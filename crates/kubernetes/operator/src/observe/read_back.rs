@@ -11,7 +11,7 @@ use super::{Objects, min_available, retired_incarnations, views, zones::Placemen
 use crate::render::{budget, retired, samples, stateful_set, template};
 
 /// An object as the API server returns it, with numbers and quantities in its form.
-fn kept<K: serde::Serialize + serde::de::DeserializeOwned>(object: &K) -> K {
+fn round_trip<K: serde::Serialize + serde::de::DeserializeOwned>(object: &K) -> K {
     serde_json::from_value(serde_json::to_value(object).unwrap()).unwrap()
 }
 
@@ -20,11 +20,11 @@ fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
     for (name, sample) in samples::all() {
         let inputs = sample.inputs();
         let cluster = sample.cluster.name_any();
-        for (at, zone) in sample.zones.iter().enumerate() {
-            let replicas = 3 + at as u32;
-            let partition = 1 + at as u32;
+        for (index, zone) in sample.zones.iter().enumerate() {
+            let replicas = 3 + index as u32;
+            let partition = 1 + index as u32;
             let bytes = zone.storage_bytes + 4096;
-            let set = kept(&stateful_set(&inputs, zone, replicas, partition, bytes));
+            let set = round_trip(&stateful_set(&inputs, zone, replicas, partition, bytes));
             let view = views::set_view(&set);
             assert_eq!((view.replicas, view.partition, view.storage_bytes), (replicas, partition, bytes), "{name}");
             assert_eq!((&view.zone, &view.template), (&zone.name, &template(&inputs)), "{name}");
@@ -44,8 +44,8 @@ fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
             for objects in [of_set, of_pod] {
                 let volumes = BTreeMap::new();
                 let labels = BTreeMap::new();
-                let places = PlacementInputs { cluster: &sample.cluster, objects: &objects, volumes, labels };
-                assert_eq!(places.place(&zone.name).unwrap().label_value, zone.label_value, "{name}");
+                let placement = PlacementInputs { cluster: &sample.cluster, objects: &objects, volumes, labels };
+                assert_eq!(placement.zone(&zone.name).unwrap().label_value, zone.label_value, "{name}");
             }
         }
     }
@@ -54,8 +54,8 @@ fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
 #[test]
 fn numbers_and_incarnations_are_read_back_from_their_records() {
     let (_, sample) = samples::all().remove(0);
-    assert_eq!(min_available(&kept(&budget(&sample.inputs(), 5))), Some(5));
+    assert_eq!(min_available(&round_trip(&budget(&sample.inputs(), 5))), Some(5));
     let incarnations = BTreeMap::from([(PodId::new("shop-a", 2), 7)]);
     let map = ConfigMap { data: Some(retired::data(&incarnations)), ..ConfigMap::default() };
-    assert_eq!(retired_incarnations(Some(&kept(&map))).unwrap(), incarnations);
+    assert_eq!(retired_incarnations(Some(&round_trip(&map))).unwrap(), incarnations);
 }

@@ -22,8 +22,8 @@ pub const ANNOTATION_LEFT: &str = "dynamo-k8s.io/left";
 /// The taint by which a person says that a machine is off.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// The machine labels by which volumes are tied to a single machine.
-const ONE_MACHINE: [&str; 2] = ["kubernetes.io/hostname", "topology.topolvm.io/node"];
-/// The template's name in the view of a StatefulSet whose template somebody has edited by hand. No wanted template
+const MACHINE_LABELS: [&str; 2] = ["kubernetes.io/hostname", "topology.topolvm.io/node"];
+/// The template's name in the view of a StatefulSet whose template a user has edited by hand. No wanted template
 /// has this name, so the operator corrects it.
 const EDITED: &str = "edited-by-hand";
 
@@ -43,7 +43,8 @@ pub fn set_view(set: &StatefulSet) -> SetView {
     let status = set.status.clone().unwrap_or_default();
     let rolling = spec.update_strategy.and_then(|strategy| strategy.rolling_update);
     let generation = set.meta().generation.unwrap_or_default();
-    let seen = status.observed_generation.is_some_and(|observed| observed >= generation);
+    // The status says nothing about a spec that the controller has not seen yet.
+    let is_current = status.observed_generation.is_some_and(|observed| observed >= generation);
     let label = |name: &str| set.labels().get(name).cloned().unwrap_or_default();
     SetView {
         uid: set.uid().unwrap_or_default(),
@@ -54,14 +55,14 @@ pub fn set_view(set: &StatefulSet) -> SetView {
         partition: unsigned(rolling.and_then(|rolling| rolling.partition).unwrap_or(0)),
         template: if is_edited(set) { EDITED.to_owned() } else { label(LABEL_TEMPLATE) },
         storage_bytes: spec.volume_claim_templates.iter().flatten().map(claim_bytes).next().unwrap_or_default(),
-        seen,
+        seen: is_current,
         // From then on, pods that restart are created from the present template.
-        rolled: seen && status.current_revision.is_some() && status.current_revision == status.update_revision,
+        rolled: is_current && status.current_revision.is_some() && status.current_revision == status.update_revision,
     }
 }
 
-/// Whether anybody else wrote to the template. The template can't be compared with a newly rendered one: the operator
-/// may have been upgraded since, and that must restart no pod.
+/// Whether another manager wrote to the template. The template can't be compared with a newly rendered one: the
+/// operator may have been upgraded since, and that must restart no pod.
 fn is_edited(set: &StatefulSet) -> bool {
     set.managed_fields().iter().any(owns_template)
 }
@@ -148,22 +149,22 @@ pub struct Machines(BTreeMap<String, String>);
 impl Machines {
     /// Collects the names of these machines.
     pub fn of<'a>(machines: impl Iterator<Item = &'a Node>) -> Machines {
-        let called = machines.flat_map(|machine| {
-            let labels = ONE_MACHINE.iter().filter_map(|label| machine.labels().get(*label).cloned());
+        let pairs = machines.flat_map(|machine| {
+            let labels = MACHINE_LABELS.iter().filter_map(|label| machine.labels().get(*label).cloned());
             labels.map(|label| (label, machine.name_any())).collect::<Vec<_>>()
         });
-        Machines(called.collect())
+        Machines(pairs.collect())
     }
 
     /// The machine's name, or the label's value if the machine is gone.
-    fn name(&self, called: &str) -> String {
-        self.0.get(called).cloned().unwrap_or_else(|| called.to_owned())
+    fn name(&self, label_value: &str) -> String {
+        self.0.get(label_value).cloned().unwrap_or_else(|| label_value.to_owned())
     }
 }
 
 /// The zone labels of the machines that reach a volume, as far as they are known. Empty if none is known. `None`:
 /// every machine reaches it.
-pub fn place_of(
+pub fn zone_labels_of(
     volume: &PersistentVolume,
     machines: &BTreeMap<String, std::sync::Arc<Node>>,
 ) -> Option<BTreeSet<String>> {
@@ -187,7 +188,7 @@ fn pinned_to(volume: &PersistentVolume, machines: &Machines) -> Option<String> {
     let affinity = volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?;
     // Terms are alternatives, so with two of them other machines may reach it.
     let [term] = affinity.node_selector_terms.as_slice() else { return None };
-    let by_label = term.match_expressions.iter().flatten().filter(|rule| ONE_MACHINE.contains(&rule.key.as_str()));
+    let by_label = term.match_expressions.iter().flatten().filter(|rule| MACHINE_LABELS.contains(&rule.key.as_str()));
     let by_name = term.match_fields.iter().flatten().filter(|rule| rule.key == "metadata.name");
     by_label.chain(by_name).filter(|rule| rule.operator == "In").find_map(|rule| match rule.values.as_deref() {
         Some([one]) => Some(machines.name(one)),

@@ -11,7 +11,7 @@ use crate::{
     render::{RenderInputs, template},
 };
 
-/// Reads it from the resource.
+/// Reads the wanted state from the resource.
 ///
 /// # Errors
 /// A size in the spec is invalid.
@@ -42,15 +42,18 @@ pub fn wanted(inputs: &RenderInputs<'_>) -> Result<Wanted, ObserveError> {
     })
 }
 
-fn maintenance(asked: &dynamo_crd::Maintenance) -> Maintenance {
+fn maintenance(maintenance: &dynamo_crd::Maintenance) -> Maintenance {
     // An entry that names no pod is ignored.
-    let replace: BTreeMap<PodId, String> =
-        asked.replace.iter().filter_map(|entry| Some((entry.node.parse().ok()?, entry.claim_uid.clone()))).collect();
+    let replace: BTreeMap<PodId, String> = maintenance
+        .replace
+        .iter()
+        .filter_map(|entry| Some((entry.node.parse().ok()?, entry.claim_uid.clone())))
+        .collect();
     Maintenance {
-        plan_only: asked.plan_only,
-        paused: asked.pause,
-        hibernate: asked.hibernate,
+        plan_only: maintenance.plan_only,
+        paused: maintenance.pause,
+        hibernate: maintenance.hibernate,
         replace,
-        restart_anyway: asked.restart_anyway.clone(),
+        restart_anyway: maintenance.restart_anyway.clone(),
     }
 }

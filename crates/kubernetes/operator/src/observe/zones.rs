@@ -28,8 +28,8 @@ pub struct PlacementInputs<'a> {
     pub cluster: &'a DynamoCluster,
     /// Its objects.
     pub objects: &'a Objects,
-    /// The pods whose volumes are tied to a place, with the zone labels of the machines there, as far as these are
-    /// known.
+    /// The pods whose volumes are tied to some machines, with the zone labels of the machines there, as far as these
+    /// are known.
     pub volumes: BTreeMap<PodId, BTreeSet<String>>,
     /// The zone labels of the machines, by the zone's name. Empty if the operator may not see machines.
     pub labels: BTreeMap<String, String>,
@@ -43,30 +43,30 @@ impl PlacementInputs<'_> {
     pub fn zones(&self, observed: &Observed) -> Result<Vec<PlacedZone>, QuantityError> {
         let named = &self.cluster.spec.zones;
         if !named.is_empty() {
-            return named.iter().map(|zone| Ok(self.kept_there(self.as_named(zone)?))).collect();
+            return named.iter().map(|zone| Ok(self.with_tie(self.zone_of_spec(zone)?))).collect();
         }
         let names = zones::discovered(&self.cluster.name_any(), observed);
-        names.iter().map(|name| self.place(name)).collect()
+        names.iter().map(|name| self.zone(name)).collect()
     }
 
-    /// The place of a zone of which only the name is known.
+    /// A zone of which only the name is known.
     ///
     /// # Errors
     /// A size in the spec is invalid.
-    pub fn place(&self, name: &str) -> Result<PlacedZone, QuantityError> {
-        let mut zone = self.as_named(&Zone::named(name))?;
+    pub fn zone(&self, name: &str) -> Result<PlacedZone, QuantityError> {
+        let mut zone = self.zone_of_spec(&Zone::named(name))?;
         zone.label_value = self.label_value(name);
-        Ok(self.kept_there(zone))
+        Ok(self.with_tie(zone))
     }
 
-    /// Unties the zone's pods from it as long as any of them has a volume outside. Such a pod has to run where its
-    /// volume is.
-    fn kept_there(&self, mut zone: PlacedZone) -> PlacedZone {
+    /// Decides whether the zone's pods are *tied* to it, so that they run only on its machines. They are not as long as
+    /// one of them has a volume outside. Such a pod has to run where its volume is.
+    fn with_tie(&self, mut zone: PlacedZone) -> PlacedZone {
         let set = names::stateful_set(&self.cluster.name_any(), &zone.name);
         let is_unknown = |(pod, labels): (&PodId, &BTreeSet<String>)| pod.set == set && labels.is_empty();
         // If it is not known where a volume is, its pod goes on as it runs now.
         let may_be_outside =
-            !self.rendered(&set).is_empty() && !self.is_tied(&set) && self.volumes.iter().any(is_unknown);
+            !self.pod_specs(&set).is_empty() && !self.is_tied(&set) && self.volumes.iter().any(is_unknown);
         zone.is_tied = !may_be_outside && self.elsewhere(&zone).is_empty();
         zone
     }
@@ -74,7 +74,10 @@ impl PlacementInputs<'_> {
     /// The pods whose volumes are outside of the zone, if their StatefulSet is not tied to it.
     pub fn elsewhere(&self, zone: &PlacedZone) -> BTreeSet<PodId> {
         let set = names::stateful_set(&self.cluster.name_any(), &zone.name);
-        let Some(label) = zone.label_value.as_ref().filter(|_| !self.is_tied(&set)) else { return BTreeSet::new() };
+        let Some(label) = &zone.label_value else { return BTreeSet::new() };
+        if self.is_tied(&set) {
+            return BTreeSet::new();
+        }
         let is_outside = |labels: &BTreeSet<String>| !labels.is_empty() && !labels.contains(label);
         let outside = self.volumes.iter().filter(|(pod, labels)| pod.set == set && is_outside(labels));
         outside.map(|(pod, _)| pod.clone()).collect()
@@ -82,16 +85,16 @@ impl PlacementInputs<'_> {
 
     /// Whether the pods of a StatefulSet have to run in its zone, as they were last rendered.
     fn is_tied(&self, set: &str) -> bool {
-        self.rendered(set).into_iter().next().is_some_and(|pod| asked_of_machines(pod).is_some())
+        self.pod_specs(set).into_iter().next().is_some_and(|pod| required_zone_label(pod).is_some())
     }
 
     /// The pod specs of a StatefulSet: its template's, if it exists, and those of its pods.
-    fn rendered(&self, set: &str) -> Vec<&PodSpec> {
+    fn pod_specs(&self, set: &str) -> Vec<&PodSpec> {
         let pods = self.objects.pods.iter().filter(|(pod, _)| pod.set == set).filter_map(|(_, pod)| pod.spec.as_ref());
         self.objects.sets.get(set).and_then(|set| pod_spec(set)).into_iter().chain(pods).collect()
     }
 
-    fn as_named(&self, zone: &Zone) -> Result<PlacedZone, QuantityError> {
+    fn zone_of_spec(&self, zone: &Zone) -> Result<PlacedZone, QuantityError> {
         let spec = &self.cluster.spec;
         Ok(PlacedZone {
             name: dns_safe(&zone.name),
@@ -103,13 +106,13 @@ impl PlacementInputs<'_> {
         })
     }
 
-    /// The place of a zone that its nodes are leaving. If no machine ever took a pod of this zone, its pods may run
+    /// A zone that its nodes are leaving. If no machine ever took a pod of this zone, its pods may run
     /// anywhere, because they have to start before they can leave.
     ///
     /// # Errors
     /// A size in the spec is invalid.
-    pub fn former_place(&self, name: &str) -> Result<PlacedZone, QuantityError> {
-        let mut zone = self.place(name)?;
+    pub fn former_zone(&self, name: &str) -> Result<PlacedZone, QuantityError> {
+        let mut zone = self.zone(name)?;
         if self.never_ran(&names::stateful_set(&self.cluster.name_any(), name)) {
             zone.label_value = None;
         }
@@ -118,7 +121,7 @@ impl PlacementInputs<'_> {
 
     /// StatefulSets whose pods must run in their zone, but never got a machine or a volume there.
     pub fn stranded(&self) -> BTreeSet<String> {
-        let is_tied = |set: &StatefulSet| pod_spec(set).is_some_and(|pod| asked_of_machines(pod).is_some());
+        let is_tied = |set: &StatefulSet| pod_spec(set).is_some_and(|pod| required_zone_label(pod).is_some());
         let stranded = self.objects.sets.iter().filter(|(name, set)| is_tied(set) && self.never_ran(name));
         stranded.map(|(name, _)| name.clone()).collect()
     }
@@ -138,14 +141,17 @@ impl PlacementInputs<'_> {
         if let Some(value) = recorded.clone().filter(|value| !value.is_empty()) {
             return Some(value);
         }
+
         let set = names::stateful_set(&self.cluster.name_any(), name);
-        let rendered = self.rendered(&set);
-        if let Some(value) = rendered.iter().find_map(|pod| asked_of_machines(pod)) {
+        let rendered = self.pod_specs(&set);
+        if let Some(value) = rendered.iter().find_map(|pod| required_zone_label(pod)) {
             return Some(value);
         }
         if recorded.is_some() || !rendered.is_empty() {
             return None;
         }
+
+        // Nothing was rendered for this zone yet. Its volumes tell the label, or else its machines, or else its name.
         let volumes = self.volumes.iter().filter(|(pod, _)| pod.set == set).flat_map(|(_, labels)| labels);
         Some(volumes.chain(self.labels.get(name)).next().cloned().unwrap_or_else(|| name.to_owned()))
     }
@@ -157,7 +163,7 @@ fn pod_spec(set: &StatefulSet) -> Option<&PodSpec> {
 
 /// The zone label that a pod requires of its machine. `render/pod.rs` writes it as a node selector, and a person may
 /// have moved it to the node affinity.
-fn asked_of_machines(pod: &PodSpec) -> Option<String> {
+fn required_zone_label(pod: &PodSpec) -> Option<String> {
     let selected = pod.node_selector.as_ref().and_then(|labels| labels.get(LABEL_NODE_ZONE)).cloned();
     selected.or_else(|| {
         let affinity = pod.affinity.as_ref()?.node_affinity.as_ref()?;
@@ -170,14 +176,14 @@ fn asked_of_machines(pod: &PodSpec) -> Option<String> {
 /// Gives each machine the name of the zone that asks for its label. A zone without a label gets an imaginary machine,
 /// which stands for any.
 pub fn hosts(mut hosts: BTreeMap<String, HostView>, cluster: &DynamoCluster) -> BTreeMap<String, HostView> {
-    let called: BTreeMap<String, String> = cluster
+    let zone_by_label: BTreeMap<String, String> = cluster
         .spec
         .zones
         .iter()
         .filter_map(|zone| Some((dns_safe(zone.label_value()?), dns_safe(&zone.name))))
         .collect();
     for host in hosts.values_mut() {
-        if let Some(name) = host.zone.as_ref().and_then(|zone| called.get(zone)) {
+        if let Some(name) = host.zone.as_ref().and_then(|zone| zone_by_label.get(zone)) {
             host.zone = Some(name.clone());
         }
     }
@@ -231,7 +237,7 @@ mod tests {
         assert!(hosts(BTreeMap::new(), &spec).is_empty());
     }
 
-    fn places<'a>(cluster: &'a DynamoCluster, objects: &'a Objects) -> PlacementInputs<'a> {
+    fn placement<'a>(cluster: &'a DynamoCluster, objects: &'a Objects) -> PlacementInputs<'a> {
         PlacementInputs { cluster, objects, volumes: BTreeMap::new(), labels: BTreeMap::new() }
     }
 
@@ -240,20 +246,20 @@ mod tests {
         let spec = cluster(vec![]);
         let objects = Objects::default();
         let labels = [("b".to_owned(), "b".to_owned()), (dns_safe("EU_1"), "EU_1".to_owned())].into();
-        let places = PlacementInputs { labels, ..places(&spec, &objects) };
+        let placement = PlacementInputs { labels, ..placement(&spec, &objects) };
         let closed = HostView { closed: true, ..host("control-plane") };
         let hosts = [("one", host("b")), ("two", host("EU_1")), ("three", host("b")), ("four", closed)];
         let hosts = hosts.map(|(name, host)| (name.to_owned(), host)).into();
         let mut observed = Observed { hosts: Some(hosts), ..Observed::default() };
-        let found = places.zones(&observed).unwrap();
+        let found = placement.zones(&observed).unwrap();
         let names: Vec<_> = found.iter().map(|zone| (zone.name.clone(), zone.label_value.clone())).collect();
         assert_eq!(names, [("b".into(), Some("b".into())), (dns_safe("EU_1"), Some("EU_1".into()))]);
         observed.recorded_zones = vec!["b".to_owned()];
-        assert_eq!(places.zones(&observed).unwrap().len(), 1);
+        assert_eq!(placement.zones(&observed).unwrap().len(), 1);
     }
 
     /// A zone for which every source gives another value, so that the test sees which one was used.
-    fn rendered(label: &str) -> (DynamoCluster, Arc<StatefulSet>, Arc<Pod>) {
+    fn pod_specs(label: &str) -> (DynamoCluster, Arc<StatefulSet>, Arc<Pod>) {
         let sample = Sample::of(json!({"zones": [{"name": "east", "nodeLabelValue": label}]}));
         let set = stateful_set(&sample.inputs(), &sample.zones[0], 1, 0, 1 << 30);
         let mut pod = Pod { spec: set.spec.clone().unwrap().template.spec, ..Pod::default() };
@@ -268,11 +274,11 @@ mod tests {
     fn a_zone_keeps_its_label_whatever_of_it_is_left() {
         let id = PodId::new("shop-east", 0);
         for (label, expected) in [("EU_1", Some("EU_1")), ("", None)] {
-            let (mut cluster, set, pod) = rendered(label);
+            let (mut cluster, set, pod) = pod_specs(label);
             let sets = BTreeMap::from([("shop-east".to_owned(), set)]);
             let pods = BTreeMap::from([(id.clone(), pod)]);
             let of = |cluster: &DynamoCluster, objects: Objects| {
-                places(cluster, &objects).place("east").unwrap().label_value
+                placement(cluster, &objects).zone("east").unwrap().label_value
             };
             assert_eq!(of(&cluster, Objects { sets: sets.clone(), ..Objects::default() }).as_deref(), expected);
             assert_eq!(of(&cluster, Objects { pods, ..Objects::default() }).as_deref(), expected);
@@ -282,10 +288,10 @@ mod tests {
             cluster.status.get_or_insert_default().zones = vec![recorded];
             assert_eq!(of(&cluster, Objects { sets, ..Objects::default() }).as_deref(), expected);
         }
-        let (cluster, ..) = rendered("EU_1");
+        let (cluster, ..) = pod_specs("EU_1");
         let objects = Objects::default();
         let volumes = BTreeMap::from([(id, BTreeSet::from(["EU_1".to_owned()]))]);
-        let zone = PlacementInputs { volumes, ..places(&cluster, &objects) }.place("east").unwrap();
+        let zone = PlacementInputs { volumes, ..placement(&cluster, &objects) }.zone("east").unwrap();
         assert_eq!(zone.label_value.as_deref(), Some("EU_1"));
     }
 
@@ -293,25 +299,25 @@ mod tests {
     #[test]
     fn who_has_a_volume_outside_of_its_zone_runs_where_it_is() {
         let id = PodId::new("shop-east", 0);
-        let seen = |rendered_for: &str, labels: &[&str]| {
-            let (mut cluster, set, _) = rendered(rendered_for);
+        let placed = |rendered_for: &str, labels: &[&str]| {
+            let (mut cluster, set, _) = pod_specs(rendered_for);
             cluster.spec.zones = vec![Zone::named("east")];
             let objects = Objects { sets: [("shop-east".to_owned(), set)].into(), ..Objects::default() };
             let labels = labels.iter().map(|label| (*label).to_owned()).collect();
-            let places = PlacementInputs { volumes: [(id.clone(), labels)].into(), ..places(&cluster, &objects) };
-            let zone = places.zones(&Observed::default()).unwrap().remove(0);
-            (zone.is_tied, places.elsewhere(&zone).len())
+            let placement = PlacementInputs { volumes: [(id.clone(), labels)].into(), ..placement(&cluster, &objects) };
+            let zone = placement.zones(&Observed::default()).unwrap().remove(0);
+            (zone.is_tied, placement.elsewhere(&zone).len())
         };
-        assert_eq!(seen("", &["west"]), (false, 1));
-        assert_eq!(seen("", &["west", "east"]), (true, 0), "it is reached from both");
-        assert_eq!(seen("", &[]), (false, 0), "nobody knows where it is");
-        assert_eq!(seen("east", &[]), (true, 0));
-        assert_eq!(seen("east", &["west"]), (true, 0), "a machine's label that changes restarts nobody");
+        assert_eq!(placed("", &["west"]), (false, 1));
+        assert_eq!(placed("", &["west", "east"]), (true, 0), "it is reached from both");
+        assert_eq!(placed("", &[]), (false, 0), "nobody knows where it is");
+        assert_eq!(placed("east", &[]), (true, 0));
+        assert_eq!(placed("east", &["west"]), (true, 0), "a machine's label that changes restarts nobody");
     }
 
     #[test]
     fn a_zone_is_read_from_the_affinity_as_well() {
-        let (cluster, set, _) = rendered("EU_1");
+        let (cluster, set, _) = pod_specs("EU_1");
         let mut moved = serde_json::to_value(&*set).unwrap();
         let pod = &mut moved["spec"]["template"]["spec"];
         let rule = json!({"key": LABEL_NODE_ZONE, "operator": "In", "values": [pod["nodeSelector"][LABEL_NODE_ZONE]]});
@@ -320,12 +326,12 @@ mod tests {
             {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}});
         let set = Arc::new(serde_json::from_value(moved).unwrap());
         let objects = Objects { sets: [("shop-east".to_owned(), set)].into(), ..Objects::default() };
-        assert_eq!(places(&cluster, &objects).place("east").unwrap().label_value.as_deref(), Some("EU_1"));
+        assert_eq!(placement(&cluster, &objects).zone("east").unwrap().label_value.as_deref(), Some("EU_1"));
     }
 
     #[test]
     fn a_zone_that_is_left_and_was_never_entered_is_anywhere() {
-        let (cluster, set, pod) = rendered("EU_1");
+        let (cluster, set, pod) = pod_specs("EU_1");
         let id = PodId::new("shop-east", 0);
         let mut waiting = Pod::clone(&pod);
         waiting.spec.as_mut().unwrap().node_name = None;
@@ -336,13 +342,13 @@ mod tests {
         };
         let never = objects(Arc::new(waiting));
         let once = objects(pod);
-        assert_eq!(places(&cluster, &never).former_place("east").unwrap().label_value, None);
-        assert_eq!(places(&cluster, &never).stranded(), BTreeSet::from(["shop-east".to_owned()]));
-        assert_eq!(places(&cluster, &once).former_place("east").unwrap().label_value.as_deref(), Some("EU_1"));
-        assert!(places(&cluster, &once).stranded().is_empty());
+        assert_eq!(placement(&cluster, &never).former_zone("east").unwrap().label_value, None);
+        assert_eq!(placement(&cluster, &never).stranded(), BTreeSet::from(["shop-east".to_owned()]));
+        assert_eq!(placement(&cluster, &once).former_zone("east").unwrap().label_value.as_deref(), Some("EU_1"));
+        assert!(placement(&cluster, &once).stranded().is_empty());
         // It has a volume there, and will find it again.
         let volumes = BTreeMap::from([(id.clone(), BTreeSet::new())]);
-        let bound = PlacementInputs { volumes, ..places(&cluster, &never) };
-        assert!(bound.stranded().is_empty() && bound.former_place("east").unwrap().label_value.is_some());
+        let bound = PlacementInputs { volumes, ..placement(&cluster, &never) };
+        assert!(bound.stranded().is_empty() && bound.former_zone("east").unwrap().label_value.is_some());
     }
 }

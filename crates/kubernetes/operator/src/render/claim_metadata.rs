@@ -15,28 +15,33 @@ type Texts = BTreeMap<String, String>;
 
 /// The annotations against pruning, those of the spec, and the one that lists the spec's keys.
 pub(super) fn annotations(storage: &Storage) -> Texts {
-    let keys = [&storage.labels, &storage.annotations].map(|texts| Vec::from_iter(texts.keys()));
-    let listed = keys.iter().any(|keys| !keys.is_empty()).then(|| json!(keys).to_string());
     let mut all = names::never_pruned();
     all.extend(storage.annotations.clone());
-    all.extend(listed.map(|keys| (ANNOTATION_KEYS.to_owned(), keys)));
+    if !storage.labels.is_empty() || !storage.annotations.is_empty() {
+        let label_keys = Vec::from_iter(storage.labels.keys());
+        let annotation_keys = Vec::from_iter(storage.annotations.keys());
+        all.insert(ANNOTATION_KEYS.to_owned(), json!([label_keys, annotation_keys]).to_string());
+    }
     all
 }
 
 /// The merge patch for a claim's metadata. `None`: it is as the spec says.
 pub fn patch(storage: &Storage, claim: &ObjectMeta) -> Option<Value> {
-    let [has_labels, has_annotations] = [&claim.labels, &claim.annotations].map(|all| all.clone().unwrap_or_default());
-    let listed = has_annotations.get(ANNOTATION_KEYS).and_then(|text| serde_json::from_str(text).ok());
+    let present_labels = claim.labels.clone().unwrap_or_default();
+    let present_annotations = claim.annotations.clone().unwrap_or_default();
+    let listed = present_annotations.get(ANNOTATION_KEYS).and_then(|text| serde_json::from_str(text).ok());
     let [former_labels, mut former_annotations]: [Vec<String>; 2] = listed.unwrap_or_default();
     former_annotations.push(ANNOTATION_KEYS.to_owned());
-    let labels = changes(former_labels, storage.labels.clone(), &has_labels);
-    let annotations = changes(former_annotations, annotations(storage), &has_annotations);
+
+    let labels = changes(former_labels, storage.labels.clone(), &present_labels);
+    let annotations = changes(former_annotations, annotations(storage), &present_annotations);
     (!labels.is_empty() || !annotations.is_empty()).then(|| json!({"labels": labels, "annotations": annotations}))
 }
 
-fn changes(former: Vec<String>, wanted: Texts, has: &Texts) -> BTreeMap<String, Option<String>> {
+/// The entries to write. `None` removes one that the spec had before.
+fn changes(former: Vec<String>, wanted: Texts, present: &Texts) -> BTreeMap<String, Option<String>> {
     let removed = former.into_iter().map(|key| (key, None));
     let mut all: BTreeMap<_, _> = removed.chain(wanted.into_iter().map(|(key, text)| (key, Some(text)))).collect();
-    all.retain(|key, text| has.get(key) != text.as_ref());
+    all.retain(|key, text| present.get(key) != text.as_ref());
     all
 }

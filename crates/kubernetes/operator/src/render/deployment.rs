@@ -25,7 +25,7 @@ impl Task<'_> {
     pub fn deployment(&self) -> Deployment {
         let mut template = self.template("Always");
         self.leave_lost_machines(template.spec.get_or_insert_default());
-        let pod = hash(&serde_json::json!([&template, &self.called]));
+        let pod = hash(&serde_json::json!([&template, &self.cluster_name]));
         Deployment {
             metadata: self.metadata(Some((ANNOTATION_POD, pod))),
             spec: Some(DeploymentSpec {
@@ -43,8 +43,9 @@ impl Task<'_> {
         LabelSelector { match_labels: Some(self.labels()), match_expressions: None }
     }
 
+    /// Lets the pods leave a lost machine soon, and keeps a standby away from the other pod.
     fn leave_lost_machines(&self, pod: &mut PodSpec) {
-        let briefly = |taint: &str| Toleration {
+        let tolerate_briefly = |taint: &str| Toleration {
             key: Some(format!("node.kubernetes.io/{taint}")),
             operator: Some("Exists".to_owned()),
             effect: Some("NoExecute".to_owned()),
@@ -52,12 +53,12 @@ impl Task<'_> {
             value: None,
         };
         // The first toleration that fits counts, and those of the nodes may keep a pod beside its volume for good.
-        pod.tolerations.get_or_insert_default().splice(..0, ["unreachable", "not-ready"].map(briefly));
+        pod.tolerations.get_or_insert_default().splice(..0, ["unreachable", "not-ready"].map(tolerate_briefly));
         if !self.wants_standby {
             return;
         }
         // Only preferred, so that both pods run where there is one machine.
-        let apart = |topology_key: &str| WeightedPodAffinityTerm {
+        let spread_over = |topology_key: &str| WeightedPodAffinityTerm {
             weight: 100,
             pod_affinity_term: PodAffinityTerm {
                 topology_key: topology_key.to_owned(),
@@ -67,8 +68,8 @@ impl Task<'_> {
         };
         pod.affinity.get_or_insert_default().pod_anti_affinity = Some(PodAntiAffinity {
             preferred_during_scheduling_ignored_during_execution: Some(vec![
-                apart("kubernetes.io/hostname"),
-                apart(names::LABEL_NODE_ZONE),
+                spread_over("kubernetes.io/hostname"),
+                spread_over(names::LABEL_NODE_ZONE),
             ]),
             required_during_scheduling_ignored_during_execution: None,
         });

@@ -4,12 +4,13 @@
 //! the cluster and the component `node`. So no Service, disruption budget or cache takes them for nodes, and they reach
 //! only the ports that every client reaches.
 
+mod commands;
+
 use std::collections::BTreeMap;
 
 use dynamo_crd::{
-    ClientRole, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoTrigger, PodOverrides, Region, RegionLink,
-    TlsMode,
-    backup::{Coverage, JobSettings, Location, RestoreFrom, S3Location},
+    ClientRole, DynamoCluster, DynamoTrigger, PodOverrides, RegionLink, TlsMode,
+    backup::{JobSettings, Location, RestoreFrom},
     names,
 };
 use k8s_openapi::{
@@ -28,15 +29,17 @@ use k8s_openapi::{
         apis::meta::v1::{ObjectMeta, OwnerReference},
     },
 };
-use kube::{Resource, ResourceExt};
+use kube::ResourceExt;
 
 use super::{
-    RenderInputs,
-    location::{self, authority, url},
+    location::{self, authority},
     overrides,
-    pod::{plain, secret, some},
+    pod::{escape_variables, non_empty, secret, variable},
 };
 use crate::observe::ANNOTATION_NAME;
+
+pub use commands::BackupSource;
+pub(super) use commands::flags;
 
 /// The name of the container.
 pub const CONTAINER: &str = "dynamo";
@@ -44,7 +47,7 @@ pub const CONTAINER: &str = "dynamo";
 pub const LABEL_JOB: &str = "dynamo-k8s.io/job";
 /// The label that is `backup`, `restore`, `replicator` or `trigger`.
 pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
-/// The annotation with the place of the backups.
+/// The annotation with the location of the backups.
 pub const ANNOTATION_LOCATION: &str = "dynamo-k8s.io/location";
 /// The annotation with the `restoreFrom` that the Job was made from.
 const ANNOTATION_REQUEST: &str = "dynamo-k8s.io/restore-from";
@@ -54,6 +57,8 @@ pub const STALL_TIMEOUT: &str = "DYNAMO_STALL_TIMEOUT";
 pub const EXIT_STALLED: i32 = 124;
 /// The completion mode of most Jobs.
 pub const INDEXED: &str = "Indexed";
+/// The longest name of an indexed Job: with `-0` it must be a host name of 63 characters.
+const INDEXED_NAME_MAX: usize = 61;
 /// The entry of the Job's Secret that `--profile` reads.
 pub const PROFILE: &str = "profile.json";
 /// The key with the certificates that a replicator tells the other regions.
@@ -67,7 +72,7 @@ const LINKS_DIR: &str = "/etc/dynamo/links";
 /// How often a failed attempt is repeated. Each attempt waits through short outages, and resumes the one before.
 const RETRIES: i32 = 4;
 /// How long a finished Job and its log stay.
-const KEPT_S: i32 = 86_400;
+const FINISHED_TTL_S: i32 = 86_400;
 /// The defaults of `dynamo trigger` for `--timeout` and `--grace`.
 const TRIGGER_TIMEOUT_S: u32 = 60;
 const TRIGGER_GRACE_S: u32 = 15;
@@ -79,7 +84,7 @@ pub fn secret_name(job: &str) -> String {
     format!("{job}-credentials")
 }
 
-/// What a Job does.
+/// What a Job or a Deployment does. Each kind of work has a constructor in `commands`.
 #[derive(Debug)]
 pub struct Task<'a> {
     /// The Job's name.
@@ -87,7 +92,7 @@ pub struct Task<'a> {
     /// The cluster that it reads or fills.
     pub cluster: &'a DynamoCluster,
     /// The nodes' name for their cluster.
-    pub called: String,
+    pub cluster_name: String,
     /// The nodes' image.
     pub image: String,
     /// Its rights in the cluster.
@@ -97,223 +102,38 @@ pub struct Task<'a> {
     /// The user's settings.
     pub settings: &'a JobSettings,
     owner: Option<OwnerReference>,
+    /// What a restore is asked to do.
     request: Option<&'a RestoreFrom>,
+    /// A replicator's links to other regions.
     links: &'a [RegionLink],
     trigger: Option<&'a DynamoTrigger>,
     /// Whether the user wants a second pod that stands by.
     pub(super) wants_standby: bool,
-    /// The words after the name of the command, without the flags that all Jobs have.
-    words: Vec<String>,
+    /// The arguments after the name of the command, without the flags that all Jobs have.
+    args: Vec<String>,
 }
 
-pub(super) fn flags<T: std::fmt::Display>(flag: &str, values: impl IntoIterator<Item = T>) -> Vec<String> {
-    values.into_iter().map(|value| format!("--{flag}={value}")).collect()
-}
-
-fn switches(all: &[(&str, bool)]) -> Vec<String> {
-    all.iter().filter(|(_, on)| *on).map(|(flag, _)| format!("--{flag}")).collect()
-}
-
-impl<'a> Task<'a> {
-    /// Writes a backup. `continues`: the cluster was restored from the destination.
-    pub fn backup(
-        backup: &'a DynamoBackup,
-        id: &str,
-        (cluster, called): (&'a DynamoCluster, &str),
-        image: &str,
-        continues: bool,
-    ) -> Self {
-        let spec = &backup.spec;
-        let retention = backup.spec.retention.clone().unwrap_or_default();
-        let words = [
-            vec!["create".to_owned(), format!("--to={}", url(&spec.destination)), format!("--id={id}")],
-            flags("bucket", &spec.buckets),
-            flags("table", &spec.tables),
-            flags("keep-last", retention.keep_last),
-            flags("keep-within", retention.keep_within),
-            switches(&[
-                ("full", spec.full),
-                ("all-nodes", spec.coverage == Coverage::AllNodes),
-                ("best-effort", spec.coverage == Coverage::BestEffort),
-                ("new-cluster", spec.new_cluster || continues),
-            ]),
-        ];
-        Task {
-            name: names::backup_job(&backup.name_any()),
-            cluster,
-            called: called.to_owned(),
-            image: image.to_owned(),
-            role: ClientRole::Backup,
-            location: Some(&spec.destination),
-            settings: &spec.job,
-            owner: backup.controller_owner_ref(&()),
-            request: None,
-            links: &[],
-            trigger: None,
-            wants_standby: false,
-            words: words.concat(),
-        }
-    }
-
-    /// Fills a new cluster. An earlier attempt may have written a part of another backup, so the backup wins, and keys
-    /// that it lacks are deleted.
-    pub fn restore(from: &'a RestoreFrom, inputs: &RenderInputs<'a>) -> Self {
-        // After an earlier attempt the command would not take the cluster for a new one, and would ask for a time.
-        let time = match (&from.time, &from.backup) {
-            (None, None) => Some("latest"),
-            (time, _) => time.as_deref(),
-        };
-        let words = [
-            vec!["restore".to_owned(), format!("--from={}", url(&from.source)), "--winner=backup".to_owned()],
-            flags("backup", &from.backup),
-            flags("at", time),
-            flags("history", from.history),
-            switches(&[("delete-new", true), ("yes", true), ("verify", from.verify), ("no-ttl", from.disable_ttl)]),
-            switches(&[
-                ("allow-partial", from.allow_partial),
-                ("ignore-clocks", from.ignore_clocks),
-                ("if-any", from.optional),
-            ]),
-        ];
-        Task {
-            name: names::restore_job(&inputs.resource()),
-            cluster: inputs.cluster,
-            called: inputs.name.to_owned(),
-            image: super::image(inputs),
-            role: ClientRole::Restore,
-            location: Some(&from.source),
-            settings: &from.job,
-            owner: Some(super::owner(inputs.cluster)),
-            request: Some(from),
-            links: &[],
-            trigger: None,
-            wants_standby: false,
-            words: words.concat(),
-        }
-    }
-
-    /// Runs a schedule's archiver, or ends the archive if the schedule has none. It restores tables on the API's
-    /// orders, so it has the role for that.
-    pub fn archive(
-        schedule: &'a DynamoBackupSchedule,
-        (cluster, called): (&'a DynamoCluster, &str),
-        image: &str,
-        continues: bool,
-    ) -> Self {
-        let spec = &schedule.spec;
-        let name = schedule.name_any();
-        let words = [
-            vec!["archive".to_owned(), format!("--to={}", url(&spec.destination))],
-            flags("keep", spec.archive.as_ref().map(|archive| &archive.keep)),
-            switches(&[
-                ("all-tables", spec.archive.as_ref().is_some_and(|archive| archive.all_tables)),
-                ("new-cluster", continues),
-                ("end", spec.archive.is_none()),
-            ]),
-        ];
-        Task {
-            name: if spec.archive.is_some() { names::archiver(&name) } else { names::archive_end_job(&name) },
-            cluster,
-            called: called.to_owned(),
-            image: image.to_owned(),
-            role: ClientRole::Restore,
-            location: Some(&spec.destination),
-            settings: &spec.job,
-            owner: schedule.controller_owner_ref(&()),
-            request: None,
-            links: &[],
-            trigger: None,
-            wants_standby: false,
-            words: words.concat(),
-        }
-    }
-
-    /// Runs a region's replicator.
-    pub fn replicate(region: &'a Region, (cluster, called): (&'a DynamoCluster, &str), image: &str) -> Self {
-        let secured = region.links.iter().filter(|link| link.secret_name.is_some());
-        let words = [
-            flags("region", [&region.name]),
-            flags("link", region.links.iter().map(|link| format!("{}={}", link.name, link.endpoint))),
-            flags("credentials", secured.map(|link| format!("{0}={LINKS_DIR}/{0}", link.name))),
-        ];
-        Task {
-            name: names::replicator(&cluster.name_any()),
-            cluster,
-            called: called.to_owned(),
-            image: image.to_owned(),
-            role: ClientRole::Restore,
-            location: None,
-            settings: &region.replicator,
-            owner: Some(super::owner(cluster)),
-            request: None,
-            links: &region.links,
-            trigger: None,
-            wants_standby: region.standby != Some(false),
-            words: words.concat(),
-        }
-    }
-
-    /// Runs a trigger. It has an access key, and no role in the cluster.
-    pub fn trigger(
-        trigger: &'a DynamoTrigger,
-        settings: &'a JobSettings,
-        cluster: &'a DynamoCluster,
-        image: &str,
-    ) -> Self {
-        let spec = &trigger.spec;
-        let position = spec.starting_position.map(|position| serde_json::json!(position));
-        let words = [
-            vec![trigger.name_any(), format!("--table={}", spec.table)],
-            flags("starting-position", position.as_ref().and_then(serde_json::Value::as_str)),
-            flags("batch-size", spec.batch_size),
-            flags("maximum-batching-window-in-seconds", spec.maximum_batching_window_in_seconds),
-            flags("maximum-retry-attempts", spec.maximum_retry_attempts),
-            flags("maximum-record-age-in-seconds", spec.maximum_record_age_in_seconds),
-            switches(&[("bisect-batch-on-function-error", spec.bisect_batch_on_function_error)]),
-            flags("function-response-types", &spec.function_response_types),
-            flags(
-                "filter",
-                spec.filter_criteria.iter().flat_map(|criteria| &criteria.filters).map(|filter| &filter.pattern),
-            ),
-            flags("timeout", spec.timeout_seconds),
-            flags("concurrency", spec.concurrency),
-            flags("parallelization-factor", spec.parallelization_factor),
-            flags("grace", spec.grace_seconds.map(|seconds| format!("{seconds}s"))),
-            flags("start-after", &spec.start_after),
-        ];
-        Task {
-            name: names::trigger(&trigger.name_any()),
-            cluster,
-            called: cluster.name_any(),
-            image: image.to_owned(),
-            role: ClientRole::Client,
-            location: None,
-            settings,
-            owner: trigger.controller_owner_ref(&()),
-            request: None,
-            links: &[],
-            trigger: Some(trigger),
-            wants_standby: spec.standby != Some(false),
-            words: words.concat(),
-        }
-    }
-
-    /// The command of `dynamo` that it runs, and its component.
-    fn program(&self) -> (&'static str, &'static str) {
+impl Task<'_> {
+    /// The command of `dynamo` that it runs.
+    fn command(&self) -> &'static str {
         match (self.location, self.trigger) {
-            (Some(_), _) => ("backup", self.role.as_str()),
-            (_, Some(_)) => ("trigger", "trigger"),
-            _ => ("replicate", "replicator"),
+            (Some(_), _) => "backup",
+            (_, Some(_)) => "trigger",
+            _ => "replicate",
         }
     }
 
-    /// The bucket of its backups.
-    pub fn s3(&self) -> Option<&'a S3Location> {
-        self.location?.s3.as_ref()
+    /// The value of [`LABEL_COMPONENT`].
+    fn component(&self) -> &'static str {
+        match (self.location, self.trigger) {
+            (Some(_), _) => self.role.as_str(),
+            (_, Some(_)) => "trigger",
+            _ => "replicator",
+        }
     }
 
     /// Its location, as text.
-    pub fn place(&self) -> String {
+    pub fn location_text(&self) -> String {
         self.location.map(Location::to_string).unwrap_or_default()
     }
 
@@ -327,19 +147,22 @@ impl<'a> Task<'a> {
     pub fn labels(&self) -> BTreeMap<String, String> {
         let mut labels = names::labels(&self.cluster.name_any());
         labels.remove(names::LABEL_CLUSTER);
-        labels.insert(LABEL_COMPONENT.to_owned(), self.program().1.to_owned());
+        labels.insert(LABEL_COMPONENT.to_owned(), self.component().to_owned());
         labels.insert(LABEL_JOB.to_owned(), self.name.clone());
         labels
     }
 
     /// Whether its program ends itself when it makes no progress. Its Job then needs no deadline.
     fn watches_itself(&self) -> bool {
-        self.location.is_some() && self.words[0] != "archive"
+        self.location.is_some() && self.args[0] != "archive"
     }
 
     /// Tells a program that writes backups its memory limit, if it has one.
     fn memory_variable(&self) -> Option<EnvVar> {
-        self.location.and(self.settings.resources.as_ref())?.limits.as_ref()?.get("memory")?;
+        let limits = self.settings.resources.as_ref()?.limits.as_ref()?;
+        if self.location.is_none() || !limits.contains_key("memory") {
+            return None;
+        }
         let divisor = Some(Quantity("1Mi".to_owned()));
         let limit = ResourceFieldSelector { resource: "limits.memory".to_owned(), divisor, container_name: None };
         let value_from = Some(EnvVarSource { resource_field_ref: Some(limit), ..EnvVarSource::default() });
@@ -349,7 +172,7 @@ impl<'a> Task<'a> {
     /// The operator can complete an indexed Job whose pod has a sidecar that never ends. The host name of such a pod
     /// is `JOB-0`, which not each name allows.
     fn is_indexed(&self) -> bool {
-        self.name.len() <= 61 && !self.name.contains('.')
+        self.name.len() <= INDEXED_NAME_MAX && !self.name.contains('.')
     }
 
     /// The Job.
@@ -365,7 +188,7 @@ impl<'a> Task<'a> {
                 pod_failure_policy: Some(failure_policy()),
                 // A repeated backup takes over its own lock, so the pod before it must have ended.
                 pod_replacement_policy: Some("Failed".to_owned()),
-                ttl_seconds_after_finished: Some(KEPT_S),
+                ttl_seconds_after_finished: Some(FINISHED_TTL_S),
                 template: self.template("Never"),
                 ..JobSpec::default()
             }),
@@ -373,15 +196,18 @@ impl<'a> Task<'a> {
         }
     }
 
-    pub(super) fn metadata(&self, further: Option<(&str, String)>) -> ObjectMeta {
-        let place = self.location.map(|_| (ANNOTATION_LOCATION, self.place()));
-        let annotations = [place, Some((ANNOTATION_NAME, self.called.clone())), further]
-            .into_iter()
-            .flatten()
-            .map(|(key, text)| (key.to_owned(), text));
+    pub(super) fn metadata(&self, extra_annotation: Option<(&str, String)>) -> ObjectMeta {
+        let mut annotations = self.settings.annotations.clone();
+        if self.location.is_some() {
+            annotations.insert(ANNOTATION_LOCATION.to_owned(), self.location_text());
+        }
+        annotations.insert(ANNOTATION_NAME.to_owned(), self.cluster_name.clone());
+        if let Some((key, text)) = extra_annotation {
+            annotations.insert(key.to_owned(), text);
+        }
         ObjectMeta {
             name: Some(self.name.clone()),
-            annotations: Some(self.settings.annotations.clone().into_iter().chain(annotations).collect()),
+            annotations: Some(annotations),
             owner_references: self.owner.clone().map(|owner| vec![owner]),
             ..self.labelled()
         }
@@ -399,7 +225,7 @@ impl<'a> Task<'a> {
         // For `kubectl logs` and `kubectl exec`, if a webhook puts a sidecar first.
         annotations.insert("kubectl.kubernetes.io/default-container".to_owned(), CONTAINER.to_owned());
         PodTemplateSpec {
-            metadata: Some(ObjectMeta { annotations: some(annotations), ..self.labelled() }),
+            metadata: Some(ObjectMeta { annotations: non_empty(annotations), ..self.labelled() }),
             spec: Some(PodSpec { restart_policy: Some(restart_policy.to_owned()), ..self.pod() }),
         }
     }
@@ -418,16 +244,18 @@ impl<'a> Task<'a> {
         let container = Container {
             name: CONTAINER.to_owned(),
             image: Some(self.image.clone()),
-            command: Some(vec!["dynamo".to_owned(), self.program().0.to_owned()]),
+            command: Some(vec!["dynamo".to_owned(), self.command().to_owned()]),
             args: Some(self.arguments()),
-            env: some(env),
-            env_from: some(env_from),
+            env: non_empty(env),
+            env_from: non_empty(env_from),
             resources: self.settings.resources.clone(),
             volume_mounts: Some(folders.iter().map(mount).collect()),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
             security_context: Some(overrides::container_security(&PodOverrides::default())),
             ..Container::default()
         };
+
+        // The pod runs on the machines that the nodes may run on, without their affinity to other pods.
         let node_affinity = nodes.affinity.as_ref().and_then(|affinity| affinity.node_affinity.clone());
         PodSpec {
             containers: vec![container],
@@ -437,10 +265,10 @@ impl<'a> Task<'a> {
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
             security_context: Some(overrides::pod_security(nodes)),
-            node_selector: some(nodes.node_selector.clone()),
+            node_selector: non_empty(nodes.node_selector.clone()),
             affinity: Some(Affinity { node_affinity, ..Affinity::default() }),
-            tolerations: some(nodes.tolerations.clone()),
-            image_pull_secrets: some(nodes.image_pull_secrets.clone()),
+            tolerations: non_empty(nodes.tolerations.clone()),
+            image_pull_secrets: non_empty(nodes.image_pull_secrets.clone()),
             termination_grace_period_seconds: self.termination_grace_s(),
             ..PodSpec::default()
         }
@@ -459,40 +287,57 @@ impl<'a> Task<'a> {
         !self.links.is_empty() && self.cluster.spec.tls.mode == TlsMode::OperatorCA
     }
 
-    /// A trigger has its URL and its key here, so that `kubectl exec` can use them.
+    /// The container's `env` and `envFrom`.
     fn variables(&self) -> (Vec<EnvVar>, Vec<EnvFromSource>) {
-        let variable = |name: &str, value| EnvVar { name: name.to_owned(), value: Some(value), value_from: None };
-        let Some(DynamoTrigger { spec, .. }) = self.trigger else {
-            let announced = self.announces().then(|| variable("DYNAMO_ANNOUNCE", format!("{CLIENT_DIR}/{ANNOUNCED}")));
-            let timeout =
-                self.watches_itself().then(|| variable(STALL_TIMEOUT, self.settings.timeout_seconds.to_string()));
-            let standby = self.wants_standby.then(|| variable("DYNAMO_STANDBY", true.to_string()));
-            let own = [announced, standby, timeout, self.memory_variable()].into_iter().flatten();
-            return (own.chain(self.settings.env.clone()).collect(), self.settings.env_from.clone());
-        };
+        if let Some(trigger) = self.trigger {
+            return self.trigger_variables(trigger);
+        }
+        let mut env = Vec::new();
+        if self.announces() {
+            env.push(variable("DYNAMO_ANNOUNCE", format!("{CLIENT_DIR}/{ANNOUNCED}")));
+        }
+        if self.wants_standby {
+            env.push(variable("DYNAMO_STANDBY", true.to_string()));
+        }
+        if self.watches_itself() {
+            env.push(variable(STALL_TIMEOUT, self.settings.timeout_seconds.to_string()));
+        }
+        env.extend(self.memory_variable());
+        env.extend(self.settings.env.clone());
+        (env, self.settings.env_from.clone())
+    }
+
+    /// A trigger has its URL and its key in variables, so that `kubectl exec` can use them.
+    fn trigger_variables(&self, trigger: &DynamoTrigger) -> (Vec<EnvVar>, Vec<EnvFromSource>) {
+        let spec = &trigger.spec;
         let mut env = vec![
-            variable("DYNAMO_TRIGGER_URL", plain(&spec.url)),
+            variable("DYNAMO_TRIGGER_URL", escape_variables(&spec.url)),
             variable("DYNAMO_DYNAMODB_ENDPOINT", "$(AWS_ENDPOINT_URL_DYNAMODB)".to_owned()),
         ];
-        env.extend(spec.ca_secret_name.as_ref().map(|_| variable("SSL_CERT_FILE", format!("{CA_DIR}/ca.crt"))));
-        env.extend(
-            spec.headers_secret_name.as_ref().map(|_| variable("DYNAMO_TRIGGER_HEADERS", HEADERS_DIR.to_owned())),
-        );
+        if spec.ca_secret_name.is_some() {
+            env.push(variable("SSL_CERT_FILE", format!("{CA_DIR}/ca.crt")));
+        }
+        if spec.headers_secret_name.is_some() {
+            env.push(variable("DYNAMO_TRIGGER_HEADERS", HEADERS_DIR.to_owned()));
+        }
         let key = SecretEnvSource { name: self.name.clone(), optional: None };
         (env, vec![EnvFromSource { secret_ref: Some(key), ..EnvFromSource::default() }])
     }
 
     fn arguments(&self) -> Vec<String> {
-        if self.trigger.is_some() {
-            return self.words.iter().map(|word| plain(word)).collect();
+        let mut args = self.args.clone();
+        if self.trigger.is_none() {
+            args.push(format!("--profile={CLIENT_DIR}/{PROFILE}"));
+            if self.location.is_some() {
+                args.push("--report=/dev/termination-log".to_owned());
+            }
+            // Addresses for clients outside may not work inside.
+            if self.cluster.spec.clients.advertise.is_some() {
+                args.push("--via-endpoint".to_owned());
+            }
+            args.extend(self.location.into_iter().flat_map(location::arguments));
         }
-        let mut words = self.words.clone();
-        words.push(format!("--profile={CLIENT_DIR}/{PROFILE}"));
-        words.extend(flags("report", self.location.map(|_| "/dev/termination-log")));
-        // Addresses for clients outside may not work inside.
-        words.extend(switches(&[("via-endpoint", self.cluster.spec.clients.advertise.is_some())]));
-        words.extend(self.location.into_iter().flat_map(location::arguments));
-        words.iter().map(|word| plain(word)).collect()
+        args.iter().map(|arg| escape_variables(arg)).collect()
     }
 
     /// The mounted folders. Secrets are files and not variables, so that a running Job sees their changes.
@@ -518,7 +363,7 @@ impl<'a> Task<'a> {
 fn failure_policy() -> PodFailurePolicy {
     let evicted =
         PodFailurePolicyOnPodConditionsPattern { type_: "DisruptionTarget".to_owned(), status: "True".to_owned() };
-    let hopeless = PodFailurePolicyOnExitCodesRequirement {
+    let fatal = PodFailurePolicyOnExitCodesRequirement {
         container_name: Some(CONTAINER.to_owned()),
         operator: "In".to_owned(),
         values: vec![1, 2, EXIT_STALLED],
@@ -529,7 +374,7 @@ fn failure_policy() -> PodFailurePolicy {
             on_exit_codes: None,
             on_pod_conditions: Some(vec![evicted]),
         },
-        PodFailurePolicyRule { action: "FailJob".to_owned(), on_exit_codes: Some(hopeless), on_pod_conditions: None },
+        PodFailurePolicyRule { action: "FailJob".to_owned(), on_exit_codes: Some(fatal), on_pod_conditions: None },
     ];
     PodFailurePolicy { rules }
 }

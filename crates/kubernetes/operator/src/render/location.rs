@@ -1,4 +1,4 @@
-//! What a pod needs to reach the place of its backups: flags, mounted Secrets, and a label.
+//! What a pod needs to reach the location of its backups: flags, mounted Secrets, and a label.
 
 use dynamo_crd::backup::Location;
 use k8s_openapi::api::core::v1::{KeyToPath, PersistentVolumeClaimVolumeSource, Volume};
@@ -13,35 +13,45 @@ const AZURE_KEYS_DIR: &str = "/etc/dynamo/azure";
 const GCS_KEYS_DIR: &str = "/etc/dynamo/gcs";
 const VOLUME_DIR: &str = "/backups";
 
+/// The location as the pod sees it.
 pub(super) fn url(location: &Location) -> String {
     let path = location.volume.as_ref().and_then(|volume| volume.path.as_deref()).unwrap_or_default();
     location.in_store().map_or_else(|| format!("file://{VOLUME_DIR}/{path}"), |(url, _)| url.to_owned())
 }
 
 pub(super) fn arguments(location: &Location) -> Vec<String> {
-    let mut words = Vec::new();
+    let mut args = Vec::new();
     if let Some(s3) = &location.s3 {
-        words.extend(flags("s3-credentials", s3.credentials_secret().map(|_| S3_KEYS_DIR)));
-        words.extend(flags("s3-endpoint", &s3.endpoint));
-        words.extend(flags("s3-region", &s3.region));
-        words.extend(flags("s3-addressing", s3.is_virtual_hosted().then_some("virtual-hosted")));
-        words.extend(flags("s3-kms-key", &s3.kms_key));
-        words.extend(s3.ca_secret_name.as_ref().map(|_| format!("--s3-ca={S3_CA_DIR}/ca.crt")));
+        if s3.credentials_secret().is_some() {
+            args.push(format!("--s3-credentials={S3_KEYS_DIR}"));
+        }
+        args.extend(flags("s3-endpoint", &s3.endpoint));
+        args.extend(flags("s3-region", &s3.region));
+        if s3.is_virtual_hosted() {
+            args.push("--s3-addressing=virtual-hosted".to_owned());
+        }
+        args.extend(flags("s3-kms-key", &s3.kms_key));
+        if s3.ca_secret_name.is_some() {
+            args.push(format!("--s3-ca={S3_CA_DIR}/ca.crt"));
+        }
     }
     if let Some(azure) = &location.azure {
-        words.extend(flags("azure-credentials", azure.credentials_secret_name.as_ref().map(|_| AZURE_KEYS_DIR)));
-        words.extend(flags("azure-endpoint", &azure.endpoint));
+        if azure.credentials_secret_name.is_some() {
+            args.push(format!("--azure-credentials={AZURE_KEYS_DIR}"));
+        }
+        args.extend(flags("azure-endpoint", &azure.endpoint));
     }
     if let Some(gcs) = &location.gcs {
-        words.push(match gcs.credentials_secret_name {
+        args.push(match gcs.credentials_secret_name {
             Some(_) => format!("--gcs-credentials={GCS_KEYS_DIR}/{GCS_KEY}"),
             None => "--gcs-metadata".to_owned(),
         });
-        words.extend(flags("gcs-endpoint", &gcs.endpoint));
+        args.extend(flags("gcs-endpoint", &gcs.endpoint));
     }
-    words
+    args
 }
 
+/// The folders that the pod mounts, with their volumes.
 pub(super) fn folders(location: &Location) -> Vec<(&'static str, Volume)> {
     let mut folders = Vec::new();
     if let Some(s3) = &location.s3 {
@@ -67,8 +77,8 @@ pub(super) fn identity_label(location: &Location) -> Option<(String, String)> {
 }
 
 /// A volume with only the `ca.crt` of a Secret, which may also hold a private key.
-pub(super) fn authority(name: &str, of: &str) -> Volume {
-    let mut volume = secret(name, Some(of.to_owned()));
+pub(super) fn authority(name: &str, secret_name: &str) -> Volume {
+    let mut volume = secret(name, Some(secret_name.to_owned()));
     let only = KeyToPath { key: "ca.crt".to_owned(), path: "ca.crt".to_owned(), mode: None };
     volume.secret.get_or_insert_default().items = Some(vec![only]);
     volume

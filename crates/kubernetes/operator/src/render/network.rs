@@ -22,44 +22,52 @@ use super::{CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT, PEER_PORT, RenderInputs, job:
 pub(super) fn policy(inputs: &RenderInputs<'_>) -> NetworkPolicy {
     let cluster = inputs.resource();
     let spec = &inputs.cluster.spec;
-    let mut open = Vec::new();
-    let mut closed = Vec::new();
+    // The ports that admit all callers, and the rules for those that do not.
+    let mut open_ports = Vec::new();
+    let mut restricted = Vec::new();
     // Applications in other namespaces may rely on the policy of release 0.5.
     let was_never_closed = matches!(inputs.cluster.access(), Access::Undecided | Access::Open);
     let clients_are_outside = spec.clients.service_type != ServiceType::ClusterIP;
     match &spec.clients.allow_from {
-        None if was_never_closed => open.extend([CLIENT_PORT, HTTP_PORT]),
+        None if was_never_closed => open_ports.extend([CLIENT_PORT, HTTP_PORT]),
         None => {
             if clients_are_outside {
-                open.push(CLIENT_PORT);
+                open_ports.push(CLIENT_PORT);
             }
-            closed.push(rule(&[CLIENT_PORT, HTTP_PORT], Some(vec![operator(inputs), own_namespace()])));
-            closed.extend(scrapes(inputs));
+            restricted.push(rule(&[CLIENT_PORT, HTTP_PORT], Some(vec![operator(inputs), own_namespace()])));
+            restricted.extend(prometheus_rule(inputs));
         }
         Some(allowed) => {
             let own = ["node", "backup", "restore", "replicator"].map(|component| own_pods(&cluster, component));
-            closed.push(rule(&[CLIENT_PORT, HTTP_PORT], Some([&[operator(inputs)], &own[..], allowed].concat())));
+            restricted.push(rule(&[CLIENT_PORT, HTTP_PORT], Some([&[operator(inputs)], &own[..], allowed].concat())));
         }
     }
+
     if let Some(api) = &spec.dynamodb {
         let api_is_outside = api.service.as_ref().is_some_and(|service| service.type_ != ServiceType::ClusterIP);
         match &api.allow_from {
             // The clients' Service has this port, too.
-            None if was_never_closed || api_is_outside || clients_are_outside => open.push(DYNAMODB_PORT),
-            None => closed.push(rule(&[DYNAMODB_PORT], Some(vec![own_namespace()]))),
+            None if was_never_closed || api_is_outside || clients_are_outside => open_ports.push(DYNAMODB_PORT),
+            None => restricted.push(rule(&[DYNAMODB_PORT], Some(vec![own_namespace()]))),
             Some(allowed) => {
-                closed.push(rule(&[DYNAMODB_PORT], Some([&[own_pods(&cluster, "trigger")], &allowed[..]].concat())));
+                restricted
+                    .push(rule(&[DYNAMODB_PORT], Some([&[own_pods(&cluster, "trigger")], &allowed[..]].concat())));
             }
         }
     }
+
+    let mut ingress = Vec::new();
     // A rule without ports would open all of them.
-    let open = (!open.is_empty()).then(|| rule(&open, None));
-    let peers = rule(&[PEER_PORT], Some(vec![own_pods(&cluster, "node")]));
+    if !open_ports.is_empty() {
+        ingress.push(rule(&open_ports, None));
+    }
+    ingress.push(rule(&[PEER_PORT], Some(vec![own_pods(&cluster, "node")])));
+    ingress.extend(restricted);
     NetworkPolicy {
         metadata: inputs.metadata(cluster.clone()),
         spec: Some(NetworkPolicySpec {
             pod_selector: Some(matching(names::selector(&cluster))),
-            ingress: Some(open.into_iter().chain([peers]).chain(closed).collect()),
+            ingress: Some(ingress),
             policy_types: Some(vec!["Ingress".to_owned()]),
             ..NetworkPolicySpec::default()
         }),
@@ -68,7 +76,7 @@ pub(super) fn policy(inputs: &RenderInputs<'_>) -> NetworkPolicy {
 
 /// The rule for the pods that the Prometheus operator runs, in any namespace. Any pod can have their label, so they
 /// get no port at which a client without credentials reads keys.
-fn scrapes(inputs: &RenderInputs<'_>) -> Option<NetworkPolicyIngressRule> {
+fn prometheus_rule(inputs: &RenderInputs<'_>) -> Option<NetworkPolicyIngressRule> {
     let spec = &inputs.cluster.spec;
     let port = match (spec.tls.mode, spec.required_auth()) {
         _ if !spec.service_monitor => return None,
@@ -112,6 +120,7 @@ fn matching(labels: BTreeMap<String, String>) -> LabelSelector {
     LabelSelector { match_labels: Some(labels), match_expressions: None }
 }
 
+/// Admits callers to these ports. `None` admits all.
 fn rule(ports: &[i32], from: Option<Vec<NetworkPolicyPeer>>) -> NetworkPolicyIngressRule {
     let port = |number: &i32| NetworkPolicyPort {
         port: Some(IntOrString::Int(*number)),
@@ -179,9 +188,10 @@ mod tests {
 
     #[test]
     fn a_service_for_the_outside_opens_only_the_ports_that_it_has() {
-        let open = |spec: Value| [CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT].map(|port| admitted(&spec, port) == ["all"]);
-        assert_eq!(open(json!({"dynamodb": {"service": {"type": "LoadBalancer"}}})), [false, true, false]);
-        assert_eq!(open(json!({"dynamodb": {}, "clients": {"serviceType": "NodePort"}})), [true, true, false]);
+        let open_ports =
+            |spec: Value| [CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT].map(|port| admitted(&spec, port) == ["all"]);
+        assert_eq!(open_ports(json!({"dynamodb": {"service": {"type": "LoadBalancer"}}})), [false, true, false]);
+        assert_eq!(open_ports(json!({"dynamodb": {}, "clients": {"serviceType": "NodePort"}})), [true, true, false]);
     }
 
     #[test]

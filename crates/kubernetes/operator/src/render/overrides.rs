@@ -114,8 +114,8 @@ mod tests {
             constraint.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
             constraint
         };
-        let theirs = json!({"labelSelector": {"matchLabels": {"a": "b"}}});
-        let pod = pod(json!({"topologySpreadConstraints": [constraint(json!({})), constraint(theirs)]}));
+        let foreign = json!({"labelSelector": {"matchLabels": {"a": "b"}}});
+        let pod = pod(json!({"topologySpreadConstraints": [constraint(json!({})), constraint(foreign)]}));
         let selected = |at: usize| pod["topologySpreadConstraints"][at]["labelSelector"]["matchLabels"].clone();
         assert_eq!(selected(0)["app.kubernetes.io/instance"], "shop");
         assert_eq!(selected(1), json!({"a": "b"}));

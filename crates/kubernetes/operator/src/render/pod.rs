@@ -43,12 +43,14 @@ const STOP_S: u32 = 10;
 const HAND_OVER_MAX_S: u32 = 3600;
 /// How long a token is valid. The kubelet renews it long before.
 const TOKEN_S: i64 = 3600;
+const PROBE_TIMEOUT_S: i32 = 5;
 
 /// The nodes' image.
 pub fn image(inputs: &RenderInputs<'_>) -> String {
     inputs.release.image(&inputs.cluster.spec)
 }
 
+/// The pod template of a zone's StatefulSet.
 pub(super) fn pods(
     inputs: &RenderInputs<'_>,
     zone: &PlacedZone,
@@ -61,7 +63,7 @@ pub(super) fn pods(
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
-            annotations: some(wanted.annotations.clone()),
+            annotations: non_empty(wanted.annotations.clone()),
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
@@ -72,12 +74,15 @@ pub(super) fn pods(
             enable_service_links: Some(false),
             security_context: Some(overrides::pod_security(wanted)),
             termination_grace_period_seconds: Some(i64::from(wanted.termination_grace_period_seconds)),
-            node_selector: some(node_selector(inputs, zone)),
+            node_selector: non_empty(node_selector(inputs, zone)),
             affinity: Some(affinity(inputs, zone, own_labels)),
-            tolerations: some(wanted.tolerations.clone()),
-            topology_spread_constraints: some(overrides::topology_spread(wanted, &names::selector(&inputs.resource()))),
+            tolerations: non_empty(wanted.tolerations.clone()),
+            topology_spread_constraints: non_empty(overrides::topology_spread(
+                wanted,
+                &names::selector(&inputs.resource()),
+            )),
             priority_class_name: wanted.priority_class_name.clone(),
-            image_pull_secrets: some(wanted.image_pull_secrets.clone()),
+            image_pull_secrets: non_empty(wanted.image_pull_secrets.clone()),
             ..PodSpec::default()
         }),
     }
@@ -85,7 +90,7 @@ pub(super) fn pods(
 
 /// A list or map, or `None` if it is empty. The API server does not store empty ones, so an empty one would count as
 /// a difference.
-pub(super) fn some<C: IntoIterator + Default + PartialEq>(all: C) -> Option<C> {
+pub(super) fn non_empty<C: IntoIterator + Default + PartialEq>(all: C) -> Option<C> {
     (all != C::default()).then_some(all)
 }
 
@@ -93,15 +98,15 @@ fn container(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> Container {
     Container {
         name: CONTAINER.to_owned(),
         image: Some(image(inputs)),
-        args: some(arguments(inputs)),
+        args: non_empty(arguments(inputs)),
         env: Some(environment(inputs, zone)),
         ports: Some(ports(inputs)),
         resources: inputs.cluster.spec.resources.clone(),
         volume_mounts: Some(mounts(inputs)),
         // The node may have to read a long log before it answers. A restart would not make that shorter.
-        startup_probe: Some(probe("/healthz", 2, 900)),
-        liveness_probe: Some(probe("/healthz", 10, 6)),
-        readiness_probe: Some(probe("/readyz", 2, 2)),
+        startup_probe: Some(probe("/healthz", Tolerance { period_s: 2, failures: 900 })),
+        liveness_probe: Some(probe("/healthz", Tolerance { period_s: 10, failures: 6 })),
+        readiness_probe: Some(probe("/readyz", Tolerance { period_s: 2, failures: 2 })),
         lifecycle: Some(before_stop(inputs)),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         security_context: Some(overrides::container_security(&inputs.cluster.spec.pod_template)),
@@ -114,23 +119,28 @@ fn container(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> Container {
 fn environment(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> Vec<EnvVar> {
     let pod = "$(POD_NAME)";
     let mut pattern = inputs.cluster.spec.clients.clone();
-    pattern.advertise = pattern.advertise.as_deref().map(plain);
+    pattern.advertise = pattern.advertise.as_deref().map(escape_variables);
     let clients = pattern.advertised(pod, &zone.name).unwrap_or_else(|| inputs.address(pod, CLIENT_PORT));
-    let told = [
-        ("DYNAMO_NODE_CONFIG", format!("{CONFIG_DIR}/{}", config::FILE)),
-        ("DYNAMO_NODE__NODE__NAME", pod.to_owned()),
-        ("DYNAMO_NODE__NODE__ZONE", zone.name.clone()),
-        ("DYNAMO_NODE__CLUSTER__SEEDS", seeds(inputs)),
-        ("DYNAMO_NODE__NODE__ADVERTISE_PEER", inputs.address(pod, PEER_PORT)),
-        ("DYNAMO_NODE__NODE__ADVERTISE_CLIENT", clients),
+
+    // `POD_NAME` comes first, because a variable can only refer to earlier ones.
+    let mut env = vec![
+        pod_name(),
+        context_key(inputs),
+        retired_incarnations(inputs),
+        founded(inputs),
+        variable("DYNAMO_NODE_CONFIG", format!("{CONFIG_DIR}/{}", config::FILE)),
+        variable("DYNAMO_NODE__NODE__NAME", pod.to_owned()),
+        variable("DYNAMO_NODE__NODE__ZONE", zone.name.clone()),
+        variable("DYNAMO_NODE__CLUSTER__SEEDS", seeds(inputs)),
+        variable("DYNAMO_NODE__NODE__ADVERTISE_PEER", inputs.address(pod, PEER_PORT)),
+        variable("DYNAMO_NODE__NODE__ADVERTISE_CLIENT", clients),
     ];
-    let told = told.map(|(name, value)| EnvVar { name: name.to_owned(), value: Some(value), ..EnvVar::default() });
-    let theirs = inputs.cluster.spec.pod_template.env.clone();
-    [pod_name(), context_key(inputs), retired_incarnations(inputs), founded(inputs)]
-        .into_iter()
-        .chain(told)
-        .chain(theirs)
-        .collect()
+    env.extend(inputs.cluster.spec.pod_template.env.clone());
+    env
+}
+
+pub(super) fn variable(name: &str, value: String) -> EnvVar {
+    EnvVar { name: name.to_owned(), value: Some(value), value_from: None }
 }
 
 /// The addresses where a joining node finds others if no founder is left: the first pod of each zone. The first pod
@@ -145,7 +155,7 @@ fn seeds(inputs: &RenderInputs<'_>) -> String {
 /// Further settings of `spec.config`, as flags. For a wrong flag, the node's error suggests what was meant.
 fn arguments(inputs: &RenderInputs<'_>) -> Vec<String> {
     let config = inputs.cluster.spec.config.iter();
-    config.map(|(key, value)| format!("--set={}={}", plain(key), plain(value))).collect()
+    config.map(|(key, value)| format!("--set={}={}", escape_variables(key), escape_variables(value))).collect()
 }
 
 /// The `spec.config` that a node's container was rendered from.
@@ -155,7 +165,7 @@ pub fn config_in(node: &Container) -> BTreeMap<String, String> {
 }
 
 /// Escapes a text, so that Kubernetes replaces nothing in it.
-pub(super) fn plain(text: &str) -> String {
+pub(super) fn escape_variables(text: &str) -> String {
     text.replace('$', "$$")
 }
 
@@ -229,7 +239,13 @@ fn port(name: &str, number: i32) -> ContainerPort {
     }
 }
 
-fn probe(path: &str, period_s: i32, failures: i32) -> Probe {
+/// How often a probe runs, and how many failures in a row fail it.
+struct Tolerance {
+    period_s: i32,
+    failures: i32,
+}
+
+fn probe(path: &str, tolerance: Tolerance) -> Probe {
     Probe {
         http_get: Some(HTTPGetAction {
             path: Some(path.to_owned()),
@@ -237,9 +253,9 @@ fn probe(path: &str, period_s: i32, failures: i32) -> Probe {
             scheme: Some("HTTP".to_owned()),
             ..HTTPGetAction::default()
         }),
-        period_seconds: Some(period_s),
-        timeout_seconds: Some(5),
-        failure_threshold: Some(failures),
+        period_seconds: Some(tolerance.period_s),
+        timeout_seconds: Some(PROBE_TIMEOUT_S),
+        failure_threshold: Some(tolerance.failures),
         ..Probe::default()
     }
 }
@@ -273,30 +289,33 @@ fn folders(inputs: &RenderInputs<'_>) -> Vec<(&'static str, Volume)> {
 }
 
 fn volumes(inputs: &RenderInputs<'_>) -> Vec<Volume> {
-    let theirs = inputs.cluster.spec.pod_template.volumes.clone();
-    folders(inputs).into_iter().map(|(_, volume)| volume).chain(theirs).collect()
+    let of_user = inputs.cluster.spec.pod_template.volumes.clone();
+    folders(inputs).into_iter().map(|(_, volume)| volume).chain(of_user).collect()
 }
 
 fn mounts(inputs: &RenderInputs<'_>) -> Vec<VolumeMount> {
     let data = VolumeMount { name: DATA.to_owned(), mount_path: DATA_DIR.to_owned(), ..VolumeMount::default() };
-    let read = |(path, volume): (&str, Volume)| VolumeMount {
+    let read_only = |(path, volume): (&str, Volume)| VolumeMount {
         name: volume.name,
         mount_path: path.to_owned(),
         read_only: Some(true),
         ..VolumeMount::default()
     };
-    let theirs = inputs.cluster.spec.pod_template.volume_mounts.clone();
-    [data].into_iter().chain(folders(inputs).into_iter().map(read)).chain(theirs).collect()
+    let of_user = inputs.cluster.spec.pod_template.volume_mounts.clone();
+    [data].into_iter().chain(folders(inputs).into_iter().map(read_only)).chain(of_user).collect()
 }
 
-fn config_map(name: &str, of: String) -> Volume {
-    let source = ConfigMapVolumeSource { name: of, ..ConfigMapVolumeSource::default() };
+fn config_map(name: &str, source_name: String) -> Volume {
+    let source = ConfigMapVolumeSource { name: source_name, ..ConfigMapVolumeSource::default() };
     Volume { name: name.to_owned(), config_map: Some(source), ..Volume::default() }
 }
 
-pub(super) fn secret(name: &str, of: Option<String>) -> Volume {
-    let source =
-        SecretVolumeSource { secret_name: of, default_mode: Some(SECRET_MODE), ..SecretVolumeSource::default() };
+pub(super) fn secret(name: &str, source_name: Option<String>) -> Volume {
+    let source = SecretVolumeSource {
+        secret_name: source_name,
+        default_mode: Some(SECRET_MODE),
+        ..SecretVolumeSource::default()
+    };
     Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }
 }
 
@@ -325,8 +344,11 @@ fn signer_token() -> Volume {
 
 fn node_selector(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> BTreeMap<String, String> {
     let mut labels = inputs.cluster.spec.pod_template.node_selector.clone();
-    let value = zone.label_value.clone().filter(|_| zone.is_tied);
-    labels.extend(value.map(|value| (names::LABEL_NODE_ZONE.to_owned(), value)));
+    if zone.is_tied
+        && let Some(value) = &zone.label_value
+    {
+        labels.insert(names::LABEL_NODE_ZONE.to_owned(), value.clone());
+    }
     labels
 }
 
@@ -335,20 +357,24 @@ fn node_selector(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> BTreeMap<Strin
 fn affinity(inputs: &RenderInputs<'_>, zone: &PlacedZone, own_labels: &BTreeMap<String, String>) -> Affinity {
     let spec = &inputs.cluster.spec;
     let mut affinity = spec.pod_template.affinity.clone().unwrap_or_default();
-    if let Some(value) = zone.label_value.as_ref().filter(|_| !zone.is_tied) {
+    if !zone.is_tied
+        && let Some(value) = &zone.label_value
+    {
         prefer_machines_of(value, affinity.node_affinity.get_or_insert_default());
     }
-    let apart = affinity.pod_anti_affinity.get_or_insert_with(PodAntiAffinity::default);
+
+    let anti_affinity = affinity.pod_anti_affinity.get_or_insert_with(PodAntiAffinity::default);
     let of_zone = own_labels.get_key_value(names::LABEL_ZONE).map(|(key, value)| (key.clone(), value.clone()));
     let selector = names::selector(&inputs.resource());
     if inputs.zones.len() < usize::from(spec.replication.n) {
-        let terms = apart.required_during_scheduling_ignored_during_execution.get_or_insert_with(Vec::new);
-        terms.push(one_a_machine(selector.into_iter().chain(of_zone).collect()));
+        let terms = anti_affinity.required_during_scheduling_ignored_during_execution.get_or_insert_with(Vec::new);
+        terms.push(one_per_machine(selector.into_iter().chain(of_zone).collect()));
         return affinity;
     }
-    let terms = apart.preferred_during_scheduling_ignored_during_execution.get_or_insert_with(Vec::new);
+
+    let terms = anti_affinity.preferred_during_scheduling_ignored_during_execution.get_or_insert_with(Vec::new);
     let mut prefer = |weight, labels| {
-        terms.push(WeightedPodAffinityTerm { weight, pod_affinity_term: one_a_machine(labels) });
+        terms.push(WeightedPodAffinityTerm { weight, pod_affinity_term: one_per_machine(labels) });
     };
     if zone.label_value.is_none() {
         // Zones that may be on any machine may also share machines with each other.
@@ -371,7 +397,7 @@ fn prefer_machines_of(label_value: &str, affinity: &mut NodeAffinity) {
     terms.push(PreferredSchedulingTerm { weight: 100, preference });
 }
 
-fn one_a_machine(labels: BTreeMap<String, String>) -> PodAffinityTerm {
+fn one_per_machine(labels: BTreeMap<String, String>) -> PodAffinityTerm {
     PodAffinityTerm {
         topology_key: "kubernetes.io/hostname".to_owned(),
         label_selector: Some(LabelSelector { match_labels: Some(labels), ..LabelSelector::default() }),

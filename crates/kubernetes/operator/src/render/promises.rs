@@ -204,8 +204,8 @@ fn names_and_labels_are_such_as_kubernetes_takes_however_long_a_cluster_s_are() 
         for object in sample.all() {
             let metadata = &object["metadata"];
             let label = |text: &str| text.len() <= 63 && !text.starts_with('-') && !text.ends_with('-');
-            let called = metadata["name"].as_str().unwrap();
-            assert!(label(called), "{name}: {called}");
+            let object_name = metadata["name"].as_str().unwrap();
+            assert!(label(object_name), "{name}: {object_name}");
             let pod_labels = &object["spec"]["template"]["metadata"]["labels"];
             for labels in [&metadata["labels"], pod_labels].into_iter().filter_map(Value::as_object) {
                 assert!(labels.values().all(|value| value.as_str().unwrap().len() <= 63), "{name}: {labels:?}");
@@ -213,7 +213,7 @@ fn names_and_labels_are_such_as_kubernetes_takes_however_long_a_cluster_s_are() 
             if object["kind"] == "StatefulSet" {
                 // The revision label of its pods adds a dash and ten characters, and pods may have numbers of four
                 // digits.
-                assert!(called.len() + 11 <= 63, "{called}");
+                assert!(object_name.len() + 11 <= 63, "{object_name}");
                 for volume in object["spec"]["template"]["spec"]["volumes"].as_array().unwrap() {
                     let of = [&volume["configMap"]["name"], &volume["secret"]["secretName"]];
                     assert!(of.into_iter().filter_map(Value::as_str).all(label));
@@ -383,8 +383,8 @@ fn kubernetes_puts_nothing_into_what_people_write() {
     .all();
     let container = &pods(&all)[0]["containers"][0];
     assert_eq!(container["args"], json!(["--set=log.level=$$(POD_NAME)"]));
-    let mut told = container["env"].as_array().unwrap().iter();
-    let advertised = told.find(|told| told["name"] == "DYNAMO_NODE__NODE__ADVERTISE_CLIENT").unwrap();
+    let mut variables = container["env"].as_array().unwrap().iter();
+    let advertised = variables.find(|variable| variable["name"] == "DYNAMO_NODE__NODE__ADVERTISE_CLIENT").unwrap();
     assert_eq!(advertised["value"], "$(POD_NAME).$$(HOME).a:7400");
 }
 
@@ -400,8 +400,8 @@ fn nodes_learn_where_the_signer_is_by_a_restart_that_is_asked_for() {
     let (before, _) = configured(json!({}), "https://here:1/sign");
     let (moved, _) = configured(json!({}), "https://there:1/sign");
     assert_eq!(before, moved, "nobody restarts, and what is mounted is immutable");
-    let asked = json!({"maintenance": {"restartRequestedAt": "2026-01-31T12:00:00Z"}});
-    let (restarted, tells) = configured(asked, "https://there:1/sign");
+    let spec_change = json!({"maintenance": {"restartRequestedAt": "2026-01-31T12:00:00Z"}});
+    let (restarted, tells) = configured(spec_change, "https://there:1/sign");
     assert!(restarted != before && tells);
 }
 

@@ -97,7 +97,7 @@ fn claim(
     }
 }
 
-/// A size in the words of the resource, if it occurs there, because people look for what they wrote.
+/// A size as the resource spells it, if it occurs there, because people search for what they wrote.
 pub fn size(cluster: &DynamoCluster, bytes: u64) -> Quantity {
     let storage = &cluster.spec.storage.size;
     let zones = cluster.spec.zones.iter().filter_map(|zone| zone.storage.as_ref()?.size.as_ref());

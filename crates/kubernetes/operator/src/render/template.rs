@@ -13,9 +13,12 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::RenderInputs;
-use crate::{status::tag_of, undecided::is_release_0_5};
+use crate::{apply::fnv1a, status::tag_of, undecided::is_release_0_5};
 
 const TABLE_LIMITS: &str = "dynamodb.tableLimits";
+/// The length of a template's name. It is a part of other names, and people type it. Forty bits are enough for the
+/// templates of one cluster.
+const NAME_BITS: u32 = 40;
 
 /// The name of the template for the cluster's pods.
 pub fn template(inputs: &RenderInputs<'_>) -> String {
@@ -37,10 +40,11 @@ fn template_in(spec: &DynamoClusterSpec, is_founded_with_0_5: bool) -> String {
     if runs_0_5 && parts[TABLE_LIMITS] == value(TableLimits::Ignore) {
         parts.insert(TABLE_LIMITS, Value::Null);
     }
-    name(&parts.into_iter().map(|(part, value)| (part, normal(part, value))).collect())
+    hash_name(&parts.into_iter().map(|(part, value)| (part, normalize(part, value))).collect())
 }
 
-fn name(spec: &BTreeMap<&'static str, Value>) -> String {
+/// Hashes the parts that differ from their defaults.
+fn hash_name(spec: &BTreeMap<&'static str, Value>) -> String {
     let mut default = parts(&DynamoClusterSpec::default());
     // The default of release 0.5. With today's, the template of each stored cluster would get another name.
     default.insert("tls.clientAuth", value(ClientAuth::None));
@@ -51,8 +55,7 @@ fn name(spec: &BTreeMap<&'static str, Value>) -> String {
         text += part;
         canonical(value, &mut text);
     }
-    // The name is a part of other names, and people type it. Forty bits are enough for the templates of one cluster.
-    format!("{:010x}", fnv1a(text.as_bytes()) >> 24)
+    format!("{:010x}", fnv1a(text.as_bytes()) >> (u64::BITS - NAME_BITS))
 }
 
 /// The parts of the spec that restart nodes. Every key of the spec is named here, so that a new key can't be
@@ -153,7 +156,7 @@ fn value(part: impl Serialize) -> Value {
 }
 
 /// A part of the spec in the form that the API server would store.
-fn normal(part: &str, mut value: Value) -> Value {
+fn normalize(part: &str, mut value: Value) -> Value {
     match part {
         "resources" => {
             for kind in ["limits", "requests"] {
@@ -189,7 +192,7 @@ fn without_empty(value: Value) -> Value {
             Value::Object(cleared.filter(|(key, value)| !is_empty(value) || selects(key, value)).collect())
         }
         Value::Array(values) => Value::Array(values.into_iter().map(without_empty).collect()),
-        plain => plain,
+        scalar => scalar,
     }
 }
 
@@ -221,13 +224,8 @@ fn canonical(value: &Value, text: &mut String) {
             }
             *text += "]";
         }
-        plain => *text += &plain.to_string(),
+        scalar => *text += &scalar.to_string(),
     }
-}
-
-/// The FNV-1a hash. It only has to distinguish a name from the one before, and a collision gains an attacker nothing.
-fn fnv1a(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
 #[cfg(test)]

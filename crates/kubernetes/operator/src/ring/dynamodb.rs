@@ -18,8 +18,8 @@ use super::{Nodes, RESPONSE_BYTES, link::Target};
 
 /// The timeout of a call. The first table of a cluster takes some seconds.
 const CALL: Duration = Duration::from_secs(10);
-/// The timeout of a question that a node answers from its memory, or that must not hold up a pass.
-const OWN_STATE: Duration = Duration::from_secs(3);
+/// The timeout of a request that a node answers from its memory, or that must not hold up a reconcile.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a suspension of the API lasts unless the operator renews it.
 const SUSPENDED_S: u32 = 30;
 
@@ -56,7 +56,7 @@ impl Nodes<'_> {
     pub async fn regions(&self) -> Result<RegionStatus, CallError> {
         let target = self.next_target()?;
         let mut client = RegionsClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
-        let response = self.answer(target, OWN_STATE, client.describe(RegionMessage::default())).await?;
+        let response = self.answer(target, QUERY_TIMEOUT, client.describe(RegionMessage::default())).await?;
         serde_json::from_slice(&response.body)
             .map_err(|why| CallError::Unanswered(format!("the answer about regions can't be read: {why}")))
     }
@@ -68,10 +68,8 @@ impl Nodes<'_> {
     pub async fn is_archiver_silent(&self, all_tables: bool) -> Result<bool, CallError> {
         let target = self.next_target()?;
         let mut client = DynamoDbAdminClient::new(self.line(target));
-        Ok(self
-            .answer(target, OWN_STATE, client.describe_archiver(DescribeArchiverRequest { all_tables }))
-            .await?
-            .silent)
+        let request = client.describe_archiver(DescribeArchiverRequest { all_tables });
+        Ok(self.answer(target, QUERY_TIMEOUT, request).await?.silent)
     }
 
     fn next_target(&self) -> Result<&Target, CallError> {
@@ -80,45 +78,47 @@ impl Nodes<'_> {
 
     /// The access keys that each node has loaded.
     pub async fn access_keys(&self) -> BTreeMap<PodId, Result<Vec<AccessKeyRights>, CallError>> {
-        let ask = async |target: &Target| {
+        let request = async |target: &Target| {
             let mut client = DynamoDbAdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
-            let response = self.answer(target, OWN_STATE, client.list_access_keys(ListAccessKeysRequest {})).await;
+            let response = self.answer(target, QUERY_TIMEOUT, client.list_access_keys(ListAccessKeysRequest {})).await;
             (target.pod.clone(), response.map(|response| response.keys))
         };
-        join_all(self.targets.iter().map(ask)).await.into_iter().collect()
+        join_all(self.targets.iter().map(request)).await.into_iter().collect()
     }
 
     /// Makes the nodes refuse the calls of clients for a while.
     pub async fn suspend_api(&self) {
-        let ask = async |target: &Target| {
+        let request = async |target: &Target| {
             let mut client = DynamoDbAdminClient::new(self.line(target));
             let response =
-                self.answer(target, OWN_STATE, client.suspend(SuspendRequest { seconds: SUSPENDED_S })).await;
+                self.answer(target, QUERY_TIMEOUT, client.suspend(SuspendRequest { seconds: SUSPENDED_S })).await;
             if let Err(CallError::Unanswered(why)) = response {
                 tracing::warn!("a node may still take writes that the archiver misses: {why}");
             }
         };
-        join_all(self.targets.iter().map(ask)).await;
+        join_all(self.targets.iter().map(request)).await;
     }
 
     /// How many items the nodes that answer have still to copy into a table's new indexes.
     pub async fn left_to_fill(&self, table: &str) -> u64 {
-        let ask = async |target: &Target| {
+        let request = async |target: &Target| {
             let mut client = TasksClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
-            self.answer(target, OWN_STATE, client.list(ListTasksRequest {})).await
+            self.answer(target, QUERY_TIMEOUT, client.list(ListTasksRequest {})).await
         };
         let tasks =
-            join_all(self.targets.iter().map(ask)).await.into_iter().flatten().flat_map(|response| response.tasks);
+            join_all(self.targets.iter().map(request)).await.into_iter().flatten().flat_map(|response| response.tasks);
         tasks.filter(|task| task.kind == "index-fill" && task.table == table).map(|task| task.left).sum()
     }
 
+    /// Waits for a node's response, and drops its connection if that may be broken.
     async fn answer<T>(
         &self,
         target: &Target,
         time_limit: Duration,
-        asked: impl Future<Output = Result<Response<T>, Status>>,
+        request: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, CallError> {
-        match timeout(time_limit, asked).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time"))) {
+        match timeout(time_limit, request).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
+        {
             Ok(response) => Ok(response.into_inner()),
             Err(status) => {
                 self.failed(target, &status);

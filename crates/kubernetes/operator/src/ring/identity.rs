@@ -25,19 +25,19 @@ use super::link::Target;
 use crate::context::ClusterId;
 
 /// A connection to a node. It adds the cluster's name to each call.
-pub type Line = InterceptedService<Channel, Names>;
+pub type Connection = InterceptedService<Channel, ClusterNameInterceptor>;
 
 /// Adds a cluster's name to each call, once there is one.
 #[derive(Debug, Clone, Default)]
-pub struct Names(Option<MetadataValue<Ascii>>);
+pub struct ClusterNameInterceptor(Option<MetadataValue<Ascii>>);
 
-impl Names {
-    pub fn new(cluster: Option<&str>) -> Names {
-        Names(cluster.and_then(|name| name.parse().ok()))
+impl ClusterNameInterceptor {
+    pub fn new(cluster: Option<&str>) -> ClusterNameInterceptor {
+        ClusterNameInterceptor(cluster.and_then(|name| name.parse().ok()))
     }
 }
 
-impl Interceptor for Names {
+impl Interceptor for ClusterNameInterceptor {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(name) = &self.0 {
             request.metadata_mut().insert(CLUSTER_METADATA, name.clone());
@@ -78,15 +78,15 @@ impl Identities {
         self.lock().remove(cluster);
     }
 
-    /// Forgets earlier strangers. Call it before asking for the ring.
-    pub fn observe_again(&self, cluster: &ClusterId) {
+    /// Forgets the foreign nodes that were noted. Call it before asking for the ring.
+    pub fn clear_foreign_nodes(&self, cluster: &ClusterId) {
         if let Some(identity) = self.lock().get_mut(cluster) {
             identity.foreign_nodes.clear();
         }
     }
 
     /// Notes that a node of another cluster answers at a pod's address.
-    pub fn foreign_node(&self, cluster: &ClusterId, target: &Target) {
+    pub fn note_foreign_node(&self, cluster: &ClusterId, target: &Target) {
         self.lock().entry(cluster.clone()).or_default().foreign_nodes.insert(target.pod.clone(), target.address);
     }
 
@@ -94,17 +94,20 @@ impl Identities {
     pub fn error(&self, cluster: &ClusterId) -> Option<String> {
         let known = self.lock();
         let Identity { name: Some(name), foreign_nodes } = known.get(cluster)? else { return None };
-        let places: Vec<String> = foreign_nodes.iter().map(|(pod, address)| format!("{pod} ({address})")).collect();
-        let places = Some(places.join(", ")).filter(|places| !places.is_empty())?;
+        if foreign_nodes.is_empty() {
+            return None;
+        }
+        let pods: Vec<String> = foreign_nodes.iter().map(|(pod, address)| format!("{pod} ({address})")).collect();
+        let pods = pods.join(", ");
         Some(format!(
-            "at the address of {places} answers a node that does not belong to cluster {name:?}: nothing was changed \
+            "at the address of {pods} answers a node that does not belong to cluster {name:?}: nothing was changed \
              there; the operator asks again, and if this lasts, find out which pod has that address"
         ))
     }
 }
 
 /// Whether a node refused a call because it belongs to another cluster.
-pub fn is_of_another(status: &Status) -> bool {
+pub fn is_other_cluster(status: &Status) -> bool {
     let code = status.metadata().get(CODE_METADATA).and_then(|code| code.to_str().ok());
     code.and_then(ErrorCode::from_str_name) == Some(ErrorCode::OtherCluster)
 }

@@ -24,7 +24,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use crate::context::ClusterId;
 
 /// The timeout for a new connection.
-const CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a connection in use is checked, and how long the response may take.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
@@ -63,13 +63,11 @@ impl Links {
     pub fn to(&self, cluster: &ClusterId, target: &Target, port: u16, security: &Security) -> Channel {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (cluster.clone(), target.pod.clone());
-        let same = |link: &&Link| {
-            let old = link.security.as_ref();
-            let new = security.as_ref();
-            let shown = old.map(Arc::as_ptr) == new.map(Arc::as_ptr);
-            shown && link.target.uid == target.uid && link.target.address == target.address
+        let is_current = |link: &&Link| {
+            let same_credentials = link.security.as_ref().map(Arc::as_ptr) == security.as_ref().map(Arc::as_ptr);
+            same_credentials && link.target.uid == target.uid && link.target.address == target.address
         };
-        if let Some(link) = open.get(&key).filter(same) {
+        if let Some(link) = open.get(&key).filter(is_current) {
             return link.channel.clone();
         }
         let channel = connect(SocketAddr::new(target.address, port), &target.host, security.clone());
@@ -84,9 +82,11 @@ impl Links {
     }
 
     /// Drops a cluster's connections to all other pods than these.
-    pub fn keep(&self, cluster: &ClusterId, targets: &[Target]) {
+    pub fn retain(&self, cluster: &ClusterId, targets: &[Target]) {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        open.retain(|(of, pod), _| of != cluster || targets.iter().any(|target| target.pod == *pod));
+        open.retain(|(link_cluster, pod), _| {
+            link_cluster != cluster || targets.iter().any(|target| target.pod == *pod)
+        });
     }
 }
 
@@ -97,17 +97,17 @@ fn connect(address: SocketAddr, host: &str, security: Security) -> Channel {
     let connector = tower::service_fn(move |_: Uri| {
         let host = host.clone();
         let security = security.clone();
-        async move { stand(address, host, security).await.map(TokioIo::new) }
+        async move { open_stream(address, host, security).await.map(TokioIo::new) }
     });
     Endpoint::from(uri)
-        .connect_timeout(CONNECT)
+        .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE)
         .connect_with_connector_lazy(connector)
 }
 
-async fn stand(address: SocketAddr, host: String, security: Security) -> io::Result<Box<dyn Stream>> {
+async fn open_stream(address: SocketAddr, host: String, security: Security) -> io::Result<Box<dyn Stream>> {
     let tcp = TcpStream::connect(address).await?;
     let Some(config) = security else { return Ok(Box::new(tcp)) };
     let name = ServerName::try_from(host).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;

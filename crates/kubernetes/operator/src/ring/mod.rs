@@ -3,10 +3,10 @@
 //! Each request has a short time limit, because an old plan is worthless. A node is reached at its pod's IP address,
 //! so no name has to be looked up.
 
+mod certificates;
 mod dynamodb;
 mod identity;
 mod link;
-mod own;
 mod view;
 
 use std::{
@@ -29,29 +29,29 @@ use tonic::{Code, Status};
 
 use crate::context::ClusterId;
 
+pub use certificates::{Loaded, replace_certificates};
 pub use dynamodb::CallError;
-pub use identity::Line;
+pub use identity::Connection;
 pub use link::{Security, Target};
-pub use own::{Loaded, by_own_word};
 pub use view::{ForeignMemberError, ring_view};
 
-use identity::{Identities, Names, is_of_another};
+use identity::{ClusterNameInterceptor, Identities, is_other_cluster};
 use link::Links;
 
 /// How long to ask for the ring in all. A node needs up to two seconds to find a majority.
-const VIEW: Duration = Duration::from_millis(3000);
+const VIEW_TIMEOUT: Duration = Duration::from_millis(3000);
 /// How many nodes are asked at once. As many more follow after this time, and one more whenever a node can't be
 /// reached.
 const WAVE: usize = 3;
 const NEXT_WAVE: Duration = Duration::from_millis(700);
 /// How many nodes are asked in all.
-const ASKED_MAX: usize = 12;
+const REQUESTS_MAX: usize = 12;
 /// The timeout for a proof of decommission.
-const PROOF: Duration = Duration::from_millis(1500);
+const PROOF_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The timeout for a node's report on its certificates.
-const OWN_WORD: Duration = Duration::from_millis(1500);
+const CERTIFICATES_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The timeout for registering a ring change.
-const CHANGE: Duration = Duration::from_secs(5);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest response. One about a thousand nodes is much shorter.
 const RESPONSE_BYTES: usize = 64 << 20;
 
@@ -82,7 +82,7 @@ pub struct RingResponse {
     /// The response.
     pub view: ViewResponse,
     /// The node that gave it.
-    pub asked: PodId,
+    pub responder: PodId,
 }
 
 impl RingResponse {
@@ -104,7 +104,7 @@ pub enum ChangeError {
     /// The nodes refused it, and nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// The change may have been made. The next reconcile of the ring shows whether it was.
+    /// The change may have been made. The next observation of the ring shows whether it was.
     #[error("{0}: the change may or may not have begun, which the operator checks next")]
     Lost(String),
 }
@@ -134,7 +134,7 @@ impl NodeConnector {
 
     /// The nodes of a cluster that has these pods.
     pub fn nodes(&self, cluster: ClusterId, targets: Vec<Target>, security: Security) -> Nodes<'_> {
-        self.links.keep(&cluster, &targets);
+        self.links.retain(&cluster, &targets);
         self.last.lock().unwrap_or_else(PoisonError::into_inner).insert(cluster.clone(), (targets, security));
         self.last_seen(cluster)
     }
@@ -149,7 +149,7 @@ impl NodeConnector {
 
     /// Forgets a cluster that was deleted.
     pub fn forget(&self, cluster: &ClusterId) {
-        self.links.keep(cluster, &[]);
+        self.links.retain(cluster, &[]);
         self.last.lock().unwrap_or_else(PoisonError::into_inner).remove(cluster);
         self.identities.forget(cluster);
     }
@@ -157,44 +157,50 @@ impl NodeConnector {
 
 impl Nodes<'_> {
     /// Connections to the nodes, in the order in which they should be asked.
-    pub fn lines(&self) -> Vec<Line> {
+    pub fn connections(&self) -> Vec<Connection> {
         self.order().into_iter().map(|target| self.line(target)).collect()
     }
 
     /// The connection to a pod's node, if it can be asked.
-    pub fn line_to(&self, pod: &PodId) -> Option<Line> {
+    pub fn connection_to(&self, pod: &PodId) -> Option<Connection> {
         self.target(pod).ok().map(|target| self.line(target))
     }
 
-    fn line(&self, target: &Target) -> Line {
+    fn line(&self, target: &Target) -> Connection {
         let channel = self.connector.links.to(&self.cluster, target, self.connector.port, &self.security);
-        Line::new(channel, Names::new(self.name.as_deref()))
+        Connection::new(channel, ClusterNameInterceptor::new(self.name.as_deref()))
     }
 
     /// The ring as a majority of its members confirms it, or else the newest answer. `None`: no node answers.
     pub async fn view(&self) -> Option<RingResponse> {
-        self.connector.identities.observe_again(&self.cluster);
+        // A wave of nodes is asked at once, so that one that hangs does not use up the time.
+        self.connector.identities.clear_foreign_nodes(&self.cluster);
         let began = Instant::now();
-        let until = began + VIEW;
+        let deadline = began + VIEW_TIMEOUT;
         let mut next_wave = began + NEXT_WAVE;
-        let mut waiting = self.order().into_iter().take(ASKED_MAX);
-        let mut asked: FuturesUnordered<_> = waiting.by_ref().take(WAVE).map(|target| self.ask_view(target)).collect();
+        let mut waiting = self.order().into_iter().take(REQUESTS_MAX);
+        let mut pending: FuturesUnordered<_> =
+            waiting.by_ref().take(WAVE).map(|target| self.request_view(target)).collect();
         let mut best: Option<RingResponse> = None;
-        while !asked.is_empty() {
+
+        while !pending.is_empty() {
             tokio::select! {
-                response = asked.next() => match response {
-                    Some(Some(heard)) if heard.view.confirmed && heard.knows_others() => return Some(heard),
-                    Some(heard) => {
-                        asked.extend(waiting.next().map(|target| self.ask_view(target)));
-                        best = best.into_iter().chain(heard).max_by_key(RingResponse::rank);
+                response = pending.next() => match response {
+                    Some(Some(response)) if response.view.confirmed && response.knows_others() => return Some(response),
+                    // That node has failed, or its response is not final. Another node is asked in its place.
+                    Some(response) => {
+                        if let Some(target) = waiting.next() {
+                            pending.push(self.request_view(target));
+                        }
+                        best = best.into_iter().chain(response).max_by_key(RingResponse::rank);
                     }
                     None => break,
                 },
                 () = sleep_until(next_wave) => {
                     next_wave += NEXT_WAVE;
-                    asked.extend(waiting.by_ref().take(WAVE).map(|target| self.ask_view(target)));
+                    pending.extend(waiting.by_ref().take(WAVE).map(|target| self.request_view(target)));
                 }
-                () = sleep_until(until) => break,
+                () = sleep_until(deadline) => break,
             }
         }
         best
@@ -208,19 +214,19 @@ impl Nodes<'_> {
         ready.into_iter().chain(others).collect()
     }
 
-    async fn ask_view(&self, target: &Target) -> Option<RingResponse> {
+    async fn request_view(&self, target: &Target) -> Option<RingResponse> {
         let mut admin = self.admin(target);
-        match timeout(VIEW, admin.view(ViewRequest { confirm: true })).await {
+        match timeout(VIEW_TIMEOUT, admin.view(ViewRequest { confirm: true })).await {
             Ok(Ok(view)) => {
-                let heard = RingResponse { view: view.into_inner(), asked: target.pod.clone() };
-                if self.name.as_ref().is_some_and(|name| *name != heard.view.cluster) {
-                    self.foreign_node(target);
+                let response = RingResponse { view: view.into_inner(), responder: target.pod.clone() };
+                if self.name.as_ref().is_some_and(|name| *name != response.view.cluster) {
+                    self.note_foreign_node(target);
                     return None;
                 }
-                Some(heard)
+                Some(response)
             }
-            Ok(Err(status)) if is_of_another(&status) => {
-                self.foreign_node(target);
+            Ok(Err(status)) if is_other_cluster(&status) => {
+                self.note_foreign_node(target);
                 None
             }
             Ok(Err(status)) => {
@@ -236,21 +242,21 @@ impl Nodes<'_> {
     }
 
     /// Notes a node of another cluster, and drops the connection. A new connection may lead to the pod again.
-    fn foreign_node(&self, target: &Target) {
-        self.connector.identities.foreign_node(&self.cluster, target);
+    fn note_foreign_node(&self, target: &Target) {
+        self.connector.identities.note_foreign_node(&self.cluster, target);
         self.connector.links.drop_one(&self.cluster, &target.pod);
     }
 
     /// Asks these nodes what data they still have. Nodes that do not answer are missing in the result.
     pub async fn proofs(&self, pods: &[PodId]) -> BTreeMap<PodId, ProofView> {
-        let mut asked = FuturesUnordered::new();
+        let mut pending = FuturesUnordered::new();
         for target in &self.targets {
             if pods.contains(&target.pod) {
-                asked.push(self.proof(target));
+                pending.push(self.proof(target));
             }
         }
         let mut proofs = BTreeMap::new();
-        while let Some(proof) = asked.next().await {
+        while let Some(proof) = pending.next().await {
             proofs.extend(proof);
         }
         proofs
@@ -259,30 +265,35 @@ impl Nodes<'_> {
     async fn proof(&self, target: &Target) -> Option<(PodId, ProofView)> {
         let request = ReceiptRequest { node: target.pod.to_string() };
         let mut admin = self.admin(target);
-        let response = timeout(PROOF, admin.receipt(request)).await.ok()?.ok()?.into_inner();
-        let complete = response.complete;
-        let incarnation = response.incarnation;
-        let missing = response.missing;
-        Some((target.pod.clone(), ProofView { complete, incarnation, missing }))
+        let response = timeout(PROOF_TIMEOUT, admin.receipt(request)).await.ok()?.ok()?.into_inner();
+        let proof =
+            ProofView { complete: response.complete, incarnation: response.incarnation, missing: response.missing };
+        Some((target.pod.clone(), proof))
     }
 
     /// Begins a ring change, through the node that reported the ring.
     ///
     /// # Errors
     /// The change was refused, or may have been made.
-    pub async fn change(&self, by: &PodId, version: u64, edits: &[Edit], fewer_zones: bool) -> Result<(), ChangeError> {
+    pub async fn change(
+        &self,
+        via: &PodId,
+        version: u64,
+        edits: &[Edit],
+        fewer_zones: bool,
+    ) -> Result<(), ChangeError> {
         let request = ApplyRequest {
             edits: edits.iter().map(ring_edit).collect(),
             version,
             allow_fewer_than_n: fewer_zones,
             accept_loss: false,
         };
-        let target = self.target(by)?;
+        let target = self.target(via)?;
         let mut admin = self.admin(target);
-        match timeout(CHANGE, admin.apply(request)).await {
+        match timeout(CHANGE_TIMEOUT, admin.apply(request)).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(status)) => Err(self.lost(target, &status)),
-            Err(_) => Err(self.late(target)),
+            Ok(Err(status)) => Err(self.change_error(target, &status)),
+            Err(_) => Err(self.change_timed_out(target)),
         }
     }
 
@@ -290,13 +301,13 @@ impl Nodes<'_> {
     ///
     /// # Errors
     /// The request was refused, or the change may have been cancelled.
-    pub async fn cancel(&self, by: &PodId, change: u64) -> Result<(), ChangeError> {
-        let target = self.target(by)?;
+    pub async fn cancel(&self, via: &PodId, change: u64) -> Result<(), ChangeError> {
+        let target = self.target(via)?;
         let mut admin = self.admin(target);
-        match timeout(CHANGE, admin.cancel(CancelRequest { change })).await {
+        match timeout(CHANGE_TIMEOUT, admin.cancel(CancelRequest { change })).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(status)) => Err(self.lost(target, &status)),
-            Err(_) => Err(self.late(target)),
+            Ok(Err(status)) => Err(self.change_error(target, &status)),
+            Err(_) => Err(self.change_timed_out(target)),
         }
     }
 
@@ -305,21 +316,22 @@ impl Nodes<'_> {
         found.ok_or_else(|| ChangeError::Refused(format!("{pod} is gone: nothing was asked")))
     }
 
-    fn admin(&self, target: &Target) -> RingAdminClient<Line> {
+    fn admin(&self, target: &Target) -> RingAdminClient<Connection> {
         RingAdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES)
     }
 
-    fn lost(&self, target: &Target, status: &Status) -> ChangeError {
+    /// Tells a refusal, which has changed nothing, from a failure after which the change may have begun.
+    fn change_error(&self, target: &Target, status: &Status) -> ChangeError {
         self.failed(target, status);
         let refused = matches!(
             status.code(),
             Code::FailedPrecondition | Code::InvalidArgument | Code::NotFound | Code::PermissionDenied
         );
-        let said = format!("{} says: {}", target.pod, status.message());
-        if refused { ChangeError::Refused(said) } else { ChangeError::Lost(said) }
+        let message = format!("{} says: {}", target.pod, status.message());
+        if refused { ChangeError::Refused(message) } else { ChangeError::Lost(message) }
     }
 
-    fn late(&self, target: &Target) -> ChangeError {
+    fn change_timed_out(&self, target: &Target) -> ChangeError {
         self.connector.links.drop_one(&self.cluster, &target.pod);
         ChangeError::Lost(format!("{} did not answer in time", target.pod))
     }
@@ -353,18 +365,19 @@ mod tests {
 
     #[test]
     fn the_view_of_a_starting_node_is_taken_only_if_no_other_is_as_new() {
-        let heard = |confirmed, own_state: &str| {
+        let response = |confirmed, own_state: &str| {
             let node =
                 |name: &str, state: &str| ViewNode { name: name.into(), state: state.into(), ..ViewNode::default() };
             let nodes = vec![node("c-a-0", own_state), node("c-b-0", "starting")];
             let view = ViewResponse { asked: "c-a-0".into(), confirmed, nodes, ..ViewResponse::default() };
-            RingResponse { view, asked: PodId::new("c-a", 0) }
+            RingResponse { view, responder: PodId::new("c-a", 0) }
         };
-        let [serving, starting, unconfirmed] = [heard(true, "up"), heard(true, "starting"), heard(false, "up")];
+        let [serving, starting, unconfirmed] =
+            [response(true, "up"), response(true, "starting"), response(false, "up")];
         assert!(serving.knows_others() && !starting.knows_others());
         assert!(serving.rank() > starting.rank() && starting.rank() > unconfirmed.rank());
 
-        let mut restarted = heard(true, "up");
+        let mut restarted = response(true, "up");
         restarted.view.nodes[1] = ViewNode { member: true, state: "unknown".into(), ..ViewNode::default() };
         assert!(!restarted.knows_others() && serving.rank() > restarted.rank());
     }

@@ -20,7 +20,7 @@ pub struct ForeignMemberError(String);
 /// # Errors
 /// A member is no pod.
 pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<RingView, ForeignMemberError> {
-    let names = Names::of(response, pods);
+    let names = PodNames::of(response, pods);
     let mut ring = RingView {
         version: response.version,
         epoch: response.epoch,
@@ -35,6 +35,7 @@ pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<Ring
         }),
         ..RingView::default()
     };
+
     for node in &response.nodes {
         let Some(pod) = names.pod(&node.id, &node.name) else {
             if node.member || node.leaver {
@@ -53,6 +54,7 @@ pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<Ring
         }
         ring.nodes.insert(pod, node_view(node));
     }
+
     for list in &response.homes {
         ring.replicas.insert(replicas(response, &list.nodes, &names)?);
     }
@@ -67,14 +69,14 @@ pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<Ring
 }
 
 /// The pods' names by the ids that the register uses.
-struct Names {
+struct PodNames {
     by_id: BTreeMap<String, PodId>,
 }
 
-impl Names {
-    fn of(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Names {
+impl PodNames {
+    fn of(response: &ViewResponse, pods: &BTreeSet<PodId>) -> PodNames {
         let id = |pod: &PodId| NodeId::initial(&response.cluster, &pod.to_string()).to_string();
-        Names { by_id: pods.iter().map(|pod| (id(pod), pod.clone())).collect() }
+        PodNames { by_id: pods.iter().map(|pod| (id(pod), pod.clone())).collect() }
     }
 
     fn pod(&self, id: &str, name: &str) -> Option<PodId> {
@@ -82,7 +84,7 @@ impl Names {
     }
 }
 
-fn replicas(response: &ViewResponse, indexes: &[u32], names: &Names) -> Result<Vec<PodId>, ForeignMemberError> {
+fn replicas(response: &ViewResponse, indexes: &[u32], names: &PodNames) -> Result<Vec<PodId>, ForeignMemberError> {
     let replica = |index: &u32| {
         let node = response.nodes.get(*index as usize);
         let pod = node.and_then(|node| names.pod(&node.id, &node.name));
@@ -111,13 +113,13 @@ fn change_view(change: &ViewChange) -> Result<ChangeView, ForeignMemberError> {
     let pods = |names: &[String]| -> Result<BTreeSet<PodId>, ForeignMemberError> {
         names.iter().map(|name| name.parse().map_err(|_| ForeignMemberError(name.clone()))).collect()
     };
-    let told = change.change.clone().unwrap_or_default();
+    let progress = change.change.clone().unwrap_or_default();
     Ok(ChangeView {
-        id: told.change,
+        id: progress.change,
         joins: pods(&change.joins)?,
         leaves: pods(&change.leaves)?,
-        cancelled: told.cancelled,
-        blocked_by: told.blocked_by,
+        cancelled: progress.cancelled,
+        blocked_by: progress.blocked_by,
     })
 }
 
@@ -176,9 +178,9 @@ mod tests {
 
     #[test]
     fn a_change_is_told_with_who_comes_and_who_goes() {
-        let told = RingChange { change: 5, blocked_by: vec!["c-a-1 is down".to_owned()], ..RingChange::default() };
+        let progress = RingChange { change: 5, blocked_by: vec!["c-a-1 is down".to_owned()], ..RingChange::default() };
         let joins = vec!["c-a-1".to_owned()];
-        let change = ViewChange { change: Some(told), joins, ..ViewChange::default() };
+        let change = ViewChange { change: Some(progress), joins, ..ViewChange::default() };
         let reply = ViewResponse { change: Some(change), ..response(vec![node("c-a-0", "up")]) };
         let change = ring_view(&reply, &BTreeSet::new()).unwrap().change.unwrap();
         assert_eq!((change.id, change.joins), (5, BTreeSet::from([pod("c-a-1")])));

@@ -20,11 +20,12 @@ pub(super) fn tls(inputs: &StatusInputs<'_>) -> Option<TlsStatus> {
     let ends = inputs.nodes.values().filter_map(|facts| facts.certificate_until_s).min();
     let mut status = TlsStatus {
         phase: RotationPhase::Settled,
-        nodes_uri: inputs.cluster_name.filter(|_| mode == TlsMode::Secret).map(any_node),
+        nodes_uri: if mode == TlsMode::Secret { inputs.cluster_name.map(any_node) } else { None },
         authorities: vec![],
         certificates_end_at: ends.map(time),
         behind: vec![],
     };
+
     let Some(authorities) = &inputs.observed.authorities else { return Some(status) };
     status.authorities = trusted(authorities);
     let Some(newest) = authorities.newest() else { return Some(status) };
@@ -32,18 +33,22 @@ pub(super) fn tls(inputs: &StatusInputs<'_>) -> Option<TlsStatus> {
         let lacks = inputs.observed.pods.keys().filter(|pod| !inputs.observed.node(pod).is_some_and(has));
         lacks.take(BEHIND_MAX).map(ToString::to_string).collect()
     };
-    let others = authorities.trusted.iter().any(|name| name != newest);
-    let is_new = authorities.trusted.is_empty() && authorities.signing.is_none();
-    (status.phase, status.behind) = if authorities.signing.as_ref() != Some(newest) && !is_new {
-        (RotationPhase::Trusting, lacking(&|node| node.trusts.contains(newest)))
-    } else if others {
-        (RotationPhase::Issuing, lacking(&|node| node.signed_by.as_ref() == Some(newest)))
-    } else {
-        let knows_others = |node: &NodeView| node.trusts.iter().any(|name| name != newest);
-        let behind = lacking(&|node| !knows_others(node));
-        let retires = inputs.observed.ring.iter().flat_map(|ring| ring.nodes.values()).any(knows_others);
-        if retires { (RotationPhase::Retiring, behind) } else { (RotationPhase::Settled, vec![]) }
-    };
+
+    let is_first = authorities.trusted.is_empty() && authorities.signing.is_none();
+    let trusts_older = |node: &NodeView| node.trusts.iter().any(|name| name != newest);
+    if authorities.signing.as_ref() != Some(newest) && !is_first {
+        // The newest authority does not sign yet.
+        status.phase = RotationPhase::Trusting;
+        status.behind = lacking(&|node| node.trusts.contains(newest));
+    } else if authorities.trusted.iter().any(|name| name != newest) {
+        // It signs, and the bundle still has an older one.
+        status.phase = RotationPhase::Issuing;
+        status.behind = lacking(&|node| node.signed_by.as_ref() == Some(newest));
+    } else if inputs.observed.ring.iter().flat_map(|ring| ring.nodes.values()).any(trusts_older) {
+        // Some nodes have not loaded the bundle without the older one.
+        status.phase = RotationPhase::Retiring;
+        status.behind = lacking(&|node| !trusts_older(node));
+    }
     Some(status)
 }
 
@@ -52,10 +57,11 @@ fn trusted(authorities: &Authorities) -> Vec<CertificateAuthorityStatus> {
     let mut known: Vec<_> =
         authorities.lifetimes.iter().filter(|(name, _)| authorities.trusted.contains(*name)).collect();
     known.sort_by_key(|(name, lifetime)| std::cmp::Reverse((lifetime.from_s, (*name).clone())));
-    let told = known.into_iter().take(AUTHORITIES_MAX);
-    told.map(|(name, lifetime)| CertificateAuthorityStatus {
-        fingerprint: name.clone(),
-        ends_at: time(lifetime.until_s),
-    })
-    .collect()
+    let newest = known.into_iter().take(AUTHORITIES_MAX);
+    newest
+        .map(|(name, lifetime)| CertificateAuthorityStatus {
+            fingerprint: name.clone(),
+            ends_at: time(lifetime.until_s),
+        })
+        .collect()
 }

@@ -1,5 +1,5 @@
-//! The conditions in the status. This module adds the operator's own problems and the transition times to the planner's
-//! conditions.
+//! Turns the planner's conditions into those of the status. It adds the operator's own problems to `Degraded`, and the
+//! transition times. The header of [`super`] says where a new condition goes.
 
 use dynamo_crd::{DynamoCluster, status::ConditionKind};
 use dynamo_operator_planner::{HIBERNATED, NODES_ABSENT, conditions as planned};
@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{ReportedError, StatusInputs, cut, time};
 
-/// The longest message that Kubernetes accepts.
+/// The longest message of a condition, in characters.
 const MESSAGE_MAX: usize = 1024;
 /// The reason if the nodes of a new cluster do not serve yet.
 pub const STARTING: &str = "Starting";
@@ -27,67 +27,82 @@ pub(super) fn degrade(cluster: &DynamoCluster, conditions: &mut Vec<Condition>, 
         observed_generation: cluster.metadata.generation,
         last_transition_time: since.unwrap_or_else(|| time(wall_s)),
     });
-    let place = |condition: &Condition| ConditionKind::ALL.iter().position(|kind| kind.as_str() == condition.type_);
-    conditions.sort_by_key(place);
+    let position = |condition: &Condition| ConditionKind::ALL.iter().position(|kind| kind.as_str() == condition.type_);
+    conditions.sort_by_key(position);
 }
 
+/// The conditions that every cluster has. `before` are those of the present status.
 pub(super) fn conditions(inputs: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condition> {
-    let mut found = planned(inputs.observed, inputs.plan);
-    if inputs.plan.hibernation().is_none() {
-        found.iter_mut().for_each(|condition| excuse(condition, before, inputs.wall_s));
-    }
-    for condition in found.iter_mut().filter(|condition| condition.kind == ConditionKind::Degraded.as_str()) {
-        // Why pods do not start says more than that nodes do not serve. What the planner asks of a person says more
-        // than either.
-        let asks = condition.holds && condition.reason != NODES_ABSENT;
-        if !asks {
-            put_before(condition, inputs.pod_problems);
-        } else if !inputs.pod_problems.is_empty() {
-            condition.message = format!("{}; {}", condition.message, words(inputs.pod_problems));
+    let mut conditions = Vec::new();
+    for mut condition in planned(inputs.observed, inputs.plan) {
+        if inputs.plan.hibernation().is_none() {
+            report_as_starting(&mut condition, before, inputs.wall_s);
         }
-        put_before(condition, inputs.errors);
+        if condition.kind == ConditionKind::Degraded.as_str() {
+            add_problems(&mut condition, inputs);
+        }
+        conditions.push(with_transition_time(condition, before, inputs));
     }
-    let condition = |condition: dynamo_operator_planner::Condition| {
-        let status = if condition.holds { "True" } else { "False" };
-        let former = before.iter().find(|former| former.type_ == condition.kind && former.status == status);
+    conditions
+}
+
+/// Adds the problems of pods and of the operator to `Degraded`. The most telling one gives the reason.
+fn add_problems(degraded: &mut dynamo_operator_planner::Condition, inputs: &StatusInputs<'_>) {
+    // Why pods do not start says more than that nodes do not serve. What the planner asks of a person says more than
+    // either.
+    let needs_a_person = degraded.holds && degraded.reason != NODES_ABSENT;
+    if !needs_a_person {
+        prepend(degraded, inputs.pod_problems);
+    } else if !inputs.pod_problems.is_empty() {
+        degraded.message = format!("{}; {}", degraded.message, joined_messages(inputs.pod_problems));
+    }
+    prepend(degraded, inputs.errors);
+}
+
+/// The condition in Kubernetes' form. It keeps its transition time while its status stays.
+fn with_transition_time(
+    condition: dynamo_operator_planner::Condition,
+    before: &[Condition],
+    inputs: &StatusInputs<'_>,
+) -> Condition {
+    let status = if condition.holds { "True" } else { "False" };
+    let former = before.iter().find(|former| former.type_ == condition.kind && former.status == status);
+    let last_transition_time = match former {
         // A cluster that wakes gets its time to start from now on.
-        let former = former.filter(|former| former.reason != HIBERNATED || condition.reason == HIBERNATED);
-        Condition {
-            type_: condition.kind.to_owned(),
-            status: status.to_owned(),
-            reason: condition.reason,
-            message: cut(&condition.message, MESSAGE_MAX),
-            observed_generation: inputs.cluster.metadata.generation,
-            last_transition_time: former
-                .map_or_else(|| time(inputs.wall_s), |former| former.last_transition_time.clone()),
-        }
+        Some(former) if former.reason == HIBERNATED && condition.reason != HIBERNATED => time(inputs.wall_s),
+        Some(former) => former.last_transition_time.clone(),
+        None => time(inputs.wall_s),
     };
-    found.into_iter().map(condition).collect()
+    Condition {
+        type_: condition.kind.to_owned(),
+        status: status.to_owned(),
+        reason: condition.reason,
+        message: cut(&condition.message, MESSAGE_MAX),
+        observed_generation: inputs.cluster.metadata.generation,
+        last_transition_time,
+    }
 }
 
 /// Reports a cluster that is new or wakes as starting instead of degraded, as long as its nodes have not served yet and
 /// have not had much time.
-fn excuse(condition: &mut dynamo_operator_planner::Condition, before: &[Condition], wall_s: u64) {
-    let is_absence = match condition.kind {
-        kind if kind == ConditionKind::Available.as_str() => !condition.holds,
-        _ => condition.reason == NODES_ABSENT,
-    };
+fn report_as_starting(condition: &mut dynamo_operator_planner::Condition, before: &[Condition], wall_s: u64) {
+    let is_available = condition.kind == ConditionKind::Available.as_str();
+    let is_absence = if is_available { !condition.holds } else { condition.reason == NODES_ABSENT };
     let is_new = before.iter().find(|former| former.type_ == condition.kind).is_none_or(|former| {
         let since = u64::try_from(former.last_transition_time.0.as_second()).unwrap_or_default();
         former.reason == HIBERNATED || (former.reason == STARTING && wall_s < since + STARTING_MAX_S)
     });
     if is_absence && is_new {
-        let message = "the first nodes have not all started yet".to_owned();
         condition.holds = false;
         condition.reason = STARTING.to_owned();
-        condition.message = message;
+        condition.message = "the first nodes have not all started yet".to_owned();
     }
 }
 
 /// Puts these problems before the planner's message.
-fn put_before(condition: &mut dynamo_operator_planner::Condition, errors: &[ReportedError]) {
+fn prepend(condition: &mut dynamo_operator_planner::Condition, errors: &[ReportedError]) {
     let Some(error) = errors.first() else { return };
-    let mut message = words(errors);
+    let mut message = joined_messages(errors);
     if condition.holds {
         message = format!("{message}; {}", condition.message);
     }
@@ -96,6 +111,6 @@ fn put_before(condition: &mut dynamo_operator_planner::Condition, errors: &[Repo
     condition.message = message;
 }
 
-fn words(errors: &[ReportedError]) -> String {
+fn joined_messages(errors: &[ReportedError]) -> String {
     errors.iter().map(|error| error.message.as_str()).collect::<Vec<_>>().join("; ")
 }

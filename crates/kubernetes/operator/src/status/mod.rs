@@ -5,11 +5,25 @@
 //!
 //! - `nodes`: each node.
 //! - `steps`: the plan.
-//! - `conditions`: the conditions.
+//! - `conditions`: the planner's conditions, with the operator's own problems and the transition times.
 //! - `ready`: their sum, for tools such as helm.
 //! - `certificates`: how far a rotation is.
 //! - `pod_problems`: why pods do not start.
 //! - `refused_pods`: why pods do not exist.
+//!
+//! # Adding a condition
+//!
+//! - **If it follows from the observed state and the plan,** like `Available` and `DataSafe`: add its type to
+//!   `ConditionKind` in `crd/src/status/condition.rs`, and compute it in [`dynamo_operator_planner::conditions`]. It
+//!   then reaches the status and the gauge `dynamo_cluster_condition`. For events, add a row to `TRANSITIONS` in
+//!   `events.rs`.
+//! - **If it needs other requests, or only some clusters have it,** like `Replicated`: write a module like
+//!   `replicated.rs`, and add its condition to the optional ones in `report::reconciled`.
+//! - **If it is only another reason for `Degraded`:** add a [`ReportedError`] to the errors in `report::reconciled`.
+//! - **If it belongs to a backup, a table, a key or a trigger:** their modules in `backups` and `declared` build their
+//!   conditions with `dependent::Conditions`.
+//!
+//! `ready` says which conditions count for `Ready`. Describe each new type and reason in docs/reference/CONDITIONS.md.
 
 mod certificates;
 mod conditions;
@@ -28,7 +42,7 @@ use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus, GROUP, VERSION, names,
     status::{ConditionKind, DiskState, PossibleLoss, RingChange, RingStatus, ZoneStatus, readiness::STALLED},
 };
-use dynamo_operator_planner::{LossView, Observed, Plan, PodId, Wanted, Why, quantity};
+use dynamo_operator_planner::{LossView, Observed, Plan, PodId, Wanted, quantity};
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
     jiff::Timestamp,
@@ -42,6 +56,16 @@ use serde_json::json;
 use crate::{act::ActError, render::PlacedZone};
 pub use conditions::STARTING;
 pub use ready::sum_up;
+
+/// The reason and the summary of a cluster about which there is nothing to say.
+pub(crate) const SETTLED: &str = "settled";
+// The limits of the resource's schema, in characters.
+pub(crate) const SUMMARY_MAX: usize = 256;
+const NAME_MAX: usize = 64;
+const MESSAGE_MAX: usize = 1024;
+const WAIT_MAX: usize = 512;
+/// How many causes are listed for a blocked ring change.
+const WAITS_MAX: usize = 8;
 
 /// What the status says of a node that the planner does not need.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -127,12 +151,12 @@ pub fn status(inputs: &StatusInputs<'_>) -> DynamoClusterStatus {
     let nodes = nodes::nodes(inputs);
     let image = nodes::common_image(&nodes).or(before.image.clone());
     let name = inputs.cluster.name_any();
-    let (reason, summary) = summary(inputs, &conditions);
+    let Summary { reason, sentence } = summary(inputs, &conditions);
     let buckets = inputs.buckets.map(|found| found.iter().cloned().collect());
     DynamoClusterStatus {
         observed_generation: inputs.cluster.metadata.generation,
-        reason: Some(reason),
-        summary,
+        reason: Some(cut(&reason, NAME_MAX)),
+        summary: cut(&sentence, SUMMARY_MAX),
         conditions,
         replicas: number(inputs.observed.pods.len()),
         ready_replicas: number(nodes::serving(&nodes)),
@@ -144,6 +168,7 @@ pub fn status(inputs: &StatusInputs<'_>) -> DynamoClusterStatus {
         balance: nodes::balance(inputs),
         operator: Some(inputs.operator.to_owned()),
         volume_size: inputs.volume_bytes.map(quantity),
+        // While no node answers, the status keeps what was known of the ring.
         ring: ring(inputs).or(before.ring.clone()),
         possible_loss: inputs.observed.ring.as_ref().map_or(before.possible_loss, |ring| ring.loss.as_ref().map(loss)),
         zones: zones(inputs, &nodes),
@@ -152,6 +177,7 @@ pub fn status(inputs: &StatusInputs<'_>) -> DynamoClusterStatus {
         tls: certificates::tls(inputs),
         buckets: buckets.unwrap_or(before.buckets),
         access: Some(inputs.cluster.access()),
+        // The caller fills these two in.
         restore: None,
         region: None,
         nodes,
@@ -162,8 +188,8 @@ pub fn status(inputs: &StatusInputs<'_>) -> DynamoClusterStatus {
 pub fn failed(cluster: &DynamoCluster, operator: &str, error: &ReportedError, wall_s: u64) -> DynamoClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
     status.operator = Some(operator.to_owned());
-    status.reason = Some(cut(&error.reason, 64));
-    status.summary = cut(&error.message, 256);
+    status.reason = Some(cut(&error.reason, NAME_MAX));
+    status.summary = cut(&error.message, SUMMARY_MAX);
     status.selector = names::selector_text(&cluster.name_any());
     conditions::degrade(cluster, &mut status.conditions, error, wall_s);
     sum_up(cluster, &mut status, None, wall_s);
@@ -211,12 +237,12 @@ fn number(count: usize) -> u32 {
 }
 
 /// Shortens a text to at most so many characters. The resource's schema refuses longer ones.
-pub(crate) fn cut(text: &str, most: usize) -> String {
-    if text.chars().count() <= most {
+pub(crate) fn cut(text: &str, characters: usize) -> String {
+    if text.chars().count() <= characters {
         return text.to_owned();
     }
-    let kept: String = text.chars().take(most - 1).collect();
-    format!("{kept}…")
+    let shortened: String = text.chars().take(characters - 1).collect();
+    format!("{shortened}…")
 }
 
 /// The tag of an image.
@@ -226,34 +252,55 @@ pub(crate) fn tag_of(image: &str) -> Option<String> {
     name.split_once(':').map(|(_, tag)| tag.to_owned())
 }
 
-/// The most important thing about the cluster, as a reason and a sentence.
-fn summary(inputs: &StatusInputs<'_>, conditions: &[Condition]) -> (String, String) {
-    let of_error = |error: &ReportedError| (error.reason.clone(), error.message.clone());
-    let of_why = |why: &Why| (why.name(), why.to_string());
-    let error = inputs.errors.first().map(of_error);
-    let asks = inputs.plan.waits.iter().find(|why| why.wants_a_person()).map(of_why);
-    let waits = inputs.plan.waits.iter().find(|why| !why.is_notice()).map(of_why);
-    let slot = inputs.observed.slot.current.as_ref().map(|slot| ("InTurn".to_owned(), slot.work.in_words()));
-    let change = inputs.observed.ring.as_ref().and_then(|ring| ring.change.as_ref());
-    let change = change.map(|change| ("RingChanges".to_owned(), change.in_words()));
-    let pod_problems = inputs.pod_problems.first().map(of_error);
-    let starts = conditions.iter().any(|condition| condition.reason == STARTING);
-    let starts = starts.then(|| (STARTING.to_owned(), "waiting for the first nodes to start".to_owned()));
-    let known = error.or(asks).or(pod_problems).or(starts).or(waits).or(slot).or(change);
-    let known = known.or_else(|| unsettled(conditions));
-    let (reason, sentence) = known.unwrap_or_else(|| ("settled".to_owned(), "settled".to_owned()));
-    (cut(&reason, 64), cut(&sentence, 256))
+/// The most important thing about the cluster.
+struct Summary {
+    reason: String,
+    sentence: String,
+}
+
+impl Summary {
+    fn new(reason: impl Into<String>, sentence: impl Into<String>) -> Summary {
+        Summary { reason: reason.into(), sentence: sentence.into() }
+    }
+}
+
+/// What needs a person comes first, then what waits, and then what is under way.
+fn summary(inputs: &StatusInputs<'_>, conditions: &[Condition]) -> Summary {
+    let waits = &inputs.plan.waits;
+    if let Some(error) = inputs.errors.first() {
+        return Summary::new(&error.reason, &error.message);
+    }
+    if let Some(why) = waits.iter().find(|why| why.wants_a_person()) {
+        return Summary::new(why.name(), why.to_string());
+    }
+    if let Some(problem) = inputs.pod_problems.first() {
+        return Summary::new(&problem.reason, &problem.message);
+    }
+    if conditions.iter().any(|condition| condition.reason == STARTING) {
+        return Summary::new(STARTING, "waiting for the first nodes to start");
+    }
+    if let Some(why) = waits.iter().find(|why| !why.is_notice()) {
+        return Summary::new(why.name(), why.to_string());
+    }
+    if let Some(slot) = &inputs.observed.slot.current {
+        return Summary::new("InTurn", slot.work.in_words());
+    }
+    if let Some(change) = inputs.observed.ring.as_ref().and_then(|ring| ring.change.as_ref()) {
+        return Summary::new("RingChanges", change.in_words());
+    }
+    match unsettled(conditions) {
+        Some(condition) => Summary::new(&condition.reason, &condition.message),
+        None => Summary::new(SETTLED, SETTLED),
+    }
 }
 
 /// The most important condition that is not as it should be: no quorum first, then nodes that do not serve, then work
 /// under way.
-fn unsettled(conditions: &[Condition]) -> Option<(String, String)> {
-    let not_so =
+fn unsettled(conditions: &[Condition]) -> Option<&Condition> {
+    let bad_states =
         [(ConditionKind::Available, "False"), (ConditionKind::Degraded, "True"), (ConditionKind::Progressing, "True")];
-    not_so.iter().find_map(|(kind, status)| {
-        let is = |condition: &&Condition| condition.type_ == kind.as_str() && condition.status == *status;
-        let found = conditions.iter().find(is);
-        found.map(|condition| (condition.reason.clone(), condition.message.clone()))
+    bad_states.iter().find_map(|(kind, status)| {
+        conditions.iter().find(|condition| condition.type_ == kind.as_str() && condition.status == *status)
     })
 }
 
@@ -262,25 +309,30 @@ fn ring(inputs: &StatusInputs<'_>) -> Option<RingStatus> {
     let change = ring.change.as_ref().map(|change| {
         let facts = inputs.change.cloned().unwrap_or_default();
         RingChange {
-            what: cut(&change.in_words(), 1024),
+            what: cut(&change.in_words(), MESSAGE_MAX),
             cancelled: change.cancelled,
             steps: facts.steps,
             steps_done: coarse(facts.steps_done, facts.steps),
-            waits_for: change.blocked_by.iter().take(8).map(|why| cut(why, 512)).collect(),
+            waits_for: change.blocked_by.iter().take(WAITS_MAX).map(|why| cut(why, WAIT_MAX)).collect(),
         }
     });
     Some(RingStatus { epoch: ring.epoch, members: number(ring.members.len()), change })
 }
 
 fn loss(LossView { id, summary, noticed_s, partitions }: &LossView) -> PossibleLoss {
-    PossibleLoss { id: cut(id, 64), noticed_at: time(*noticed_s), partitions: *partitions, message: cut(summary, 1024) }
+    PossibleLoss {
+        id: cut(id, NAME_MAX),
+        noticed_at: time(*noticed_s),
+        partitions: *partitions,
+        message: cut(summary, MESSAGE_MAX),
+    }
 }
 
 /// Rounds down to tenths, so that a ring change leads to some writes and not one for each partition. The end is
 /// always exact.
-fn coarse(done: u32, of: u32) -> u32 {
-    let step = of.div_ceil(10).max(1);
-    if done >= of { of } else { done / step * step }
+fn coarse(done: u32, total: u32) -> u32 {
+    let step = total.div_ceil(10).max(1);
+    if done >= total { total } else { done / step * step }
 }
 
 fn zones(inputs: &StatusInputs<'_>, nodes: &[dynamo_crd::status::NodeStatus]) -> Vec<ZoneStatus> {

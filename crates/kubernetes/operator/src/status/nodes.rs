@@ -11,6 +11,8 @@ use super::{NodeFacts, StatusInputs, cut};
 const LISTED_MAX: usize = 2000;
 /// Disk usage is rounded up to steps of this size.
 const PERCENT_STEP: u32 = 5;
+/// The longest name of an image that the resource's schema accepts.
+const IMAGE_MAX: usize = 512;
 
 pub(super) fn nodes(inputs: &StatusInputs<'_>) -> Vec<NodeStatus> {
     let ring = inputs.observed.ring.as_ref();
@@ -22,8 +24,8 @@ pub(super) fn nodes(inputs: &StatusInputs<'_>) -> Vec<NodeStatus> {
 }
 
 fn node(inputs: &StatusInputs<'_>, pod: &PodId) -> NodeStatus {
-    let nothing = NodeFacts::default();
-    let facts = inputs.nodes.get(pod).unwrap_or(&nothing);
+    let no_facts = NodeFacts::default();
+    let facts = inputs.nodes.get(pod).unwrap_or(&no_facts);
     let view = inputs.observed.node(pod);
     let host = inputs.observed.pods.get(pod).and_then(|view| view.host.clone());
     NodeStatus {
@@ -40,7 +42,7 @@ fn node(inputs: &StatusInputs<'_>, pod: &PodId) -> NodeStatus {
         disk_used_percent: facts
             .disk_used_percent
             .map(|percent| percent.min(100).div_ceil(PERCENT_STEP) * PERCENT_STEP),
-        image: facts.image.as_deref().map(|image| cut(image, 512)),
+        image: facts.image.as_deref().map(|image| cut(image, IMAGE_MAX)),
     }
 }
 
@@ -61,10 +63,10 @@ fn zone(inputs: &StatusInputs<'_>, pod: &PodId) -> String {
 fn state(inputs: &StatusInputs<'_>, pod: &PodId, facts: &NodeFacts) -> NodeState {
     let Some(ring) = &inputs.observed.ring else { return NodeState::Starting };
     let view = inputs.observed.node(pod);
-    let moves = moves(ring, pod);
+    let transition = transition(ring, pod);
     let up = view.is_some_and(|view| view.up);
     let gone = view.is_some_and(|view| view.incarnation > 0 && ring.is_gone(pod, view.incarnation));
-    match moves {
+    match transition {
         Some(state) if up => state,
         // The planner counts neither of the two as up, because it does not rely on a node that some others can't
         // reach.
@@ -77,13 +79,19 @@ fn state(inputs: &StatusInputs<'_>, pod: &PodId, facts: &NodeFacts) -> NodeState
     }
 }
 
-fn moves(ring: &RingView, pod: &PodId) -> Option<NodeState> {
+/// `Joining` or `Leaving`, if the node does one of these.
+fn transition(ring: &RingView, pod: &PodId) -> Option<NodeState> {
     if ring.leavers.contains(pod) {
         return Some(NodeState::Leaving);
     }
     let change = ring.change.as_ref()?;
-    let joins = change.joins.contains(pod).then_some(NodeState::Joining);
-    joins.or(change.leaves.contains(pod).then_some(NodeState::Leaving))
+    if change.joins.contains(pod) {
+        Some(NodeState::Joining)
+    } else if change.leaves.contains(pod) {
+        Some(NodeState::Leaving)
+    } else {
+        None
+    }
 }
 
 /// How many of these nodes serve. Nodes that leave still do. Nodes that join, and nodes that some others can't reach,
@@ -103,12 +111,18 @@ pub(super) fn common_image(nodes: &[NodeStatus]) -> Option<String> {
 /// The largest load of a member for its weight, relative to the mean.
 pub(super) fn balance(inputs: &StatusInputs<'_>) -> Option<String> {
     let ring = inputs.observed.ring.as_ref()?;
-    let of = |(pod, weight): (&PodId, &u32)| {
-        let tokens = inputs.nodes.get(pod).map_or(0, |facts| facts.tokens);
-        (f64::from(tokens), f64::from((*weight).max(1)))
-    };
-    let shares: Vec<(f64, f64)> = ring.members.iter().map(of).collect();
-    let (tokens, weights) = shares.iter().fold((0.0, 0.0), |sum, share| (sum.0 + share.0, sum.1 + share.1));
-    let most = shares.iter().map(|(tokens, weight)| tokens / weight).fold(0.0, f64::max);
-    (tokens > 0.0).then(|| format!("{:.2}", most / (tokens / weights)))
+    let mut all_tokens = 0.0;
+    let mut all_weights = 0.0;
+    let mut largest_load: f64 = 0.0;
+    for (pod, weight) in &ring.members {
+        let tokens = f64::from(inputs.nodes.get(pod).map_or(0, |facts| facts.tokens));
+        let weight = f64::from((*weight).max(1));
+        all_tokens += tokens;
+        all_weights += weight;
+        largest_load = largest_load.max(tokens / weight);
+    }
+    if all_tokens == 0.0 {
+        return None;
+    }
+    Some(format!("{:.2}", largest_load / (all_tokens / all_weights)))
 }

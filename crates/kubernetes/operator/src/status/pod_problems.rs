@@ -13,7 +13,7 @@ use dynamo_crd::{
     DynamoCluster, names,
     status::{NodeState, NodeStatus},
 };
-use dynamo_operator_planner::{PodId, said_of};
+use dynamo_operator_planner::{PodId, pluralize};
 use k8s_openapi::{
     api::{
         core::v1::{ContainerState, ContainerStateWaiting, ContainerStatus, PersistentVolumeClaim, Pod},
@@ -30,7 +30,7 @@ use crate::{identity::delete_resource, observe::is_ready};
 /// one.
 const SEARCHED_S: i64 = 20;
 /// How often a container must have ended before this is reported.
-const ENDED_OFTEN: i32 = 3;
+const RESTARTS_MIN: i32 = 3;
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// What hinders these pods. `classes` are the existing storage classes, or `None` if this operator may not read them.
@@ -41,66 +41,78 @@ pub fn pod_problems(
     classes: Option<&BTreeMap<String, Arc<StorageClass>>>,
     wall_s: u64,
 ) -> Vec<ReportedError> {
-    let unbound = claims.iter().filter_map(|(pod, claim)| Some((pod, without_class(claim, classes?)?)));
-    let waiting: Vec<(&PodId, Hindrance)> = unbound.collect();
-    let without: BTreeSet<&PodId> = waiting.iter().map(|(pod, _)| *pod).collect();
-    // If a pod's volume can't be created, the pod has no machine for that reason. That is not reported as well.
-    let others = pods.iter().filter(|(pod, object)| !without.contains(pod) && !is_ready(object));
-    let others = others.filter_map(|(pod, object)| Some((pod, of_pod(object, wall_s)?)));
     // A cause that several pods share is reported once.
-    let mut told: BTreeMap<Hindrance, Vec<&PodId>> = BTreeMap::new();
-    for (pod, hindrance) in waiting.iter().map(|(pod, hindrance)| (*pod, hindrance.clone())).chain(others) {
-        told.entry(hindrance).or_default().push(pod);
+    let mut pods_by_problem: BTreeMap<PodProblem, Vec<&PodId>> = BTreeMap::new();
+    let mut without_volume = BTreeSet::new();
+    for (pod, claim) in claims {
+        if let Some(problem) = classes.and_then(|classes| without_class(claim, classes)) {
+            pods_by_problem.entry(problem).or_default().push(pod);
+            without_volume.insert(pod);
+        }
     }
-    told.into_iter().map(|(hindrance, pods)| hindrance.of(cluster, &pods)).collect()
+    for (pod, object) in pods {
+        // If a pod's volume can't be created, the pod has no machine for that reason. That is not reported as well.
+        if without_volume.contains(pod) || is_ready(object) {
+            continue;
+        }
+        if let Some(problem) = of_pod(object, wall_s) {
+            pods_by_problem.entry(problem).or_default().push(pod);
+        }
+    }
+    pods_by_problem.into_iter().map(|(problem, pods)| problem.describe(cluster, &pods)).collect()
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Hindrance {
+enum PodProblem {
+    /// The claim's storage class does not exist. `None`: the default one.
     NoClass(Option<String>),
+    /// The pod is unschedulable, for this reason.
     NoMachine(String),
+    /// This image can't be pulled.
     NoImage(String),
-    NotMade(String),
-    Ends(String),
+    /// A container can't be created, for this reason.
+    NotCreated(String),
+    /// A container exits again and again, in this way.
+    Crashes(String),
 }
 
-impl Hindrance {
-    fn of(self, cluster: &DynamoCluster, pods: &[&PodId]) -> ReportedError {
+impl PodProblem {
+    fn describe(self, cluster: &DynamoCluster, pods: &[&PodId]) -> ReportedError {
         let names = dynamo_operator_planner::listed(pods);
-        let first = pods.first().expect("it is of somebody");
+        let first = pods.first().expect("a problem has at least one pod");
         let (reason, message) = match self {
-            Hindrance::NoClass(Some(class)) => (
+            PodProblem::NoClass(Some(class)) => (
                 "StorageClassMissing",
                 format!(
                     "{} to be of StorageClass {class}, which is not there: create it, or {}",
-                    said_of(pods.len(), &format!("the volume of {names} is"), &format!("the volumes of {names} are")),
-                    to_another_class(cluster, pods)
+                    pluralize(pods.len(), &format!("the volume of {names} is"), &format!("the volumes of {names} are")),
+                    class_advice(cluster, pods)
                 ),
             ),
-            Hindrance::NoClass(None) => (
+            PodProblem::NoClass(None) => (
                 "StorageClassMissing",
                 format!(
                     "{} to be of the default StorageClass, and none is the default: mark one",
-                    said_of(pods.len(), &format!("the volume of {names} is"), &format!("the volumes of {names} are"))
+                    pluralize(pods.len(), &format!("the volume of {names} is"), &format!("the volumes of {names} are"))
                 ),
             ),
-            Hindrance::NoMachine(why) => (
+            PodProblem::NoMachine(why) => (
                 "PodUnschedulable",
                 format!("no machine takes {names}: {why}; kubectl describe pod {first} has the details"),
             ),
-            Hindrance::NoImage(image) => (
+            PodProblem::NoImage(image) => (
                 "ImageNotPulled",
                 format!(
                     "the image {image} of {names} can't be pulled: correct spec.image or its pull secret; kubectl \
                      describe pod {first} says why"
                 ),
             ),
-            Hindrance::NotMade(why) => ("PodNotStarted", format!("a container of {names} can't be made: {why}")),
-            Hindrance::Ends(how) => (
+            PodProblem::NotCreated(why) => ("PodNotStarted", format!("a container of {names} can't be made: {why}")),
+            PodProblem::Crashes(how) => (
                 "PodEndsAgain",
                 format!(
                     "{names} {} again and again ({how}): kubectl logs {first} --all-containers --previous says why",
-                    said_of(pods.len(), "starts and ends", "start and end")
+                    pluralize(pods.len(), "starts and ends", "start and end")
                 ),
             ),
         };
@@ -108,8 +120,9 @@ impl Hindrance {
     }
 }
 
-/// A claim keeps its class, and outlives its resource. The advice names only claims without a volume.
-fn to_another_class(cluster: &DynamoCluster, pods: &[&PodId]) -> String {
+/// How to get another storage class. A claim keeps its class, and outlives its resource. The advice names only claims
+/// without a volume.
+fn class_advice(cluster: &DynamoCluster, pods: &[&PodId]) -> String {
     // A member that is down can't leave, so its zone can't be replaced.
     let is_member =
         |node: &NodeStatus| node.state != NodeState::Starting && pods.iter().any(|pod| pod.to_string() == node.name);
@@ -120,24 +133,24 @@ fn to_another_class(cluster: &DynamoCluster, pods: &[&PodId]) -> String {
     format!("{} and `kubectl delete pvc {claims}`, and apply it with another class", delete_resource(cluster))
 }
 
-fn without_class(claim: &PersistentVolumeClaim, classes: &BTreeMap<String, Arc<StorageClass>>) -> Option<Hindrance> {
+fn without_class(claim: &PersistentVolumeClaim, classes: &BTreeMap<String, Arc<StorageClass>>) -> Option<PodProblem> {
     let phase = claim.status.as_ref().and_then(|status| status.phase.as_deref());
     let spec = claim.spec.as_ref()?;
     if phase == Some("Bound") || spec.volume_name.as_ref().is_some_and(|name| !name.is_empty()) {
         return None;
     }
-    let is_there = match spec.storage_class_name.as_deref() {
+    let class_exists = match spec.storage_class_name.as_deref() {
         // The user creates and binds this volume by hand.
         Some("") => true,
         Some(class) => classes.contains_key(class),
-        None => {
-            classes.values().any(|one| one.annotations().get(DEFAULT_CLASS).is_some_and(|default| default == "true"))
-        }
+        None => classes
+            .values()
+            .any(|class| class.annotations().get(DEFAULT_CLASS).is_some_and(|default| default == "true")),
     };
-    (!is_there).then(|| Hindrance::NoClass(spec.storage_class_name.clone()))
+    (!class_exists).then(|| PodProblem::NoClass(spec.storage_class_name.clone()))
 }
 
-fn of_pod(pod: &Pod, wall_s: u64) -> Option<Hindrance> {
+fn of_pod(pod: &Pod, wall_s: u64) -> Option<PodProblem> {
     let status = pod.status.as_ref()?;
     let unscheduled = status.conditions.iter().flatten().find(|condition| {
         condition.type_ == "PodScheduled"
@@ -151,23 +164,23 @@ fn of_pod(pod: &Pod, wall_s: u64) -> Option<Hindrance> {
         let message = condition.message.as_deref().unwrap_or("the scheduler does not say why");
         // The rest is about pods that might be evicted for this one, and repeats the reasons.
         let why = message.split(" preemption:").next().unwrap_or_default().trim_end_matches('.');
-        return searched.then(|| Hindrance::NoMachine(why.to_owned()));
+        return searched.then(|| PodProblem::NoMachine(why.to_owned()));
     }
     let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
-    containers.filter_map(of_container).next()
+    containers.into_iter().find_map(of_container)
 }
 
-fn of_container(container: &ContainerStatus) -> Option<Hindrance> {
+fn of_container(container: &ContainerStatus) -> Option<PodProblem> {
     let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
     let reason = waiting.and_then(|waiting| waiting.reason.as_deref()).unwrap_or_default();
     match reason {
         "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull" | "RegistryUnavailable" => {
-            Some(Hindrance::NoImage(container.image.clone()))
+            Some(PodProblem::NoImage(container.image.clone()))
         }
         "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" => {
-            Some(Hindrance::NotMade(message_of(waiting).unwrap_or_else(|| reason.to_owned())))
+            Some(PodProblem::NotCreated(message_of(waiting).unwrap_or_else(|| reason.to_owned())))
         }
-        _ => ended(container, reason).map(Hindrance::Ends),
+        _ => last_exit(container, reason).map(PodProblem::Crashes),
     }
 }
 
@@ -176,9 +189,9 @@ fn message_of(waiting: Option<&ContainerStateWaiting>) -> Option<String> {
 }
 
 /// How a container last ended, if it ends again and again.
-fn ended(container: &ContainerStatus, waits: &str) -> Option<String> {
+fn last_exit(container: &ContainerStatus, waiting_reason: &str) -> Option<String> {
     let runs = container.state.as_ref().is_some_and(|ContainerState { running, .. }| running.is_some());
-    if waits != "CrashLoopBackOff" && !(runs && container.restart_count >= ENDED_OFTEN) {
+    if waiting_reason != "CrashLoopBackOff" && !(runs && container.restart_count >= RESTARTS_MIN) {
         return None;
     }
     let last = container.last_state.as_ref()?.terminated.as_ref()?;
@@ -213,12 +226,12 @@ mod tests {
         [(name.to_owned(), Arc::new(serde_json::from_value(class).unwrap()))].into()
     }
 
-    fn of(pods: &[(&str, Arc<Pod>)]) -> Vec<(String, String)> {
+    fn describe(pods: &[(&str, Arc<Pod>)]) -> Vec<(String, String)> {
         let pods = pods.iter().map(|(name, pod)| (name.parse().unwrap(), pod.clone())).collect();
-        told(pod_problems(&cluster(), &pods, &BTreeMap::new(), Some(&BTreeMap::new()), NOW))
+        reported(pod_problems(&cluster(), &pods, &BTreeMap::new(), Some(&BTreeMap::new()), NOW))
     }
 
-    fn told(errors: Vec<ReportedError>) -> Vec<(String, String)> {
+    fn reported(errors: Vec<ReportedError>) -> Vec<(String, String)> {
         errors.into_iter().map(|error| (error.reason, error.message)).collect()
     }
 
@@ -237,7 +250,8 @@ mod tests {
     #[test]
     fn what_the_scheduler_says_is_told_once_of_all_that_it_is_true_of_and_not_at_once() {
         let long = unscheduled("2023-11-14T22:14:00Z");
-        let found = of(&[("c-a-0", long.clone()), ("c-b-0", long), ("c-c-0", unscheduled("2023-11-14T22:14:59Z"))]);
+        let found =
+            describe(&[("c-a-0", long.clone()), ("c-b-0", long), ("c-c-0", unscheduled("2023-11-14T22:14:59Z"))]);
         let [(reason, message)] = found.as_slice() else { panic!("{found:?}") };
         assert_eq!(reason, "PodUnschedulable");
         assert!(message.starts_with("no machine takes c-a-0 and c-b-0: 0/4 nodes are available"), "{message}");
@@ -252,26 +266,26 @@ mod tests {
         let waiting = |reason: &str, message: &str| {
             container(json!({"waiting": {"reason": reason, "message": message}}), json!({}), 0)
         };
-        let first = of(&[("c-a-0", waiting("ErrImagePull", "not found"))]);
+        let first = describe(&[("c-a-0", waiting("ErrImagePull", "not found"))]);
         assert_eq!(first[0].0, "ImageNotPulled");
         assert!(first[0].1.contains("example.com/node:x of c-a-0"), "{first:?}");
-        assert_eq!(first, of(&[("c-a-0", waiting("ImagePullBackOff", "Back-off pulling image"))]));
-        assert_eq!(of(&[("c-a-0", waiting("ContainerCreating", ""))]), []);
-        let made = of(&[("c-a-0", waiting("CreateContainerConfigError", "secret \"tokens\" not found"))]);
+        assert_eq!(first, describe(&[("c-a-0", waiting("ImagePullBackOff", "Back-off pulling image"))]));
+        assert_eq!(describe(&[("c-a-0", waiting("ContainerCreating", ""))]), []);
+        let made = describe(&[("c-a-0", waiting("CreateContainerConfigError", "secret \"tokens\" not found"))]);
         assert!(made[0].1.contains("secret \"tokens\" not found"), "{made:?}");
     }
 
     #[test]
     fn who_ends_again_and_again_is_told_with_how_it_ended_whether_it_waits_or_runs() {
         let last = json!({"terminated": {"exitCode": 2, "reason": "Error"}});
-        let waits = json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 40s"}});
-        let found = of(&[("c-a-0", container(waits, last.clone(), 4))]);
+        let waiting_reason = json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 40s"}});
+        let found = describe(&[("c-a-0", container(waiting_reason, last.clone(), 4))]);
         assert!(found[0].0 == "PodEndsAgain" && found[0].1.contains("(exit code 2)"), "{found:?}");
         let runs = json!({"running": {"startedAt": "2023-11-14T22:14:59Z"}});
-        assert_eq!(found, of(&[("c-a-0", container(runs.clone(), last.clone(), 5))]));
-        assert_eq!(of(&[("c-a-0", container(runs, last, 1))]), [], "once is no habit");
+        assert_eq!(found, describe(&[("c-a-0", container(runs.clone(), last.clone(), 5))]));
+        assert_eq!(describe(&[("c-a-0", container(runs, last, 1))]), [], "once is no habit");
         let killed = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
-        let found = of(&[("c-a-0", container(json!({"waiting": {"reason": "CrashLoopBackOff"}}), killed, 4))]);
+        let found = describe(&[("c-a-0", container(json!({"waiting": {"reason": "CrashLoopBackOff"}}), killed, 4))]);
         assert!(found[0].1.contains("OOMKilled, exit code 137"), "{found:?}");
     }
 
@@ -279,7 +293,7 @@ mod tests {
     fn a_class_that_is_not_there_is_told_and_not_what_follows_from_it() {
         let pods: BTreeMap<_, _> = [("c-a-0".parse().unwrap(), unscheduled("2023-11-14T22:14:00Z"))].into();
         let pod_problems = |class: Value, phase: &str, classes: Option<BTreeMap<String, Arc<StorageClass>>>| {
-            told(pod_problems(
+            reported(pod_problems(
                 &cluster(),
                 &pods,
                 &[("c-a-0".parse().unwrap(), claim(class, phase))].into(),
@@ -307,6 +321,6 @@ mod tests {
         let ready = pod(json!({"conditions": [{"type": "Ready", "status": "True"}],
             "containerStatuses": [{"name": "node", "image": "i", "imageID": "", "ready": true, "restartCount": 9,
                 "state": {"running": {}}, "lastState": {"terminated": {"exitCode": 1}}}]}));
-        assert_eq!(of(&[("c-a-0", ready)]), []);
+        assert_eq!(describe(&[("c-a-0", ready)]), []);
     }
 }

@@ -25,33 +25,36 @@ pub fn sum_up(cluster: &DynamoCluster, status: &mut DynamoClusterStatus, plan: O
         let ready = conditions.make(READY, Some(false), reason, message);
         vec![ready.clone(), conditions.unready(&ready, timeout_s)]
     };
-    let with = |kind, value: &str| status.condition(kind).filter(|condition| condition.status == value);
-    let problem = with(Degraded, "True").filter(|degraded| degraded.reason != NODES_ABSENT);
-    let asleep = with(Available, "False").filter(|available| available.reason == HIBERNATED);
+
+    let with_status = |kind, value: &str| status.condition(kind).filter(|condition| condition.status == value);
+    // Absent nodes come back by themselves. Any other reason of `Degraded` stalls the cluster if it lasts.
+    let problem = with_status(Degraded, "True").filter(|degraded| degraded.reason != NODES_ABSENT);
+    let hibernated = with_status(Available, "False").filter(|available| available.reason == HIBERNATED);
     // A pause that holds nothing back is what the spec asks for.
     let is_idle = |progressing: &Condition| {
         ["Paused", "PlanOnly"].contains(&progressing.reason.as_str())
             && plan.is_some_and(|plan| plan.withheld.is_empty())
     };
-    let unmet = with(Available, "False")
-        .or(with(Progressing, "True").filter(|progressing| !is_idle(progressing)))
-        .or(with(RingSettled, "False"))
-        .or(with(Degraded, "True"))
-        .or(with(Degraded, "False").filter(|degraded| degraded.reason == STARTING));
-    let summed = match (problem, asleep, unmet) {
+    let unmet = with_status(Available, "False")
+        .or(with_status(Progressing, "True").filter(|progressing| !is_idle(progressing)))
+        .or(with_status(RingSettled, "False"))
+        .or(with_status(Degraded, "True"))
+        .or(with_status(Degraded, "False").filter(|degraded| degraded.reason == STARTING));
+
+    let summary = match (problem, hibernated, unmet) {
         (Some(problem), ..) => {
             let lacks_machine = ["PodUnschedulable", "NoHostIn", "ZoneClosed"].contains(&problem.reason.as_str());
             let timeout_s = if lacks_machine { MACHINE_TIMEOUT_S } else { TIMEOUT_S };
             unready(&problem.reason, &problem.message, Some(timeout_s))
         }
-        (_, Some(asleep), _) => vec![conditions.make(READY, Some(true), HIBERNATED, &asleep.message)],
+        (_, Some(hibernated), _) => vec![conditions.make(READY, Some(true), HIBERNATED, &hibernated.message)],
         (_, _, Some(unmet)) => unready(&unmet.reason, &unmet.message, None),
         _ => match lacking(cluster, status) {
             Some(message) => unready("Incomplete", &message, None),
             None => vec![conditions.make(READY, Some(true), "Settled", "the cluster is as its spec says")],
         },
     };
-    status.conditions.extend(summed);
+    status.conditions.extend(summary);
 }
 
 /// What the spec asks for and the cluster lacks, although no work waits.

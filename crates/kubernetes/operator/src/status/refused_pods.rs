@@ -14,19 +14,19 @@ use crate::context::Context;
 
 /// How long a pod must be missing before this is reported. A pod that restarts is missing for a moment, too.
 const MISSING_S: u64 = 8;
-const FAILED: &str = "reason=FailedCreate,regarding.kind=StatefulSet";
+const FAILED_CREATES: &str = "reason=FailedCreate,regarding.kind=StatefulSet";
 
 /// Reports why pods are missing for longer than it takes to create them.
 pub async fn refused_pods(context: &Context, cluster: &DynamoCluster, observed: &Observed) -> Vec<ReportedError> {
-    let missing = context.memories.missing(cluster, missing(observed), context.clock.now_s());
+    let missing = context.memories.missing_for_s(cluster, missing(observed), context.clock.now_s());
     let late: Vec<PodId> = missing.into_iter().filter(|(_, for_s)| *for_s >= MISSING_S).map(|(pod, _)| pod).collect();
     if late.is_empty() {
         return Vec::new();
     }
     let events: Api<Event> = Api::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
-    let listed = events.list(&ListParams::default().fields(FAILED)).await;
+    let listed = events.list(&ListParams::default().fields(FAILED_CREATES)).await;
     let listed = listed.inspect_err(|error| tracing::debug!(%error, "the StatefulSets' events were not read"));
-    told(&late, &listed.map(|list| list.items).unwrap_or_default())
+    describe(&late, &listed.map(|list| list.items).unwrap_or_default())
 }
 
 fn missing(observed: &Observed) -> Vec<PodId> {
@@ -36,7 +36,7 @@ fn missing(observed: &Observed) -> Vec<PodId> {
 }
 
 /// A cause that several pods share is reported once.
-fn told(late: &[PodId], events: &[Event]) -> Vec<ReportedError> {
+fn describe(late: &[PodId], events: &[Event]) -> Vec<ReportedError> {
     let mut causes: BTreeMap<String, Vec<&PodId>> = BTreeMap::new();
     for pod in late {
         let of_set = events.iter().filter(|event| {
@@ -62,8 +62,8 @@ pub(crate) fn last_seen(event: &Event) -> Option<i64> {
 /// The cause in an event's note, without what names the pod. A note looks like this: `create Pod x in StatefulSet y
 /// failed error: pods "x" is forbidden: exceeded quota: ...`
 fn cause(note: &str) -> String {
-    let said = note.split_once("failed error: ").map_or(note, |(_, said)| said);
-    said.split_once("is forbidden: ").map_or(said, |(_, why)| why).to_owned()
+    let error = note.split_once("failed error: ").map_or(note, |(_, error)| error);
+    error.split_once("is forbidden: ").map_or(error, |(_, why)| why).to_owned()
 }
 
 #[cfg(test)]
@@ -92,9 +92,9 @@ mod tests {
             event("c-a", "2026-01-01T00:00:00Z", "create Pod c-a-1 in StatefulSet c-a failed error: something else"),
             event("c-b", "2026-01-01T00:00:00Z", &quota("c-b-1")),
         ];
-        let told: Vec<String> = told(&late, &events).into_iter().map(|error| error.message).collect();
+        let describe: Vec<String> = describe(&late, &events).into_iter().map(|error| error.message).collect();
         assert_eq!(
-            told,
+            describe,
             [
                 "c-a-1 and c-b-1 can't be created: exceeded quota: small, requested: pods=1, used: pods=3, limited: \
                  pods=3",

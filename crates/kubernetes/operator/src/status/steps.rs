@@ -7,7 +7,7 @@ use super::{StatusInputs, cut};
 
 const STEPS_MAX: usize = 32;
 const WAITS_MAX: usize = 8;
-const WORDS_MAX: usize = 512;
+const TEXT_MAX: usize = 512;
 
 pub(super) fn plan(inputs: &StatusInputs<'_>) -> PlanStatus {
     let mut steps = withheld(inputs);
@@ -15,6 +15,7 @@ pub(super) fn plan(inputs: &StatusInputs<'_>) -> PlanStatus {
     let has_served =
         inputs.observed.ring.is_some() || inputs.cluster.status.as_ref().is_some_and(|status| status.ring.is_some());
     for why in &inputs.plan.waits {
+        // The waits for one goal are one step.
         let Some(what) = goal(why, has_served) else { continue };
         let step = steps.iter_mut().find(|step| step.what == what && step.state == StepState::Blocked);
         match step {
@@ -32,12 +33,12 @@ pub(super) fn plan(inputs: &StatusInputs<'_>) -> PlanStatus {
 
 /// The actions that are planned but not sent, because of `spec.maintenance`.
 fn withheld(inputs: &StatusInputs<'_>) -> Vec<PlannedStep> {
-    let because = inputs.plan.waits.iter().find(|why| matches!(why, Why::Paused | Why::PlanOnly)).map(sentence);
+    let hold = inputs.plan.waits.iter().find(|why| matches!(why, Why::Paused | Why::PlanOnly)).map(sentence);
     let actions = inputs.plan.withheld.iter().filter(|action| !matches!(action, Action::CheckSets(_)));
     let step = |(index, action): (usize, &Action)| PlannedStep {
-        what: cut(&action.to_string(), WORDS_MAX),
+        what: cut(&action.to_string(), TEXT_MAX),
         state: if index == 0 { StepState::Blocked } else { StepState::Later },
-        waits_for: if index == 0 { because.clone().into_iter().collect() } else { vec![] },
+        waits_for: if index == 0 { hold.clone().into_iter().collect() } else { vec![] },
     };
     actions.enumerate().map(step).collect()
 }
@@ -46,12 +47,12 @@ fn withheld(inputs: &StatusInputs<'_>) -> Vec<PlannedStep> {
 /// reads of them.
 fn under_way(inputs: &StatusInputs<'_>) -> Option<PlannedStep> {
     let slot = inputs.observed.slot.current.as_ref()?;
-    let what = cut(&slot.work.in_words(), WORDS_MAX);
+    let what = cut(&slot.work.in_words(), TEXT_MAX);
     Some(PlannedStep { what, state: StepState::UnderWay, waits_for: vec![] })
 }
 
 fn sentence(why: &Why) -> String {
-    cut(&why.to_string(), WORDS_MAX)
+    cut(&why.to_string(), TEXT_MAX)
 }
 
 /// What the wait holds up. `None`: the wait is reported in another way.

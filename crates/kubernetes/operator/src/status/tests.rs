@@ -3,7 +3,7 @@ use dynamo_crd::{
     status::{ConditionKind, NodeState, RotationPhase, StepState},
 };
 use dynamo_operator_planner::{
-    Action, ChangeView, NODES_ABSENT, NodeView, PodView, Reclaim, RingView, StorageWanted, ZoneWanted,
+    Action, ChangeView, NODES_ABSENT, NodeView, PodView, Reclaim, RingView, StorageWanted, Why, ZoneWanted,
     certificates::{Authorities, Lifetime},
     disruption_slot::{DisruptionSlot, Work},
 };
@@ -11,7 +11,7 @@ use dynamo_operator_planner::{
 use super::*;
 
 /// Everything that a status is made from, by value.
-struct Given {
+struct SecretInputs {
     cluster: DynamoCluster,
     wanted: Wanted,
     observed: Observed,
@@ -30,7 +30,7 @@ fn pod(zone: &str) -> PodId {
 }
 
 /// A settled cluster with three nodes in three zones.
-fn given() -> Given {
+fn given() -> SecretInputs {
     let mut cluster = DynamoCluster::new("shop", DynamoClusterSpec::default());
     cluster.metadata.generation = Some(3);
     let wanted = Wanted {
@@ -69,7 +69,7 @@ fn given() -> Given {
     };
     let zones = ["a", "b", "c"].map(zone).into();
     let plan = Plan::default();
-    Given {
+    SecretInputs {
         cluster,
         wanted,
         observed,
@@ -84,7 +84,7 @@ fn given() -> Given {
     }
 }
 
-impl Given {
+impl SecretInputs {
     fn status(&self) -> DynamoClusterStatus {
         status(&StatusInputs {
             cluster: &self.cluster,
@@ -154,7 +154,7 @@ fn nobody_is_told_that_all_is_settled_while_a_node_does_not_serve() {
 
 #[test]
 fn a_cluster_is_ready_when_it_is_as_its_spec_says() {
-    let summed = |change: &dyn Fn(&mut Given)| {
+    let summed = |change: &dyn Fn(&mut SecretInputs)| {
         let mut given = given();
         given.written();
         change(&mut given);
@@ -195,7 +195,7 @@ fn a_ring_that_changes_is_not_settled_though_nothing_is_to_be_written() {
 #[test]
 fn figures_that_move_all_the_time_do_not_change_the_status() {
     let mut given = given();
-    let write = |given: &mut Given, hints, refilling, percent| {
+    let write = |given: &mut SecretInputs, hints, refilling, percent| {
         let node = given.node("a");
         node.hints = hints;
         node.refilling = refilling;
@@ -269,7 +269,7 @@ fn what_hinders_the_operator_is_told_before_what_the_planner_asks_for() {
 #[test]
 fn what_a_list_shows_is_one_word_whatever_the_sentence_is() {
     let mut given = given();
-    let of = |given: &Given| given.status().reason.unwrap();
+    let of = |given: &SecretInputs| given.status().reason.unwrap();
     given.node("c").up = false;
     given.written();
     assert_eq!(of(&given), STARTING);
@@ -316,11 +316,11 @@ fn the_plan_says_what_goes_on_and_what_each_other_step_waits_for() {
         Why::VolumesCannotGrow,
     ];
     let steps = given.status().plan.unwrap().steps;
-    let told: Vec<_> = steps.iter().map(|step| (step.what.as_str(), step.state, step.waits_for.len())).collect();
+    let reported: Vec<_> = steps.iter().map(|step| (step.what.as_str(), step.state, step.waits_for.len())).collect();
     let under_way = StepState::UnderWay;
     let blocked = StepState::Blocked;
     assert_eq!(
-        told,
+        reported,
         [("changing the ring", under_way, 0), ("restart nodes", blocked, 2), ("grow the volumes", blocked, 1)]
     );
 }
@@ -346,8 +346,8 @@ fn what_maintenance_holds_back_is_told_and_nothing_else_is_said_of_it() {
     ];
     given.plan.waits = vec![Why::PlanOnly];
     let steps = given.status().plan.unwrap().steps;
-    let told: Vec<_> = steps.iter().map(|step| (step.what.as_str(), step.state)).collect();
-    assert_eq!(told, [("restart shop-a-0", StepState::Blocked), ("restart shop-b-0", StepState::Later)]);
+    let reported: Vec<_> = steps.iter().map(|step| (step.what.as_str(), step.state)).collect();
+    assert_eq!(reported, [("restart shop-a-0", StepState::Blocked), ("restart shop-b-0", StepState::Later)]);
     assert!(steps[0].waits_for[0].contains("planOnly") && steps[1].waits_for.is_empty());
 }
 
@@ -375,7 +375,7 @@ fn a_change_of_the_ring_is_told_in_tenths_and_nodes_by_what_they_do_in_it() {
 fn a_rollout_keeps_the_former_image_until_all_have_the_new_one() {
     let mut given = given();
     given.written();
-    let set = |given: &mut Given, zone, tag: &str| {
+    let set = |given: &mut SecretInputs, zone, tag: &str| {
         given.nodes.get_mut(&pod(zone)).unwrap().image = Some(format!("node:{tag}"));
     };
     set(&mut given, "a", "0.2.0");
@@ -398,7 +398,7 @@ fn a_rotation_is_told_by_phase_and_by_who_lacks_what_it_needs() {
         signing: Some(signing.to_owned()),
         rotate: None,
     };
-    let phase = |given: &mut Given, trusted: &[&str], signing: &str| {
+    let phase = |given: &mut SecretInputs, trusted: &[&str], signing: &str| {
         given.observed.authorities = Some(authorities(trusted, signing));
         let tls = given.status().tls.unwrap();
         (tls.phase, tls.behind.len(), tls.authorities.len())
@@ -447,13 +447,13 @@ fn nodes_that_do_not_serve_yet_are_no_fault_of_a_new_cluster_for_a_while() {
     let mut given = given();
     let ring = given.observed.ring.take();
     given.plan.waits = vec![Why::NoNodeAnswers];
-    let told = |status: &DynamoClusterStatus| {
+    let reported = |status: &DynamoClusterStatus| {
         [ConditionKind::Available, ConditionKind::Degraded].map(|kind| status.condition(kind).unwrap().clone())
     };
-    let reasons = |status: &DynamoClusterStatus| told(status).map(|condition| condition.reason);
+    let reasons = |status: &DynamoClusterStatus| reported(status).map(|condition| condition.reason);
     for _ in 0..3 {
         let status = given.written();
-        assert_eq!(told(&status).map(|condition| condition.status), ["False", "False"]);
+        assert_eq!(reported(&status).map(|condition| condition.status), ["False", "False"]);
         assert_eq!(
             (reasons(&status), &*status.summary),
             (["Starting"; 2].map(String::from), "waiting for the first nodes to start")

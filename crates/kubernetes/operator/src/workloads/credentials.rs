@@ -27,23 +27,24 @@ type Data = BTreeMap<String, String>;
 const ENDPOINTS: usize = 8;
 
 /// Writes the Secret of a Job or a Deployment if it differs.
-pub(crate) async fn keep(context: &Context, task: &Task<'_>, job: &impl Kind) -> Result<(), ReportedError> {
-    let secrets = api::<Secret>(context, job);
+pub(crate) async fn ensure(context: &Context, task: &Task<'_>, owner: &impl Kind) -> Result<(), ReportedError> {
+    let secrets = api::<Secret>(context, owner);
     let name = secret_name(&task.name);
     let found = secrets.get_opt(&name).await?;
     if found.as_ref().is_some_and(|found| found.labels().get(LABEL_JOB) != Some(&task.name)) {
         return Err(name_is_taken::<Secret>(&name));
     }
-    let has = found.as_ref().filter(|found| is_owned_by(*found, job)).map(texts).unwrap_or_default();
-    let wanted = wanted(context, task, &has).await?;
-    if wanted == has {
+    let present = found.as_ref().filter(|found| is_owned_by(*found, owner)).map(texts).unwrap_or_default();
+    let wanted = wanted(context, task, &present).await?;
+    if wanted == present {
         return Ok(());
     }
+
     let secret = Secret {
         metadata: ObjectMeta {
             name: Some(name.clone()),
             labels: Some(task.labels()),
-            owner_references: Some(job.owner_ref(&()).into_iter().collect()),
+            owner_references: Some(owner.owner_ref(&()).into_iter().collect()),
             resource_version: found.as_ref().and_then(ResourceExt::resource_version),
             ..ObjectMeta::default()
         },
@@ -54,7 +55,8 @@ pub(crate) async fn keep(context: &Context, task: &Task<'_>, job: &impl Kind) ->
         Some(_) => secrets.replace(&name, &PostParams::default(), &secret).await,
         None => secrets.create(&PostParams::default(), &secret).await,
     };
-    unless_stale(written).map(drop)
+    unless_stale(written)?;
+    Ok(())
 }
 
 /// Deletes the Secret of a task that has ended.
@@ -65,14 +67,15 @@ pub(crate) async fn remove(context: &Context, owner: &impl Kind, task: &str) -> 
     }
 }
 
-/// What the Secret should contain. A certificate in `has` stays as long as it is good.
-pub(crate) async fn wanted(context: &Context, task: &Task<'_>, has: &Data) -> Result<Data, ReportedError> {
+/// What the Secret should contain. A certificate in `present` stays as long as it is good.
+pub(crate) async fn wanted(context: &Context, task: &Task<'_>, present: &Data) -> Result<Data, ReportedError> {
     let mut data = match task.cluster.spec.tls.mode {
         TlsMode::Plaintext => Data::new(),
         TlsMode::Secret => of_user(context, task).await?,
         TlsMode::OperatorCA => {
             let client = TlsClient { name: task.name.clone(), role: task.role };
-            let signed = context.authority.certify((task.cluster, &task.called), &client, has, context.clock.now_s());
+            let signed =
+                context.authority.certify(task.cluster, &task.cluster_name, &client, present, context.clock.now_s());
             signed.await.map_err(|error| reported_error("Certificates", error.to_string()))?
         }
     };
@@ -95,7 +98,8 @@ fn announced(context: &Context, cluster: &DynamoCluster, authorities: &str) -> S
 /// The profile names nodes, because the clients' Service leads nowhere during a restore.
 fn profile(cluster: &DynamoCluster, files: &Data) -> String {
     let (namespace, name) = id_of(cluster);
-    let mut nodes: Vec<&String> = cluster.status.iter().flat_map(|all| &all.nodes).map(|node| &node.name).collect();
+    let mut nodes: Vec<&String> =
+        cluster.status.iter().flat_map(|status| &status.nodes).map(|node| &node.name).collect();
     // The lowest numbers of all zones: a StatefulSet keeps them longest.
     nodes.sort_by_key(|pod| pod.rsplit('-').next().and_then(|number| number.parse::<u32>().ok()));
     let address = |pod: &String| format!("{}:{CLIENT_PORT}", names::host(&name, &namespace, pod));
@@ -129,7 +133,7 @@ async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, ReportedErr
         let message = format!(
             "with tls.mode Secret the operator can't sign for the Job: name a Secret with a certificate for the URI {} \
              in the certificateSecretName of its settings",
-            crate::authority::uri(&task.called, role, "job")
+            crate::authority::uri(&task.cluster_name, role, "job")
         );
         return Err(reported_error("NoCredentials", message));
     }

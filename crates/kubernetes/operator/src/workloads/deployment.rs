@@ -16,15 +16,16 @@ use crate::{
 };
 
 /// A program that has failed counts as running again after this time.
-const PROOF_S: u64 = 30;
+const RECOVERED_S: u64 = 30;
 /// A program gets so long for its first report.
 const FIRST_REPORT_S: u64 = 30;
 
-/// What the cluster hears of a program.
+/// Whether a program's reports reach the cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reports {
     /// It reports, or the nodes can't tell.
     Progress,
+    /// The nodes have had no recent report.
     Nothing,
 }
 
@@ -45,7 +46,7 @@ pub(crate) fn pod_hash(deployment: &Deployment) -> Option<&String> {
 }
 
 /// Creates the task's Deployment, or replaces one that differs. The new pod does not wait for the old one.
-pub(crate) async fn keep(
+pub(crate) async fn ensure(
     context: &Context,
     task: &Task<'_>,
     owner: &impl Kind,
@@ -60,7 +61,8 @@ pub(crate) async fn keep(
         Some(outdated) => delete(context, &outdated).await?,
         None => {}
     }
-    unless_stale(deployments.create(&PostParams::default(), &wanted).await).map(|_| Health::Starting)
+    unless_stale(deployments.create(&PostParams::default(), &wanted).await)?;
+    Ok(Health::Starting)
 }
 
 /// Deletes the Deployment, unless it belongs to something else.
@@ -71,7 +73,7 @@ pub(crate) async fn remove(context: &Context, owner: &impl Kind, name: &str) -> 
     }
 }
 
-/// Fails if something keeps the pods from starting.
+/// The health of a Deployment's program. Fails if something keeps the pods from starting.
 pub(crate) async fn health(
     context: &Context,
     deployment: &Deployment,
@@ -85,13 +87,17 @@ pub(crate) async fn health(
     if let Some(health) = of_pods(&name, &pods, reports, now_s) {
         return Ok(health);
     }
+
     let newest = pods.iter().max_by_key(|pod| pod.creation_timestamp());
     if now_s < newest.map_or(created_s(deployment), created_s) + pods::START_S {
         return Ok(Health::Starting);
     }
     let conditions = deployment.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default();
-    let refused = conditions.iter().find(|it| it.type_ == "ReplicaFailure").and_then(|it| it.message.clone());
-    match refused.or(pods::hindrance(context, deployment, newest).await?) {
+    let refused = conditions
+        .iter()
+        .find(|condition| condition.type_ == "ReplicaFailure")
+        .and_then(|condition| condition.message.clone());
+    match refused.or(pods::start_problem(context, deployment, newest).await?) {
         Some(why) => {
             Err(reported_error("PodNotStarted", format!("the pod of Deployment {name} does not start: {why}")))
         }
@@ -101,6 +107,7 @@ pub(crate) async fn health(
 
 /// `None` if no program has started.
 fn of_pods(name: &str, pods: &[Pod], reports: Reports, now_s: u64) -> Option<Health> {
+    // How long the oldest program runs that has not failed lately.
     let mut longest_s = None;
     let mut failure = None;
     for container in pods.iter().filter_map(pods::container) {
@@ -108,7 +115,7 @@ fn of_pods(name: &str, pods: &[Pod], reports: Reports, now_s: u64) -> Option<Hea
         let running_s = running.map(|running| now_s.saturating_sub(running.started_at.as_ref().map_or(0, seconds)));
         let ended = container.state.iter().chain(&container.last_state).find_map(|state| state.terminated.as_ref());
         match ended {
-            Some(ended) if running_s < Some(PROOF_S) => failure = Some(pods::error(ended)),
+            Some(ended) if running_s < Some(RECOVERED_S) => failure = Some(pods::error(ended)),
             _ => longest_s = longest_s.max(running_s),
         }
     }
@@ -166,6 +173,6 @@ mod tests {
         assert_eq!(of(&[failed(), running(99)], Reports::Nothing), failure);
         let again = |for_s| json!({"state": running(for_s)["state"], "lastState": failed()["lastState"]});
         assert_eq!(of(&[again(1)], Reports::Progress), failure);
-        assert_eq!(of(&[again(PROOF_S)], Reports::Progress), Some(Health::Working));
+        assert_eq!(of(&[again(RECOVERED_S)], Reports::Progress), Some(Health::Working));
     }
 }

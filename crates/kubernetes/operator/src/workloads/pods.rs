@@ -17,9 +17,11 @@ use crate::{
 
 /// How long a pod may take to start before the status says what hinders it.
 pub(crate) const START_S: u64 = 20;
+/// How much of the end of a log goes into a message.
+const LOG_TAIL_BYTES: usize = 400;
 
-pub(crate) async fn list(context: &Context, beside: &impl Kind, job: &str) -> Result<Vec<Pod>, ReportedError> {
-    Ok(api::<Pod>(context, beside).list(&ListParams::default().labels(&format!("{LABEL_JOB}={job}"))).await?.items)
+pub(crate) async fn list(context: &Context, neighbour: &impl Kind, job: &str) -> Result<Vec<Pod>, ReportedError> {
+    Ok(api::<Pod>(context, neighbour).list(&ListParams::default().labels(&format!("{LABEL_JOB}={job}"))).await?.items)
 }
 
 pub(crate) fn has_ended(pod: &Pod) -> bool {
@@ -28,12 +30,12 @@ pub(crate) fn has_ended(pod: &Pod) -> bool {
 
 /// Why a Job or a Deployment has no running pod. Only events tell of a refused pod, and of a volume that can't be
 /// mounted.
-pub(crate) async fn hindrance(
+pub(crate) async fn start_problem(
     context: &Context,
     job: &impl Kind,
     pod: Option<&Pod>,
 ) -> Result<Option<String>, ReportedError> {
-    if let Some(why) = pod.and_then(stated_hindrance) {
+    if let Some(why) = pod.and_then(problem_in_status) {
         return Ok(Some(why));
     }
     let uid = pod.map_or(job.uid(), ResourceExt::uid).unwrap_or_default();
@@ -43,7 +45,7 @@ pub(crate) async fn hindrance(
 }
 
 /// What the kubelet or the scheduler says about a pod that has not started.
-fn stated_hindrance(pod: &Pod) -> Option<String> {
+fn problem_in_status(pod: &Pod) -> Option<String> {
     let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
     let unscheduled = conditions.find(|condition| condition.type_ == "PodScheduled" && condition.status == "False");
     unscheduled.map_or_else(|| state(pod)?.waiting.as_ref()?.message.clone(), |condition| condition.message.clone())
@@ -63,7 +65,7 @@ pub(crate) fn error(end: &ContainerStateTerminated) -> String {
         return "it ran out of memory: raise the limit in job.resources".to_owned();
     }
     let log = end.message.as_deref().unwrap_or("no message").trim();
-    let tail = &log[log.floor_char_boundary(log.len().saturating_sub(400))..];
+    let tail = &log[log.floor_char_boundary(log.len().saturating_sub(LOG_TAIL_BYTES))..];
     let report = serde_json::from_str::<Value>(log).unwrap_or_default();
     report["error"].as_str().map_or_else(|| format!("exit code {}: {tail}", end.exit_code), str::to_owned)
 }

@@ -24,8 +24,8 @@ async fn a_mistyped_storage_class_can_be_corrected() {
     let _operator = world.operator().await;
     world.create(3, json!({"storage": {"size": "1Gi", "storageClassName": "missing"}})).await;
     let advice = "run `kubectl delete dc c` and `kubectl delete pvc data-c-a-0 data-c-b-0 data-c-c-0`";
-    let told = async || world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
-    eventually("it names all claims", async || told().await.contains(advice)).await;
+    let reported = async || world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
+    eventually("it names all claims", async || reported().await.contains(advice)).await;
     delete_cluster(&world).await;
     for claim in world.claims().await {
         world.discard::<PersistentVolumeClaim>(&claim.name_any()).await;
@@ -36,7 +36,7 @@ async fn a_mistyped_storage_class_can_be_corrected() {
     let zones = |last| json!({"replicas": 4, "zones": [{"name": "a"}, {"name": "b"}, {"name": "c"}, last]});
     let zone = |name, class| json!({"name": name, "nodeLabelValue": "", "storage": {"storageClassName": class}});
     world.edit(zones(zone("d", "missing"))).await;
-    assert!(told().await.contains("replace the zone in spec.zones"));
+    assert!(reported().await.contains("replace the zone in spec.zones"));
     world.edit(zones(zone("e", "static"))).await;
     world.settles_at(4).await;
 }
@@ -59,8 +59,8 @@ async fn a_class_that_is_mistyped_for_one_founder_can_be_corrected() {
         resource.status.unwrap().observed_generation == resource.metadata.generation
     })
     .await;
-    let told = world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
-    assert!(told.contains("run `kubectl delete dc c` and `kubectl delete pvc data-c-c-0`"), "{told}");
+    let reported = world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
+    assert!(reported.contains("run `kubectl delete dc c` and `kubectl delete pvc data-c-c-0`"), "{reported}");
     delete_cluster(&world).await;
     world.discard::<PersistentVolumeClaim>("data-c-c-0").await;
     world.create(3, zones("static")).await;
@@ -81,8 +81,11 @@ async fn volumes_of_a_deleted_namespace_come_back_under_their_identity_and_get_n
         "lastState": {"terminated": {"exitCode": 2, "message": log.to_string()}}});
     let patch = Patch::Merge(json!({"status": {"containerStatuses": [node]}}));
     world.api::<Pod>().patch_status("c-a-0", &PatchParams::default(), &patch).await.unwrap();
-    let told = world.reports::<DynamoCluster>("c", "Degraded", "VolumeOfAnotherCluster").await;
-    assert!(told.contains("run `kubectl delete dc c`, and apply it with spec.identity: \"1a2b3c4d\""), "{told}");
+    let reported = world.reports::<DynamoCluster>("c", "Degraded", "VolumeOfAnotherCluster").await;
+    assert!(
+        reported.contains("run `kubectl delete dc c`, and apply it with spec.identity: \"1a2b3c4d\""),
+        "{reported}"
+    );
 
     // The user does not wait until the pods have gone.
     let set_finalizers = async |names: &[&str]| {

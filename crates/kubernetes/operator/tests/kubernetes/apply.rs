@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use dynamo_crd::{DynamoCluster, names};
 use dynamo_operator::{
-    apply::{APPLIED, ApplyError, Changed, Live, beside, difference, mounted_by},
+    apply::{APPLIED, ApplyError, Changed, Live, apply_all, difference, mounted_by},
     render::{
         Kind, PlacedZone, Release, RenderInputs, Rendered, budget, config_map_name, objects, stateful_set, template,
     },
@@ -113,7 +113,7 @@ impl World {
     async fn pass(&self, sample: &Sample) -> Result<Changed, ApplyError> {
         let live = self.fresh(sample).await;
         let inputs = RenderInputs { service_monitors: false, ..sample.inputs() };
-        let applied = beside(&self.operator, &live, &inputs).await;
+        let applied = apply_all(&self.operator, &live, &inputs).await;
         applied.failed.into_iter().next().map_or(Ok(applied.changed), Err)
     }
 
@@ -151,7 +151,7 @@ async fn what_is_rendered_is_written_once_and_put_back_when_somebody_changes_it(
     assert_eq!((changed.applied.len(), changed.deleted.len()), (5, 0), "{changed:?}");
     world.is_settled(&sample).await;
 
-    // Somebody edits the objects by hand.
+    // A user edits the objects by hand.
     let selector = json!({"spec": {"selector": {"only": "some"}}});
     world.edit::<Service>("shop", selector).await;
     world.edit::<Service>("shop-nodes", json!({"spec": {"publishNotReadyAddresses": false}})).await;
@@ -190,10 +190,10 @@ async fn what_is_rendered_is_written_once_and_put_back_when_somebody_changes_it(
 async fn what_belongs_to_others_is_left_and_told() {
     let world = World::start().await;
     let sample = world.found(json!({})).await;
-    let theirs: Service = from(json!({
+    let foreign: Service = from(json!({
         "metadata": {"name": "shop"}, "spec": {"selector": {"app": "theirs"}, "ports": [{"port": 80}]},
     }));
-    world.api().create(&PostParams::default(), &theirs).await.unwrap();
+    world.api().create(&PostParams::default(), &foreign).await.unwrap();
     // It has the cluster's label, but this operator did not make it.
     let labelled: ConfigMap = from(json!({"metadata": {"name": "notes", "labels": names::labels("shop")}}));
     world.api().create(&PostParams::default(), &labelled).await.unwrap();
@@ -214,7 +214,7 @@ async fn what_belongs_to_others_is_left_and_told() {
 
     let nobody = world.plane.user("nobody", None).await;
     let live = Fresh { objects: vec![], sets: vec![], claims: vec![] };
-    let error = beside(&nobody, &live, &sample.inputs()).await.failed[0].to_string();
+    let error = apply_all(&nobody, &live, &sample.inputs()).await.failed[0].to_string();
     let namespace = format!("namespace {:?}", world.plane.namespace());
     for part in ["cannot get resource \"configmaps\"", &namespace, "give the operator's ServiceAccount"] {
         assert!(error.contains(part), "{part} in: {error}");
@@ -233,9 +233,9 @@ async fn what_a_resource_left_behind_is_taken_up_by_the_next_of_its_name() {
     let before = uids().await;
     // One object has no owner, and another controller took one. The owner of the others is about to be deleted.
     world.edit::<Service>("shop", json!({"metadata": {"ownerReferences": []}})).await;
-    let theirs = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "shop", "controller": true,
+    let foreign = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "shop", "controller": true,
         "uid": "9a2b3c4d-0000-4000-8000-000000000000"}]);
-    world.edit::<NetworkPolicy>("shop", json!({"metadata": {"ownerReferences": theirs}})).await;
+    world.edit::<NetworkPolicy>("shop", json!({"metadata": {"ownerReferences": foreign}})).await;
     world.api::<DynamoCluster>().delete("shop", &DeleteParams::default()).await.unwrap();
     let mut again = Sample::named(world.plane.namespace(), "shop", json!({}));
     world.store(&mut again).await;

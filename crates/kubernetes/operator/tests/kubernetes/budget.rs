@@ -38,7 +38,7 @@ async fn one_pod_may_be_evicted_whether_its_statefulset_is_there_or_not() {
     world.settles_at(3).await;
     is_held(&world, 2, 1).await;
 
-    // The operator is away, and somebody deletes a StatefulSet without its pods.
+    // The operator is away, and a user deletes a StatefulSet without its pods.
     drop(operator);
     let before = budget(&world).await.status.unwrap();
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), ..DeleteParams::default() };

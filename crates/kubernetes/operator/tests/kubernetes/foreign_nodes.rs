@@ -36,9 +36,9 @@ async fn a_node_of_another_cluster_is_not_listened_to_and_is_told() {
         cluster.is_older.store(is_older, Ordering::Relaxed);
         connector.set_name(&id, Some(THEIRS.to_owned()));
         assert!(view().await.is_none(), "older nodes: {is_older}");
-        let told = connector.foreign_nodes(&id).unwrap();
+        let reported = connector.foreign_nodes(&id).unwrap();
         for says in ["c-a-0 (127.3.97.10)", THEIRS, "nothing was changed"] {
-            assert!(told.contains(says), "{told}");
+            assert!(reported.contains(says), "{reported}");
         }
         connector.set_name(&id, Some(OURS.to_owned()));
         assert_eq!(view().await.unwrap().view.cluster, OURS);

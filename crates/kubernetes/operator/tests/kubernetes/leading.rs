@@ -21,7 +21,7 @@ async fn a_lease_is_renewed_by_one_write_and_read_only_when_somebody_else_wrote_
     let plane = World::start().await.plane;
     let client = plane.user(OPERATOR, Some("system:masters")).await;
     let leader = Leadership::new(client, plane.namespace(), "dynamo-operator", "leader");
-    timeout(A_WHILE, leader.win()).await.expect("nobody else wants it");
+    timeout(A_WHILE, leader.acquire()).await.expect("nobody else wants it");
     let mark = plane.mark();
     let renewals = || plane.writes_since(mark).of(OPERATOR).that(|write| write.code == Some(200)).len();
     let mut holding = Box::pin(leader.hold());
@@ -37,7 +37,7 @@ async fn a_lease_is_renewed_by_one_write_and_read_only_when_somebody_else_wrote_
     assert!(written.that(|write| write.code == Some(409)).is_empty(), "{written}");
     assert!(read.is_empty(), "{read}");
 
-    // If somebody else writes to the Lease, the operator reads it once, and undoes nothing.
+    // If another client writes to the Lease, the operator reads it once, and undoes nothing.
     let leases = Api::<Lease>::namespaced(plane.admin(), plane.namespace());
     let beside = Patch::Merge(json!({"metadata": {"labels": {"a": "b"}}}));
     leases.patch("dynamo-operator", &PatchParams::default(), &beside).await.unwrap();
@@ -54,16 +54,16 @@ async fn one_operator_holds_the_lease_until_it_is_released_or_taken() {
     let candidate = |name: &str| Leadership::new(plane.admin(), plane.namespace(), "dynamo-operator", name);
     let first = candidate("first");
     let second = candidate("second");
-    timeout(A_WHILE, first.win()).await.expect("nobody else wants it");
+    timeout(A_WHILE, first.acquire()).await.expect("nobody else wants it");
 
     // While one operator holds and renews the Lease, no other works.
     tokio::select! {
         lost = first.hold() => panic!("{lost}"),
-        () = second.win() => panic!("two hold the Lease"),
+        () = second.acquire() => panic!("two hold the Lease"),
         () = tokio::time::sleep(Duration::from_secs(20)) => {}
     }
     first.release().await;
-    timeout(A_WHILE, second.win()).await.expect("it was released");
+    timeout(A_WHILE, second.acquire()).await.expect("it was released");
 
     // An operator that finds another name in the Lease stops at once.
     let leases = Api::<Lease>::namespaced(plane.admin(), plane.namespace());
@@ -73,5 +73,5 @@ async fn one_operator_holds_the_lease_until_it_is_released_or_taken() {
     assert!(lost.contains("somebody else"), "{lost}");
 
     // A Lease that is not renewed any more expires.
-    timeout(A_WHILE, first.win()).await.expect("nobody renews it");
+    timeout(A_WHILE, first.acquire()).await.expect("nobody renews it");
 }

@@ -22,15 +22,15 @@ async fn a_zone_without_a_machine_is_told_until_there_is_one_and_then_has_its_no
     let world = World::start().await;
     let _operator = world.operator().await;
     world.create(3, json!({"zones": [{"name": "a"}, {"name": "b"}, {"name": "d"}]})).await;
-    let mut told = String::new();
+    let mut reported = String::new();
     eventually("it is told", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         let Some((true, reason, message)) = condition else { return false };
-        told = message;
+        reported = message;
         reason == "NoHostIn"
     })
     .await;
-    assert!(told.starts_with("zone d has no machine: unless an autoscaler adds one, label one"), "{told}");
+    assert!(reported.starts_with("zone d has no machine: unless an autoscaler adds one, label one"), "{reported}");
     // The other nodes do not wait for it.
     eventually("the ring is available without it", async || {
         let condition = world.condition(ConditionKind::Available).await;
@@ -81,9 +81,9 @@ async fn a_disk_on_a_machine_that_a_person_says_is_off_is_given_up_and_no_other(
     let off = json!([{"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"}]);
     taint(&world, "a0", off).await;
     eventually("it is told that its disk will be given up", async || {
-        let told = status_of(&world.resource().await);
-        told.contains(&format!("c-a-0 is on machine a0.{}, which is gone", world.namespace()))
-            && !told.contains("machine b0")
+        let reported = status_of(&world.resource().await);
+        reported.contains(&format!("c-a-0 is on machine a0.{}, which is gone", world.namespace()))
+            && !reported.contains("machine b0")
     })
     .await;
     eventually("there is another disk", async || {

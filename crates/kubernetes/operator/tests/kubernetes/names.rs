@@ -72,14 +72,14 @@ async fn of_two_clusters_that_want_one_name_the_younger_waits_until_the_older_go
         let condition = status.condition(ConditionKind::Degraded)?;
         Some((condition.status == "True", condition.reason.clone(), condition.message.clone()))
     };
-    let mut told = String::new();
+    let mut reported = String::new();
     eventually("the younger is told", async || {
         let Some((true, reason, message)) = degraded().await else { return false };
-        told = message;
+        reported = message;
         reason == "NameIsTaken"
     })
     .await;
-    assert!(told.contains("the StatefulSet c-a-b is that of the DynamoCluster c, too"), "{told}");
+    assert!(reported.contains("the StatefulSet c-a-b is that of the DynamoCluster c, too"), "{reported}");
 
     // The older one continues as if it were alone.
     world.edit(json!({"replicas": 4})).await;

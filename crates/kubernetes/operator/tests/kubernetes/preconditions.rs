@@ -5,11 +5,11 @@ use std::{collections::BTreeSet, sync::Arc, time::Instant};
 
 use dynamo_crd::DynamoCluster;
 use dynamo_operator::{
-    act::{self, Done, Dropped},
+    act::{self, Dropped, Execution},
     apply,
     caches::{Caches, Watches},
     context::{Clock, Context},
-    observe::{self, Seen},
+    observe::{self, Observation},
 };
 use dynamo_operator_planner::{Action, Memory, Plan, plan};
 use k8s_openapi::api::{
@@ -88,34 +88,35 @@ impl<'a> Led<'a> {
         Led { world, context, memory: Memory::default(), met: BTreeSet::new(), _watches: watches }
     }
 
-    async fn reconcile(&mut self) -> (DynamoCluster, Seen, Plan) {
+    async fn reconcile(&mut self) -> (DynamoCluster, Observation, Plan) {
         loop {
             let cluster = self.world.resource().await;
-            let Ok(seen) = observe::observe(&self.context, &cluster).await else {
+            let Ok(observation) = observe::observe(&self.context, &cluster).await else {
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
                 continue;
             };
-            self.memory.observe(&seen.observed);
-            let plan = plan(&seen.wanted, &seen.observed, &self.memory);
-            let applied = apply::beside(&self.context.client, &self.context.caches, &seen.inputs(&cluster)).await;
+            self.memory.observe(&observation.observed);
+            let plan = plan(&observation.wanted, &observation.observed, &self.memory);
+            let applied =
+                apply::apply_all(&self.context.client, &self.context.caches, &observation.inputs(&cluster)).await;
             assert!(applied.failed.is_empty(), "{:?}", applied.failed);
-            return (cluster, seen, plan);
+            return (cluster, observation, plan);
         }
     }
 
     /// Carries out these actions. The observation counts as new, however long it took on a busy machine.
-    async fn act(&self, cluster: &DynamoCluster, seen: &mut Seen, actions: &[Action]) -> Done {
-        seen.taken = Instant::now();
+    async fn act(&self, cluster: &DynamoCluster, observation: &mut Observation, actions: &[Action]) -> Execution {
+        observation.started_at = Instant::now();
         let plan = Plan { actions: actions.to_vec(), ..Plan::default() };
-        act::carry_out(&self.context, cluster, seen, &plan, true).await.unwrap()
+        act::carry_out(&self.context, cluster, observation, &plan, true).await.unwrap()
     }
 
     /// Works until each of these kinds of writes has met a changed object, and nothing is left to do.
     async fn runs_through(&mut self, kinds: &[&'static str]) {
         let began = tokio::time::Instant::now();
         loop {
-            let (cluster, mut seen, plan) = self.reconcile().await;
-            let rests = plan.actions.is_empty() && seen.observed.slot.current.is_none();
+            let (cluster, mut observation, plan) = self.reconcile().await;
+            let rests = plan.actions.is_empty() && observation.observed.slot.current.is_none();
             if rests && kinds.iter().all(|kind| self.met.contains(kind)) {
                 return;
             }
@@ -125,33 +126,33 @@ impl<'a> Led<'a> {
             let new = |action: &Action| of(action).filter(|(kind, _)| !self.met.contains(kind) && is_ours(*kind));
             let first = plan.actions.iter().enumerate().find_map(|(at, action)| Some((at, new(action)?)));
             let Some((at, (kind, object))) = first else {
-                self.act(&cluster, &mut seen, &plan.actions).await;
+                self.act(&cluster, &mut observation, &plan.actions).await;
                 tokio::time::sleep(std::time::Duration::from_millis(200)).await;
                 continue;
             };
-            let before = self.act(&cluster, &mut seen, &plan.actions[..at]).await;
+            let before = self.act(&cluster, &mut observation, &plan.actions[..at]).await;
             if before.dropped.is_none() {
-                self.meets(&cluster, &mut seen, &plan.actions[at], &object).await;
+                self.meets(&cluster, &mut observation, &plan.actions[at], &object).await;
                 self.met.insert(kind);
             }
         }
     }
 
     /// Checks that a write based on an old object is refused, and changes nothing.
-    async fn meets(&self, cluster: &DynamoCluster, seen: &mut Seen, action: &Action, object: &Object) {
+    async fn meets(&self, cluster: &DynamoCluster, observation: &mut Observation, action: &Action, object: &Object) {
         if let Some(other) = with_another_uid(action) {
             let before = self.state(object).await;
-            let done = self.act(cluster, seen, &[other]).await;
+            let done = self.act(cluster, observation, &[other]).await;
             assert!(matches!(done.dropped, Some(Dropped::Stale(_))), "of another life: {action:?}: {done:?}");
             assert_eq!(self.state(object).await, before, "of another life: {action:?}");
         }
         let touched = self.touch(object).await;
-        let done = self.act(cluster, seen, std::slice::from_ref(action)).await;
+        let done = self.act(cluster, observation, std::slice::from_ref(action)).await;
         assert!(matches!(done.dropped, Some(Dropped::Stale(_))), "{action:?}: {done:?}");
         assert_eq!(self.state(object).await, touched, "{action:?}");
     }
 
-    /// Writes to the object as somebody else would, and returns its state after that.
+    /// Writes to the object as another client would, and returns its state after that.
     async fn touch(&self, object: &Object) -> String {
         match object {
             Object::Set(name) => self.annotate::<StatefulSet>(name).await,
@@ -173,23 +174,23 @@ impl<'a> Led<'a> {
 
     /// The parts of the object that an operator's write would change, without the controllers' reports.
     async fn state(&self, object: &Object) -> String {
-        let told = |meta: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta, spec: String| {
+        let fingerprint = |meta: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta, spec: String| {
             let left = meta.annotations.iter().flatten().find(|(key, _)| *key == "dynamo-k8s.io/left");
             format!("{:?} {:?} {left:?} {spec}", meta.uid, meta.deletion_timestamp)
         };
         match object {
             Object::Set(name) => {
                 let set: StatefulSet = self.world.api().get(name).await.unwrap();
-                told(set.meta(), format!("{:?}", set.spec))
+                fingerprint(set.meta(), format!("{:?}", set.spec))
             }
-            Object::Pod(name) => told(self.world.api::<Pod>().get(name).await.unwrap().meta(), String::new()),
+            Object::Pod(name) => fingerprint(self.world.api::<Pod>().get(name).await.unwrap().meta(), String::new()),
             Object::Claim(name) => {
                 let claim: PersistentVolumeClaim = self.world.api().get(name).await.unwrap();
-                told(claim.meta(), format!("{:?}", claim.spec))
+                fingerprint(claim.meta(), format!("{:?}", claim.spec))
             }
             Object::Map(name) => {
                 let map: ConfigMap = self.world.api().get(name).await.unwrap();
-                told(map.meta(), format!("{:?}", map.data))
+                fingerprint(map.meta(), format!("{:?}", map.data))
             }
         }
     }

@@ -58,15 +58,15 @@ async fn allow(world: &World) {
     bindings.delete(world.namespace(), &DeleteParams::default()).await.unwrap();
 }
 
-async fn is_told(world: &World, reason: &str, part: &str) -> String {
-    let mut told = String::new();
+async fn is_reported(world: &World, reason: &str, part: &str) -> String {
+    let mut reported = String::new();
     eventually("what is refused is told", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
-        told = format!("{condition:?}");
+        reported = format!("{condition:?}");
         condition.is_some_and(|(holds, found, message)| holds && found == reason && message.contains(part))
     })
     .await;
-    told
+    reported
 }
 
 async fn is_no_longer_told(world: &World) {
@@ -93,8 +93,8 @@ async fn volumes_that_a_quota_keeps_small_stop_nothing_else_and_their_size_can_b
     world.settles_at(3).await;
     quota(&world, json!({"requests.storage": "4Gi"})).await;
     world.edit(json!({"storage": {"size": "3Gi"}})).await;
-    let told = is_told(&world, "Refused", "exceeded quota: small").await;
-    assert!(told.contains("set spec.storage.size back"), "{told}");
+    let reported = is_reported(&world, "Refused", "exceeded quota: small").await;
+    assert!(reported.contains("set spec.storage.size back"), "{reported}");
     // A fourth node fits into the quota, and all nodes get another image.
     world.edit(json!({"replicas": 4, "image": "example.com/node:two"})).await;
     eventually("a node joins", async || world.cluster.members().len() == 4).await;
@@ -115,8 +115,8 @@ async fn a_pod_that_a_quota_refuses_is_told_with_the_quota() {
     world.settles_at(3).await;
     quota(&world, json!({"pods": "3"})).await;
     world.edit(json!({"replicas": 4})).await;
-    let told = is_told(&world, "PodNotCreated", "exceeded quota: small").await;
-    assert!(told.contains("c-a-1 can't be created"), "{told}");
+    let reported = is_reported(&world, "PodNotCreated", "exceeded quota: small").await;
+    assert!(reported.contains("c-a-1 can't be created"), "{reported}");
     let status = world.resource().await.status.unwrap();
     assert_eq!(status.reason.as_deref(), Some("PodNotCreated"), "{}", status.summary);
     let more = Patch::Merge(json!({"spec": {"hard": {"pods": "9"}}}));
@@ -134,7 +134,7 @@ async fn a_statefulset_that_could_not_be_remade_is_not_deleted() {
     let before: Vec<_> = world.sets().await.iter().map(ResourceExt::uid).collect();
     forbid(&world, ("apps", "statefulsets"), "CREATE").await;
     world.edit(json!({"storage": {"size": "2Gi"}})).await;
-    is_told(&world, "Refused", "not by this house's rules").await;
+    is_reported(&world, "Refused", "not by this house's rules").await;
     assert_eq!(world.sets().await.iter().map(ResourceExt::uid).collect::<Vec<_>>(), before);
     allow(&world).await;
     eventually("they are remade", async || {
@@ -154,7 +154,7 @@ async fn claims_that_nobody_may_delete_keep_nodes_from_neither_leaving_nor_resta
     world.settles_at(4).await;
     forbid(&world, ("", "persistentvolumeclaims"), "DELETE").await;
     world.edit(json!({"replicas": 3})).await;
-    is_told(&world, "Refused", "not by this house's rules").await;
+    is_reported(&world, "Refused", "not by this house's rules").await;
     eventually("the pod is gone", async || world.pods().await.len() == 3).await;
     world.edit(json!({"image": "example.com/node:two"})).await;
     all_run(&world, "example.com/node:two").await;

@@ -73,18 +73,18 @@ async fn lacks(resource: &str, verb: &str) {
     let world = World::start().await;
     let _operator = limited(&world, resource).await;
     world.create(3, json!({})).await;
-    let mut told = (String::new(), String::new());
+    let mut reported = (String::new(), String::new());
     let lacks_it = [format!("cannot {verb}"), format!("\"{resource}\""), format!("namespace {:?}", world.namespace())];
     eventually("what lacks is told", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         let Some((true, reason, message)) = condition else { return false };
         let names_it = lacks_it.iter().all(|part| message.contains(part));
-        told = (reason, message);
+        reported = (reason, message);
         names_it
     })
     .await;
-    assert_eq!(told.0, "Forbidden", "{}", told.1);
-    assert!(told.1.contains("give the operator's ServiceAccount that right"), "{}", told.1);
+    assert_eq!(reported.0, "Forbidden", "{}", reported.1);
+    assert!(reported.1.contains("give the operator's ServiceAccount that right"), "{}", reported.1);
     unlimited(&world).await;
     world.settles_at(3).await;
     is_no_longer_told(&world).await;
@@ -121,10 +121,10 @@ async fn who_may_not_call_kubelets_says_so_beside_all_else() {
     eventually("the right that lacks is told beside the rotation", async || {
         let degraded = world.condition(ConditionKind::Degraded).await;
         let progressing = world.condition(ConditionKind::Progressing).await;
-        let told = degraded.is_some_and(|(holds, reason, message)| {
+        let reported = degraded.is_some_and(|(holds, reason, message)| {
             holds && reason == "Forbidden" && message.contains("cannot patch") && message.contains("\"pods\"")
         });
-        told && progressing.is_some_and(|(holds, ..)| holds)
+        reported && progressing.is_some_and(|(holds, ..)| holds)
     })
     .await;
     unlimited(&world).await;
@@ -135,13 +135,13 @@ async fn who_may_not_call_kubelets_says_so_beside_all_else() {
 /// Asks the API server whether an account has this right on Secrets.
 async fn may(world: &World, account: &str, verb: &str, name: &str) -> bool {
     let namespace = &world.cluster.id.namespace;
-    let asked: SubjectAccessReview = from(json!({"metadata": {}, "spec": {
+    let review: SubjectAccessReview = from(json!({"metadata": {}, "spec": {
         "user": format!("system:serviceaccount:{namespace}:{account}"),
         "groups": ["system:serviceaccounts", format!("system:serviceaccounts:{namespace}"), "system:authenticated"],
         "resourceAttributes": {"namespace": namespace, "verb": verb, "resource": "secrets", "name": name},
     }}));
     let reviews = Api::<SubjectAccessReview>::all(world.plane.admin());
-    reviews.create(&PostParams::default(), &asked).await.unwrap().status.unwrap().allowed
+    reviews.create(&PostParams::default(), &review).await.unwrap().status.unwrap().allowed
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -33,18 +33,19 @@ async fn volumes_of_a_class_that_does_not_let_them_grow_stay_as_they_are_until_i
     world.rests().await;
     let mark = world.plane.mark();
     world.edit(json!({"storage": {"size": "2Gi"}})).await;
-    let mut told = String::new();
+    let mut reported = String::new();
     eventually("it is told", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         let Some((true, reason, message)) = condition else { return false };
-        told = message;
+        reported = message;
         reason == "VolumesCannotGrow"
     })
     .await;
-    assert!(told.contains("allowVolumeExpansion"), "{told}");
+    assert!(reported.contains("allowVolumeExpansion"), "{reported}");
     // The API server would refuse this, so the operator does not try it.
-    let asked = world.plane.writes_since(mark).of(OPERATOR).that(|write| write.resource == "persistentvolumeclaims");
-    assert!(asked.is_empty(), "{asked}");
+    let claim_writes =
+        world.plane.writes_since(mark).of(OPERATOR).that(|write| write.resource == "persistentvolumeclaims");
+    assert!(claim_writes.is_empty(), "{claim_writes}");
     assert!(world.claims().await.iter().all(|claim| size(claim) == "1Gi"));
 
     let allow = Patch::Merge(json!({"allowVolumeExpansion": true}));
@@ -126,16 +127,16 @@ async fn a_scaler_finds_the_pods_by_the_selector_and_scales_the_resource() {
     scalers.create(&PostParams::default(), &scaler).await.unwrap();
     world.settles_at(4).await;
     assert_eq!(world.resource().await.spec.replicas, Some(4));
-    let mut told = String::new();
+    let mut reported = String::new();
     eventually("it looks for figures of the pods that are selected", async || {
         let status = scalers.get("c").await.unwrap().status.unwrap_or_default();
         let conditions = status.conditions.unwrap_or_default();
-        told = format!("{conditions:?}");
+        reported = format!("{conditions:?}");
         status.current_replicas == Some(4)
             && conditions
                 .iter()
                 .any(|one| one.type_ == "ScalingActive" && one.reason.as_deref() == Some("FailedGetResourceMetric"))
     })
     .await;
-    assert!(!told.contains("InvalidSelector"), "{told}");
+    assert!(!reported.contains("InvalidSelector"), "{reported}");
 }

@@ -32,7 +32,7 @@ async fn recorded(world: &World) -> Vec<(String, String)> {
 }
 
 /// The zone label that each StatefulSet's pods require.
-async fn asked(world: &World) -> Vec<(String, Option<String>)> {
+async fn zone_selectors(world: &World) -> Vec<(String, Option<String>)> {
     let label = |set: &k8s_openapi::api::apps::v1::StatefulSet| {
         let pod = set.spec.as_ref()?.template.spec.as_ref()?;
         pod.node_selector.as_ref()?.get("topology.kubernetes.io/zone").cloned()
@@ -60,14 +60,14 @@ async fn a_founder_that_could_never_start_does_so_elsewhere_once_its_zone_is_tak
     control_plane(&world, "d").await;
     let _operator = world.operator().await;
     world.create(4, json!({"zones": [{"name": "a"}, {"name": "b"}, {"name": "c"}, {"name": "d"}]})).await;
-    let mut told = String::new();
+    let mut reported = String::new();
     eventually("it is told", async || {
         let Some((true, reason, message)) = world.condition(ConditionKind::Degraded).await else { return false };
-        told = message;
+        reported = message;
         reason == "ZoneClosed"
     })
     .await;
-    assert!(told.starts_with("no machine in zone d takes this cluster's pods"), "{told}");
+    assert!(reported.starts_with("no machine in zone d takes this cluster's pods"), "{reported}");
 
     world.edit(json!({"zones": [{"name": "a"}, {"name": "b"}, {"name": "c"}]})).await;
     world.settles_at(4).await;
@@ -83,7 +83,7 @@ async fn a_resource_that_is_made_again_keeps_its_zones() {
     let again = async || world.create(3, json!({"zones": [], "image": "example.com/node:one"})).await;
     again().await;
     world.settles_at(3).await;
-    let before = asked(&world).await;
+    let before = zone_selectors(&world).await;
     assert_eq!(before[0], ("c-a".to_owned(), Some("a".to_owned())));
 
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), ..DeleteParams::default() };
@@ -101,5 +101,5 @@ async fn a_resource_that_is_made_again_keeps_its_zones() {
     })
     .await;
     world.settles_at(3).await;
-    assert_eq!(asked(&world).await, before);
+    assert_eq!(zone_selectors(&world).await, before);
 }

@@ -98,9 +98,9 @@ impl World {
     /// One reconcile of an operator with this observation. It ends after its first write, because the operator may die
     /// then.
     fn reconcile(&mut self, state: &State) -> bool {
-        let write = state.tidy(SIGNER).or_else(|| {
+        let write = state.repair_write(SIGNER).or_else(|| {
             let step = self.step(state)?;
-            state.after(&self.cluster, &step, self.wall_s).unwrap_or_default()
+            state.write_for_step(&self.cluster, &step, self.wall_s).unwrap_or_default()
         });
         write.map(|write| self.write(state, write)).is_some()
     }
@@ -121,9 +121,10 @@ impl World {
             observed.pods.insert(pod, view);
         }
         // Nodes answer an operator whose authority they trust. One node is enough, because it reports on all.
-        let speaker = state.speaker(self.wall_s).map(|ca| ca.anchor.fingerprint.clone());
+        let operator_signer = state.operator_signer(self.wall_s).map(|ca| ca.anchor.fingerprint.clone());
         let mut started = self.nodes.iter().filter(|node| node.signed_by.is_some());
-        let responses = speaker.is_some_and(|speaker| started.any(|node| node.trusts.contains(&speaker)));
+        let responses =
+            operator_signer.is_some_and(|operator_signer| started.any(|node| node.trusts.contains(&operator_signer)));
         observed.ring = responses.then_some(ring);
         let mut plan = Plan::default();
         certificates::plan(&observed, &mut plan);

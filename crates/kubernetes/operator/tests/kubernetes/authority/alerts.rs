@@ -29,7 +29,7 @@ async fn alerts_and_dashboards_name_metrics_that_the_operator_has() {
     signer::refuses_a_foreign_node(&stage).await;
     let observed = Observed { ring: Some(RingView::default()), ..Observed::default() };
     let plan = Plan { waits: vec![Why::NoNodeAnswers], ..Plan::default() };
-    metrics::seen(&stage.cluster, &observed, &plan).export();
+    metrics::cluster_gauges(&stage.cluster, &observed, &plan).export();
     metrics::reconciled(Ended::Failed, Duration::from_secs(1));
     metrics::failed("Forbidden");
     let shown = recorder.handle().render();

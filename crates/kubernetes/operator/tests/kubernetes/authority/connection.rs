@@ -23,8 +23,8 @@ impl Stage {
     /// Runs one reconcile of an operator that has just started.
     async fn connect(&self, wall_s: u64) -> Result<(), AuthorityError> {
         let operator = Authority::new(self.client.clone(), self.serving.clone());
-        let seen = operator.reconcile(&self.cluster).await?;
-        operator.connect((&self.cluster, CALLED), &seen, wall_s).await
+        let authorities = operator.observe(&self.cluster).await?;
+        operator.ensure_client_secrets(&self.cluster, CALLED, &authorities, wall_s).await
     }
 
     async fn data(&self, name: &str) -> Option<BTreeMap<String, String>> {
@@ -77,8 +77,8 @@ async fn applications_find_the_endpoint_and_whom_to_trust_in_a_secret_that_goes_
     let data = stage.data(&name).await.unwrap();
     let host = stage.host("shop");
     let endpoint = format!("{host}:7400");
-    let said = ["host", "port", "endpoint"].map(|key| data[key].as_str());
-    assert_eq!(said, [&host, "7400", &endpoint]);
+    let entries = ["host", "port", "endpoint"].map(|key| data[key].as_str());
+    assert_eq!(entries, [&host, "7400", &endpoint]);
     assert_eq!(data["ca.crt"], stage.bundle().await);
     let profile: Value = serde_json::from_str(&data["profile.json"]).unwrap();
     assert_eq!(profile, json!({"endpoint": endpoint, "tls_ca": "ca.crt"}));
@@ -93,8 +93,8 @@ async fn applications_find_the_endpoint_and_whom_to_trust_in_a_secret_that_goes_
     let edit = Patch::Merge(json!({"stringData": {"endpoint": "elsewhere:1", "theirs": "stays"}}));
     stage.api::<Secret>().patch(&name, &PatchParams::default(), &edit).await.unwrap();
     stage.connect(NOW_S).await.unwrap();
-    let mended = stage.data(&name).await.unwrap();
-    assert_eq!((mended["endpoint"].as_str(), mended["theirs"].as_str()), (endpoint.as_str(), "stays"));
+    let repaired = stage.data(&name).await.unwrap();
+    assert_eq!((repaired["endpoint"].as_str(), repaired["theirs"].as_str()), (endpoint.as_str(), "stays"));
     stage.api::<Secret>().delete(&name, &DeleteParams::default()).await.unwrap();
     stage.connect(NOW_S).await.unwrap();
     assert_eq!(stage.data(&name).await, Some(data));
@@ -172,8 +172,8 @@ async fn a_client_that_is_listed_has_a_certificate_of_its_role_until_it_is_not_l
     assert_ne!(stage.data(&name).await.unwrap()["tls.key"], first["tls.key"]);
 
     // Only what the operator created for a client is deleted.
-    let theirs: Secret = from(json!({"metadata": {"name": "theirs", "labels": {"dynamo-k8s.io/client": "web"}}}));
-    stage.api::<Secret>().create(&PostParams::default(), &theirs).await.unwrap();
+    let foreign: Secret = from(json!({"metadata": {"name": "theirs", "labels": {"dynamo-k8s.io/client": "web"}}}));
+    stage.api::<Secret>().create(&PostParams::default(), &foreign).await.unwrap();
     stage.cluster.spec.tls.clients = vec![];
     stage.connect(NOW_S).await.unwrap();
     assert_eq!(stage.data(&name).await, None);
@@ -216,9 +216,9 @@ async fn clients_have_a_certificate_of_the_new_authority_as_soon_as_it_signs() {
     let first = stage.data(&name).await.unwrap();
     let step = async |stage: &Stage, step: fn(String) -> Step, of: &str| {
         let operator = Authority::new(stage.client.clone(), stage.serving.clone());
-        let seen = operator.keep(&stage.cluster).await.unwrap();
-        operator.step(&stage.cluster, &seen, &step(of.to_owned()), NOW_S + 100).await.unwrap();
-        operator.keep(&stage.cluster).await.unwrap();
+        let authorities = operator.ensure(&stage.cluster).await.unwrap();
+        operator.step(&stage.cluster, &authorities, &step(of.to_owned()), NOW_S + 100).await.unwrap();
+        operator.ensure(&stage.cluster).await.unwrap();
         stage.connect(NOW_S + 100).await.unwrap();
         stage.data(&names::client("shop", "web")).await.unwrap()
     };
@@ -235,8 +235,8 @@ async fn clients_have_a_certificate_of_the_new_authority_as_soon_as_it_signs() {
 /// The newest authority.
 async fn newest(stage: &Stage) -> String {
     let operator = Authority::new(stage.client.clone(), stage.serving.clone());
-    let seen = operator.reconcile(&stage.cluster).await.unwrap();
-    operator.observed(&stage.cluster, &seen, NOW_S).unwrap().newest().unwrap().clone()
+    let authorities = operator.observe(&stage.cluster).await.unwrap();
+    operator.observed(&stage.cluster, &authorities, NOW_S).unwrap().newest().unwrap().clone()
 }
 
 #[tokio::test]
@@ -244,8 +244,8 @@ async fn a_secret_that_somebody_has_made_is_left_and_stops_only_what_was_asked_f
     let mut stage = Stage::set().await;
     stage.settle(NOW_S).await;
     for name in [names::connection("shop"), names::client("shop", "web")] {
-        let theirs: Secret = from(json!({"metadata": {"name": name}, "stringData": {"a": "b"}}));
-        stage.api::<Secret>().create(&PostParams::default(), &theirs).await.unwrap();
+        let foreign: Secret = from(json!({"metadata": {"name": name}, "stringData": {"a": "b"}}));
+        stage.api::<Secret>().create(&PostParams::default(), &foreign).await.unwrap();
     }
     // A cluster from before this release may have a Secret of that name beside it.
     stage.connect(NOW_S).await.unwrap();

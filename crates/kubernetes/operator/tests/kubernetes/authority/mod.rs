@@ -3,7 +3,7 @@
 
 mod alerts;
 mod connection;
+mod events;
 mod objects;
 mod signer;
 mod stage;
-mod told;

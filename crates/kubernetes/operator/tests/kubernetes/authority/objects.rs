@@ -1,7 +1,7 @@
 //! Tests how the objects of a cluster's authorities are created, rotated and repaired.
 
 use dynamo_crd::{DynamoCluster, ReclaimPolicy, names};
-use dynamo_operator::authority::{AuthorityError, SIGNER_KEY, SIGNING_KEY, Shown, TRUST_KEY};
+use dynamo_operator::authority::{AuthorityError, ClientAuthentication, SIGNER_KEY, SIGNING_KEY, TRUST_KEY};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{
     Api, ResourceExt,
@@ -35,7 +35,7 @@ async fn an_authority_is_made_once_mended_where_it_was_touched_and_left_alone_ot
     let writes = stage.plane.writes_since(mark);
     assert!(writes.is_empty(), "a settled cluster was written to:\n{writes}");
 
-    // Somebody deletes the bundle, and later edits it.
+    // A user deletes the bundle, and later edits it.
     let maps: Api<ConfigMap> = stage.api();
     maps.delete(&names::trust("shop"), &DeleteParams::default()).await.unwrap();
     stage.settle(NOW_S).await;
@@ -43,10 +43,10 @@ async fn an_authority_is_made_once_mended_where_it_was_touched_and_left_alone_ot
     let nonsense = Patch::Merge(json!({ "data": { TRUST_KEY: "nonsense", "theirs": "stays" } }));
     maps.patch(&names::trust("shop"), &PatchParams::default(), &nonsense).await.unwrap();
     stage.settle(NOW_S).await;
-    let mended = stage.trust().await.unwrap();
-    assert_eq!((bundle(&mended), mended.data.unwrap()["theirs"].as_str()), (bundle(&trust), "stays"));
+    let repaired = stage.trust().await.unwrap();
+    assert_eq!((bundle(&repaired), repaired.data.unwrap()["theirs"].as_str()), (bundle(&trust), "stays"));
 
-    // Somebody deletes the keys. They can't be restored, so another authority follows.
+    // A user deletes the keys. They can't be restored, so another authority follows.
     let secrets: Api<Secret> = stage.api();
     let sealed: Secret = secrets.get(&names::context_key("shop")).await.unwrap();
     secrets.delete(&names::authority("shop"), &DeleteParams::default()).await.unwrap();
@@ -106,8 +106,8 @@ async fn goes_on_with_whichever_objects_are_left(mut stage: Stage) {
         let resource = from(json!({"metadata": {"name": "shop"}, "spec": {"dynamodb": {}}}));
         stage.cluster = clusters.create(&PostParams::default(), &resource).await.unwrap();
         stage.settle(NOW_S).await;
-        let seen = stage.authority.keep(&stage.cluster).await.unwrap();
-        stage.authority.connect((&stage.cluster, CALLED), &seen, NOW_S).await.unwrap();
+        let authorities = stage.authority.ensure(&stage.cluster).await.unwrap();
+        stage.authority.ensure_client_secrets(&stage.cluster, CALLED, &authorities, NOW_S).await.unwrap();
 
         let given = secrets.get("shop-admin-key").await.unwrap().data.unwrap();
         assert!(given.contains_key("ca.crt") && given.contains_key("dynamodb-secret-access-key"), "{deleted:04b}");
@@ -123,7 +123,7 @@ async fn goes_on_with_whichever_objects_are_left(mut stage: Stage) {
 #[tokio::test]
 async fn who_saw_an_old_authority_writes_nothing_and_what_is_somebody_else_s_stays() {
     let stage = Stage::set().await;
-    let early = stage.authority.keep(&stage.cluster).await.unwrap();
+    let early = stage.authority.ensure(&stage.cluster).await.unwrap();
     stage.settle(NOW_S).await;
     let secret = stage.secret().await.unwrap();
     let trust = stage.trust().await.unwrap();
@@ -133,10 +133,20 @@ async fn who_saw_an_old_authority_writes_nothing_and_what_is_somebody_else_s_sta
     assert!(matches!(late, Err(AuthorityError::Api { .. })), "{late:?}");
     assert_eq!(stage.secret().await.unwrap().data, secret.data);
 
-    let seen = stage.authority.keep(&stage.cluster).await.unwrap();
-    let Ok(Shown::Tls(first)) = stage.authority.credentials(stage.called(), &seen, NOW_S).await else { panic!() };
-    let Ok(Shown::Tls(same)) = stage.authority.credentials(stage.called(), &seen, NOW_S + 3600).await else { panic!() };
-    let Ok(Shown::Tls(later)) = stage.authority.credentials(stage.called(), &seen, NOW_S + 50_000).await else {
+    let authorities = stage.authority.ensure(&stage.cluster).await.unwrap();
+    let Ok(ClientAuthentication::Tls(first)) =
+        stage.authority.credentials(&stage.cluster, Some(CALLED), &authorities, NOW_S).await
+    else {
+        panic!()
+    };
+    let Ok(ClientAuthentication::Tls(same)) =
+        stage.authority.credentials(&stage.cluster, Some(CALLED), &authorities, NOW_S + 3600).await
+    else {
+        panic!()
+    };
+    let Ok(ClientAuthentication::Tls(later)) =
+        stage.authority.credentials(&stage.cluster, Some(CALLED), &authorities, NOW_S + 50_000).await
+    else {
         panic!()
     };
     assert_eq!((first.certificate == same.certificate, first.certificate == later.certificate), (true, false));
@@ -145,9 +155,9 @@ async fn who_saw_an_old_authority_writes_nothing_and_what_is_somebody_else_s_sta
 
     let maps: Api<ConfigMap> = stage.api();
     maps.delete(&names::trust("shop"), &DeleteParams::default()).await.unwrap();
-    let theirs: ConfigMap = from(json!({ "metadata": { "name": names::trust("shop") }, "data": { "a": "b" } }));
-    maps.create(&PostParams::default(), &theirs).await.unwrap();
-    match stage.authority.keep(&stage.cluster).await {
+    let foreign: ConfigMap = from(json!({ "metadata": { "name": names::trust("shop") }, "data": { "a": "b" } }));
+    maps.create(&PostParams::default(), &foreign).await.unwrap();
+    match stage.authority.ensure(&stage.cluster).await {
         Err(AuthorityError::NotOurs { kind: "ConfigMap", name }) => assert_eq!(name, names::trust("shop")),
         other => panic!("{other:?}"),
     }

@@ -115,8 +115,8 @@ async fn a_node_gets_a_certificate_of_its_own_name_whatever_it_asks_for() {
     let token = stage.token(&pod, AUDIENCE).await;
     let key = KeyPair::generate().unwrap();
     let foreign = "dynamo:/prod%2Fshop%2F1a2b3c4d/admin/boss";
-    let asked = request(&key, &[&stage.host("bank"), &stage.host("shop-b-0.shop-nodes")], foreign);
-    let (status, response) = port.post(Some(&token), &asked).await;
+    let signing_request = request(&key, &[&stage.host("bank"), &stage.host("shop-b-0.shop-nodes")], foreign);
+    let (status, response) = port.post(Some(&token), &signing_request).await;
     assert_eq!(status, 200, "{response}");
     let certificate = CertificateDer::from_pem_slice(response.as_bytes()).unwrap();
     let found = names(&certificate).join(" ");
@@ -144,21 +144,21 @@ async fn a_node_gets_a_certificate_of_its_own_name_whatever_it_asks_for() {
     // One pod that asks all the time does not keep the signer from serving others.
     let mut statuses = vec![];
     for _ in 0..6 {
-        statuses.push(port.post(Some(&token), &asked).await.0);
+        statuses.push(port.post(Some(&token), &signing_request).await.0);
     }
     assert_eq!(statuses.last(), Some(&429), "{statuses:?}");
     let other = stage.pod("shop-a-1", |_| {}).await;
     let token = stage.token(&other, AUDIENCE).await;
-    assert_eq!(port.post(Some(&token), &asked).await.0, 200);
+    assert_eq!(port.post(Some(&token), &signing_request).await.0, 200);
 }
 
 #[tokio::test]
 async fn everybody_else_is_refused_with_a_sentence() {
     let stage = Stage::set().await;
-    let port_needs = stage.authority.keep(&stage.cluster).await.unwrap();
+    let port_needs = stage.authority.ensure(&stage.cluster).await.unwrap();
     drop(port_needs);
     let port = Port::open(&stage).await;
-    let asked = request(&KeyPair::generate().unwrap(), &[], "dynamo:/c/node/a");
+    let signing_request = request(&KeyPair::generate().unwrap(), &[], "dynamo:/c/node/a");
     let refused = async |token: Option<&str>, body: &str, status: u16, says: &str| {
         let (is, response) = port.post(token, body).await;
         assert_eq!(is, status, "{response}");
@@ -166,22 +166,22 @@ async fn everybody_else_is_refused_with_a_sentence() {
     };
     let pod = stage.pod("shop-a-0", |_| {}).await;
     let good = stage.token(&pod, AUDIENCE).await;
-    refused(Some(&good), &asked, 503, "no authority of this cluster signs yet").await;
+    refused(Some(&good), &signing_request, 503, "no authority of this cluster signs yet").await;
     stage.settle(dynamo_operator::authority::wall_s()).await;
 
-    refused(None, &asked, 401, "no bearer token").await;
-    refused(Some("nonsense"), &asked, 401, "does not accept the token").await;
+    refused(None, &signing_request, 401, "no bearer token").await;
+    refused(Some("nonsense"), &signing_request, 401, "does not accept the token").await;
     refused(Some(&good), "nonsense", 400, "no certificate request").await;
     refused(Some(&good), &"x".repeat(100 << 10), 413, "at most").await;
     let other = stage.token(&pod, "https://somebody.else").await;
-    refused(Some(&other), &asked, 401, "does not accept the token").await;
+    refused(Some(&other), &signing_request, 401, "does not accept the token").await;
     let unbound = stage.ask_token("shop-node", AUDIENCE, None).await;
-    refused(Some(&unbound), &asked, 401, "not bound to a pod").await;
+    refused(Some(&unbound), &signing_request, 401, "not bound to a pod").await;
 
     let refuse_pod = async |name: &str, change: &dyn Fn(&mut Value), status: u16, says: &str| {
         let pod = stage.pod(name, |pod| change(pod)).await;
         let token = stage.token(&pod, AUDIENCE).await;
-        let (is, response) = port.post(Some(&token), &asked).await;
+        let (is, response) = port.post(Some(&token), &signing_request).await;
         assert_eq!(is, status, "{name}: {response}");
         assert!(response.contains(says), "{name}: {response}");
     };
@@ -202,6 +202,6 @@ async fn everybody_else_is_refused_with_a_sentence() {
     stage.delete_pod("shop-a-0").await;
     let successor = stage.pod("shop-a-0", |_| {}).await;
     assert_ne!(successor.uid(), pod.uid());
-    let (status, response) = port.post(Some(&good), &asked).await;
+    let (status, response) = port.post(Some(&good), &signing_request).await;
     assert!(matches!(status, 401 | 403), "{status}: {response}");
 }

@@ -38,7 +38,7 @@ impl Stage {
         let client = plane.admin();
         let cluster = found(&client, "shop").await;
         let serving = Serving::new(client.clone(), plane.namespace(), "localhost");
-        serving.keep(dynamo_operator::authority::wall_s()).await.unwrap();
+        serving.ensure(dynamo_operator::authority::wall_s()).await.unwrap();
         let authority = Authority::new(client.clone(), serving.clone());
         Stage { plane, client, cluster, serving, authority }
     }
@@ -53,11 +53,6 @@ impl Stage {
     /// The full name of a Service, or of a pod behind one.
     pub fn host(&self, name: &str) -> String {
         format!("{name}.{}.svc", self.plane.namespace())
-    }
-
-    /// The resource, and the nodes' name for their cluster.
-    pub fn called(&self) -> (&DynamoCluster, Option<&str>) {
-        (&self.cluster, Some(CALLED))
     }
 
     /// The owners of these Secrets and ConfigMaps.
@@ -92,8 +87,8 @@ impl Stage {
 
     async fn reconcile_once(&self, wall_s: u64) -> bool {
         let operator = Authority::new(self.client.clone(), self.serving.clone());
-        let seen = operator.keep(&self.cluster).await.unwrap();
-        let authorities = operator.observed(&self.cluster, &seen, wall_s).unwrap();
+        let authorities = operator.ensure(&self.cluster).await.unwrap();
+        let authorities = operator.observed(&self.cluster, &authorities, wall_s).unwrap();
         // All nodes have loaded the present certificates.
         let node = NodeView {
             up: true,
@@ -116,7 +111,7 @@ impl Stage {
             _ => None,
         });
         let Some(step) = step else { return false };
-        operator.step(&self.cluster, &seen, &step, wall_s).await.unwrap();
+        operator.step(&self.cluster, &authorities, &step, wall_s).await.unwrap();
         true
     }
 

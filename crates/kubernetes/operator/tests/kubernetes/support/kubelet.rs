@@ -35,7 +35,7 @@ const AT_ONCE: usize = 16;
 /// Caches of the pods and of what they need. With a hundred clusters, the API server can't be asked for everything in
 /// each round.
 #[derive(Clone)]
-pub struct Heard {
+pub struct Watched {
     pub pods: Store<Pod>,
     pub claims: Store<PersistentVolumeClaim>,
     pub maps: Store<ConfigMap>,
@@ -49,26 +49,26 @@ pub struct Kubelet {
 
 impl Kubelet {
     /// Starts to play the kubelets for these clusters. Also returns the caches.
-    pub fn start(client: Client, clusters: Vec<Arc<Cluster>>) -> (Kubelet, Heard) {
+    pub fn start(client: Client, clusters: Vec<Arc<Cluster>>) -> (Kubelet, Watched) {
         let mut tasks = JoinSet::new();
         let labels = Some("dynamo-k8s.io/cluster");
-        let heard = Heard {
+        let watched = Watched {
             pods: hear(&client, labels, &mut tasks),
             claims: hear(&client, labels, &mut tasks),
             maps: hear(&client, labels, &mut tasks),
             machines: hear(&client, None, &mut tasks),
         };
-        let machine = Machine { client, heard: heard.clone() };
+        let machine = Machine { client, watched: watched.clone() };
         tasks.spawn(async move {
             loop {
-                let pods = by_namespace(&machine.heard.pods);
+                let pods = by_namespace(&machine.watched.pods);
                 let all: Vec<_> = clusters.iter().map(|cluster| (cluster, of(&pods, &cluster.id))).collect();
                 let rounds = stream::iter(all);
                 rounds.for_each_concurrent(AT_ONCE, |(cluster, pods)| machine.round(cluster, pods)).await;
                 sleep(EVERY).await;
             }
         });
-        (Kubelet { _tasks: tasks }, heard)
+        (Kubelet { _tasks: tasks }, watched)
     }
 }
 
@@ -110,7 +110,7 @@ fn of(pods: &BTreeMap<String, Vec<Arc<Pod>>>, id: &Id) -> Vec<Arc<Pod>> {
 
 struct Machine {
     client: Client,
-    heard: Heard,
+    watched: Watched,
 }
 
 impl Machine {
@@ -123,7 +123,7 @@ impl Machine {
 
     fn map(&self, cluster: &Cluster, name: &str) -> Option<Arc<ConfigMap>> {
         let name = ObjectRef::new(&format!("{}-{name}", cluster.id.name)).within(&cluster.id.namespace);
-        self.heard.maps.get(&name)
+        self.watched.maps.get(&name)
     }
 
     /// Runs one round for a cluster. What fails is tried again in the next one.
@@ -167,7 +167,7 @@ impl Machine {
             return bound.map(drop);
         };
         let name = ObjectRef::new(&format!("data-{id}")).within(&cluster.id.namespace);
-        let Some(claim) = self.heard.claims.get(&name) else { return Ok(()) };
+        let Some(claim) = self.watched.claims.get(&name) else { return Ok(()) };
         if claim.status.as_ref().and_then(|status| status.phase.as_deref()) != Some("Bound") {
             return self.provide(cluster, &claim, &machine).await;
         }
@@ -198,12 +198,12 @@ impl Machine {
         // The API server itself marks a new machine as not ready. This does not count.
         let is_off = |taint: &Taint| taint.effect == "NoExecute" || !taint.key.starts_with("node.kubernetes.io/");
         let takes = |name: &String| {
-            let machine = self.heard.machines.get(&ObjectRef::new(name));
+            let machine = self.watched.machines.get(&ObjectRef::new(name));
             machine
                 .is_some_and(|machine| !machine.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(is_off))
         };
         let Some(zone) = zone else {
-            return self.heard.machines.state().iter().map(|machine| machine.name_any()).find(takes);
+            return self.watched.machines.state().iter().map(|machine| machine.name_any()).find(takes);
         };
         (0..3).map(|offset| machine(&self.client, &format!("{zone}{}", (id.ordinal + offset) % 3))).find(takes)
     }

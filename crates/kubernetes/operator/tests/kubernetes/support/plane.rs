@@ -326,11 +326,11 @@ impl World {
     /// Checks that the operator writes nothing in so many looks. It looks at a settled cluster once a minute.
     pub async fn is_left_alone(&self, looks: u64) {
         self.rests().await;
-        let asked = || self.cluster.asked.load(Ordering::Relaxed);
+        let requests = || self.cluster.requests.load(Ordering::Relaxed);
         let mark = self.plane.mark();
-        let before = asked();
+        let before = requests();
         sleep(Duration::from_secs(60 * looks) / self.speed).await;
-        eventually("the operator goes on looking", async || asked() >= before + looks).await;
+        eventually("the operator goes on looking", async || requests() >= before + looks).await;
         let written = self.plane.writes_since(mark).of(OPERATOR);
         assert!(written.is_empty(), "a settled cluster was written to:\n{written}");
     }

@@ -46,7 +46,7 @@ pub struct Cluster {
     /// `None`: the nodes use plaintext.
     pub tls: Option<Arc<Tls>>,
     /// How often nodes were asked for the ring.
-    pub asked: AtomicU64,
+    pub requests: AtomicU64,
     /// The nodes' name for their cluster.
     name: OnceLock<String>,
     /// Whether the nodes also answer operators that reconcile for another cluster.
@@ -86,12 +86,12 @@ impl Cluster {
             applied: 0,
         };
         let inner = Mutex::new(inner);
-        let asked = AtomicU64::new(0);
+        let requests = AtomicU64::new(0);
         let began = Instant::now();
         let name = OnceLock::new();
         let is_older = AtomicBool::new(false);
         let (loss, disk, engine) = Default::default();
-        Arc::new(Cluster { id, port, net, speed, began, inner, tls, asked, name, is_older, loss, disk, engine })
+        Arc::new(Cluster { id, port, net, speed, began, inner, tls, requests, name, is_older, loss, disk, engine })
     }
 
     /// Sets the nodes' name for their cluster. Only the first call counts, as on a disk.
@@ -375,7 +375,7 @@ impl ring_admin_server::RingAdmin for Node {
             (node.disk_bytes, node.disk_free_bytes) = *self.cluster.disk.lock().unwrap();
         }
         response.confirmed &= request.into_inner().confirm;
-        self.cluster.asked.fetch_add(1, Ordering::Relaxed);
+        self.cluster.requests.fetch_add(1, Ordering::Relaxed);
         if let Some(tls) = &self.cluster.tls {
             let mut loaded = tls.all();
             for node in &mut response.nodes {

@@ -11,7 +11,7 @@ use dynamo_wire::v1::{StatusRequest, StatusResponse, admin_client::AdminClient};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::time::timeout;
 
-use super::{Nodes, OWN_WORD, RESPONSE_BYTES, link::Target};
+use super::{CERTIFICATES_TIMEOUT, Nodes, RESPONSE_BYTES, link::Target};
 
 /// The certificates that a node has loaded.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -25,13 +25,13 @@ pub struct Loaded {
 impl Nodes<'_> {
     /// What each node has loaded. Nodes that do not answer are missing in the result.
     pub async fn loaded(&self) -> BTreeMap<PodId, Loaded> {
-        let asked: FuturesUnordered<_> = self.targets.iter().map(|target| self.ask_loaded(target)).collect();
-        asked.filter_map(async |response| response).collect().await
+        let pending: FuturesUnordered<_> = self.targets.iter().map(|target| self.request_loaded(target)).collect();
+        pending.filter_map(async |response| response).collect().await
     }
 
-    async fn ask_loaded(&self, target: &Target) -> Option<(PodId, Loaded)> {
+    async fn request_loaded(&self, target: &Target) -> Option<(PodId, Loaded)> {
         let mut admin = AdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
-        let response = timeout(OWN_WORD, admin.status(StatusRequest {})).await.ok()?.ok()?.into_inner();
+        let response = timeout(CERTIFICATES_TIMEOUT, admin.status(StatusRequest {})).await.ok()?.ok()?.into_inner();
         if self.name.as_ref().is_some_and(|name| *name != response.cluster) {
             return None;
         }
@@ -49,9 +49,9 @@ fn of_itself(response: StatusResponse, pod: &PodId) -> Option<Loaded> {
 
 /// Replaces the certificates in the ring's view by what each node says itself. A node that did not answer counts as
 /// having loaded nothing.
-pub fn by_own_word(ring: &mut RingView, mut own: BTreeMap<PodId, Loaded>) {
+pub fn replace_certificates(ring: &mut RingView, mut loaded_by_pod: BTreeMap<PodId, Loaded>) {
     for (pod, node) in &mut ring.nodes {
-        let loaded = own.remove(pod).unwrap_or_default();
+        let loaded = loaded_by_pod.remove(pod).unwrap_or_default();
         node.trusts = loaded.trusts;
         node.signed_by = loaded.signed_by;
     }
@@ -106,15 +106,15 @@ mod tests {
             observed.pods.insert(pod(name), PodView { uid, host: None, ready: true, template, deleting: false });
         }
         observed.ring = Some(ring);
-        assert!(certificates::rests_on_nodes(&observed), "it would be withdrawn by that");
-        let own = |signer: &str| Loaded { signed_by: Some(signer.to_owned()), ..Loaded::default() };
+        assert!(certificates::depends_on_nodes(&observed), "it would be withdrawn by that");
+        let loaded_by_pod = |signer: &str| Loaded { signed_by: Some(signer.to_owned()), ..Loaded::default() };
         let ring = observed.ring.as_mut().unwrap();
-        by_own_word(ring, [(pod("c-a-0"), own("new")), (pod("c-b-0"), own("old"))].into());
+        replace_certificates(ring, [(pod("c-a-0"), loaded_by_pod("new")), (pod("c-b-0"), loaded_by_pod("old"))].into());
         let mut plan = dynamo_operator_planner::Plan::default();
         certificates::plan(&observed, &mut plan);
         assert_eq!(plan.actions, []);
         let lacks = |why: &Why| matches!(why, Why::CertificatesNotLoaded { pods, .. } if *pods == [pod("c-b-0")]);
         assert!(plan.waits.iter().any(lacks), "{plan:?}");
-        assert!(!certificates::rests_on_nodes(&observed), "nothing is to be asked until it says otherwise");
+        assert!(!certificates::depends_on_nodes(&observed), "nothing is to be asked until it says otherwise");
     }
 }

@@ -39,9 +39,9 @@ async fn a_status_is_written_when_it_changes_and_an_event_that_comes_again_count
     assert_eq!(read().await.status, Some(less));
 
     let recorder = Recorder::new(stage.client.clone(), "operator-0");
-    let told = |note: &str| Notice { warning: true, reason: "NodeDown".to_owned(), note: note.to_owned() };
+    let notice = |note: &str| Notice { warning: true, reason: "NodeDown".to_owned(), note: note.to_owned() };
     for note in ["shop-a-0", "shop-a-0", "shop-a-0", "shop-b-0"] {
-        recorder.send(&written, [told(note)]).await;
+        recorder.send(&written, [notice(note)]).await;
     }
     let events: Api<Event> = stage.api();
     let mut found: Vec<_> = events
@@ -58,6 +58,6 @@ async fn a_status_is_written_when_it_changes_and_an_event_that_comes_again_count
     for event in events.list(&Default::default()).await.unwrap() {
         events.delete(&event.metadata.name.unwrap(), &Default::default()).await.unwrap();
     }
-    recorder.send(&written, [told("shop-a-0")]).await;
+    recorder.send(&written, [notice("shop-a-0")]).await;
     assert_eq!(events.list(&Default::default()).await.unwrap().items.len(), 1, "a deleted event is sent again");
 }

@@ -5,7 +5,7 @@ use dynamo_operator::{
     apply,
     caches::{Caches, Watches},
     context::{Clock, Context},
-    observe::{self, Seen},
+    observe::{self, Observation},
     settings::Settings,
 };
 use k8s_openapi::api::{
@@ -73,9 +73,9 @@ async fn of_two_operators_one_steps_back_and_both_say_so() {
     .await;
     eventually("the other one says that it steps back", async || {
         let events = world.api::<Event>().list(&ListParams::default()).await.unwrap().items;
-        let told =
+        let reported =
             |event: &Event| event.note.clone().unwrap_or_default().contains("another/dynamo-operator steps back");
-        events.iter().any(|event| event.reason.as_deref() == Some("AnotherOperator") && told(event))
+        events.iter().any(|event| event.reason.as_deref() == Some("AnotherOperator") && reported(event))
     })
     .await;
     // Only one of the two does what the spec asks for.
@@ -96,19 +96,22 @@ async fn of_two_operators_one_steps_back_and_both_say_so() {
 }
 
 /// A slow operator that has already observed a cluster.
-async fn slow(world: &World) -> (Context, DynamoCluster, Seen, Watches) {
+async fn slow(world: &World) -> (Context, DynamoCluster, Observation, Watches) {
     let client = world.client(OPERATOR, None, &Faults::each(0)).await;
     let (caches, watches) = Caches::start(&client, &world.settings());
     let context = Context::new(client, caches, world.settings(), Clock::fast(SPEED));
-    context.serving.keep(context.clock.now_s()).await.unwrap();
+    context.serving.ensure(context.clock.now_s()).await.unwrap();
     let cluster = world.resource().await;
-    let mut seen = None;
+    let mut observation = None;
     eventually("it sees the cluster", async || {
-        seen = observe::observe(&context, &cluster).await.ok().filter(|seen| seen.objects.founders.is_some());
-        seen.is_some()
+        observation = observe::observe(&context, &cluster)
+            .await
+            .ok()
+            .filter(|observation| observation.objects.founders.is_some());
+        observation.is_some()
     })
     .await;
-    (context, cluster, seen.unwrap(), watches)
+    (context, cluster, observation.unwrap(), watches)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -119,7 +122,7 @@ async fn keys_of_a_cluster_that_was_deleted_do_not_come_back() {
         world.create(3, json!({})).await;
         world.settles_at(3).await;
     }
-    let (context, cluster, seen, _watches) = slow(&world).await;
+    let (context, cluster, observation, _watches) = slow(&world).await;
     world.api::<DynamoCluster>().delete("c", &DeleteParams::default()).await.unwrap();
     eventually("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none())
         .await;
@@ -131,8 +134,8 @@ async fn keys_of_a_cluster_that_was_deleted_do_not_come_back() {
         keys.iter().all(|name| context.caches.secrets.get(world.namespace(), name).is_none())
     })
     .await;
-    context.authority.mend(&cluster, &seen.authority).await.unwrap();
-    apply::beside(&context.client, &context.caches, &seen.inputs(&cluster)).await;
+    context.authority.repair(&cluster, &observation.authority).await.unwrap();
+    apply::apply_all(&context.client, &context.caches, &observation.inputs(&cluster)).await;
     for name in &keys {
         assert!(world.api::<Secret>().get_opt(name).await.unwrap().is_none(), "{name} came back");
     }
@@ -160,14 +163,15 @@ async fn what_was_kept_of_a_cluster_is_not_given_back_to_it_and_deleted() {
     let client = world.client(OPERATOR, None, &Faults::each(0)).await;
     let (caches, _watches) = Caches::start(&client, &world.settings());
     let context = Context::new(client, caches, world.settings(), Clock::fast(SPEED));
-    let mut seen = None;
+    let mut observation = None;
     eventually("it sees the cluster", async || {
-        seen = observe::observe(&context, &cluster).await.ok().filter(|seen| seen.objects.claims.len() == 3);
-        seen.is_some()
+        observation =
+            observe::observe(&context, &cluster).await.ok().filter(|observation| observation.objects.claims.len() == 3);
+        observation.is_some()
     })
     .await;
-    let seen = seen.unwrap();
-    apply::beside(&context.client, &context.caches, &seen.inputs(&cluster)).await;
+    let observation = observation.unwrap();
+    apply::apply_all(&context.client, &context.caches, &observation.inputs(&cluster)).await;
     let claims: Vec<PersistentVolumeClaim> = world.claims().await;
     assert_eq!(claims.len(), 3);
     assert!(claims.iter().all(|claim| claim.owner_references().is_empty()), "{claims:?}");

@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::server::{self, person, reported, until};
+use crate::server::{self, message_of, person, until};
 
 const EXAMPLE: &str = include_str!("../../../../../manifests/examples/backups.yaml");
 

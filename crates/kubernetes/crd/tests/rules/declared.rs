@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::server::{self, person, reported, until};
+use crate::server::{self, message_of, person, until};
 
 const TABLE: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/table.yaml");
 const KEY: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/key.yaml");

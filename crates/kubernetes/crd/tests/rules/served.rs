@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     applied, cases,
-    server::{self, apply, delete, person, reported},
+    server::{self, apply, delete, message_of, person},
 };
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::server::{self, apply, reported};
+use crate::server::{self, apply, message_of};
 
 /// The objects that older versions stored.
 fn stored() -> Vec<Value> {

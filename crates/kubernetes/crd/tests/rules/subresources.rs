@@ -11,7 +11,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::server::{self, apply, reported};
+use crate::server::{self, apply, message_of};
 
 fn operator() -> PatchParams {
     PatchParams::apply(names::FIELD_MANAGER).validation_strict()

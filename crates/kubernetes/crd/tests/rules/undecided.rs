@@ -10,7 +10,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use crate::{
-    server::{self, apply, reported},
+    server::{self, apply, message_of},
     stored::{merge, upgrade_definition, without_rules},
 };
 

@@ -89,7 +89,7 @@ async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
         }
         for name in ["ab".to_owned(), "a".repeat(56)] {
             object["metadata"]["name"] = json!(name);
-            responses.extend(api.patch(&name, &person(), &Patch::Apply(&object)).await.err().as_ref().map(reported));
+            responses.extend(api.patch(&name, &person(), &Patch::Apply(&object)).await.err().as_ref().map(message_of));
         }
     }
     for rule in rules::ALL {

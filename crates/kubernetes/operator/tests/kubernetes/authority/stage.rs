@@ -87,8 +87,8 @@ impl Stage {
 
     async fn reconcile_once(&self, wall_s: u64) -> bool {
         let operator = Authority::new(self.client.clone(), self.serving.clone());
-        let authorities = operator.ensure(&self.cluster).await.unwrap();
-        let authorities = operator.observed(&self.cluster, &authorities, wall_s).unwrap();
+        let stored = operator.ensure(&self.cluster).await.unwrap();
+        let authorities = operator.observed(&self.cluster, &stored, wall_s).unwrap();
         // All nodes have loaded the present certificates.
         let node = NodeView {
             up: true,
@@ -111,7 +111,7 @@ impl Stage {
             _ => None,
         });
         let Some(step) = step else { return false };
-        operator.step(&self.cluster, &authorities, &step, wall_s).await.unwrap();
+        operator.step(&self.cluster, &stored, &step, wall_s).await.unwrap();
         true
     }
 

@@ -4,12 +4,12 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
+use dynamo_engine::MemoryEngine;
 use dynamo_item::{Error, Request, Response, codec::Codec, log::Logged};
 use dynamo_maintenance::{Kept, Limits, Maintenance};
 use dynamo_merkle::Shape;
 use dynamo_peer_link::Unsent;
 use dynamo_ring::{NodeId, PartitionCount, Ring, ring_config::RingConfig};
-use dynamo_engine::MemoryEngine;
 use dynamo_store::{
     Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError,
     tables::{TableOp, TableRead},

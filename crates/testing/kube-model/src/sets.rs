@@ -159,7 +159,7 @@ impl Kube {
         while next < set.replicas {
             let batch = next..(next + at_once).min(set.replicas);
             next = batch.end;
-            at_once = at_once * 2;
+            at_once *= 2;
             let failed = batch.filter(|ordinal| !self.make(PodId::new(name, *ordinal), set, present)).count();
             if failed > 0 {
                 return false;

@@ -12,9 +12,9 @@ use dynamo_bucket_requests::{
     memory::Lease,
     replica,
 };
+use dynamo_engine::MemoryEngine;
 use dynamo_peer_link::{Class, Unsent};
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
-use dynamo_engine::MemoryEngine;
 use dynamo_store::{Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TimelineEvent};

@@ -19,7 +19,7 @@ use tokio::{task::JoinSet, time::sleep};
 
 use crate::support::{
     OPERATOR,
-    kubelet::{Watched, Kubelet, by_namespace, hear},
+    kubelet::{Kubelet, Watched, by_namespace, hear},
     plane::{CONTROLLERS, Id, machines, prepare, resource, what_is_not},
     stub::Cluster,
 };

@@ -18,9 +18,7 @@ use dynamo_node_drivers::{
 };
 use dynamo_peer_link::Lost;
 use dynamo_ring::NodeId;
-use dynamo_store::{
-    DiskState, Op, OpOutcome, Read,
-};
+use dynamo_store::{DiskState, Op, OpOutcome, Read};
 
 use super::{Done, Identity, Node, store::Store};
 use crate::{

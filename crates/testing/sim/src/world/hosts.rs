@@ -2,12 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dynamo_peer_link::{Class, Lost};
 use dynamo_engine::{Engine, Reading, Space};
-use dynamo_store::{
-    HighWater,
-    record::Record,
-};
+use dynamo_peer_link::{Class, Lost};
+use dynamo_store::{HighWater, record::Record};
 use dynamo_version::SiblingSet;
 use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use dynamo_engine::{Engine, MemoryEngine, Scan, Space};
 use dynamo_item::{
     Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, PartitionRun, Request, Response, TableId,
     codec::Codec, log::Logged,
@@ -16,7 +17,6 @@ use dynamo_maintenance::{DriverContext, Kept, Limits, Maintenance, Trees};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::RingConfig};
-use dynamo_engine::{Engine, MemoryEngine, Scan, Space};
 use dynamo_store::{
     Core, CoreSettings, Identity, Op, OpOutcome, OpenFacts, Read, Room, StoreError,
     tables::{HistoryInMemory, TableOp, TableRead},

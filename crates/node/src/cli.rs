@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use crate::{
-    config::{self, Config, Setting, Taken, is_setting},
+    config::{self, Config, DerivedValue, Setting, is_setting},
     lifecycle::{
         drain, prestop,
         run::{self, Ended},
@@ -22,6 +22,11 @@ use crate::{
     system::cgroup_limits::Machine,
     telemetry::log,
 };
+
+/// The exit code for wrong usage or configuration.
+const EXIT_USAGE: u8 = 2;
+/// How long the blocking tasks of a runtime may go on after its node has ended.
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A storage node of a Dynamo cluster.
 ///
@@ -132,10 +137,9 @@ impl CommonKeys {
     }
 
     fn settings(&self) -> impl Iterator<Item = Setting> {
-        let given = self.each().map(|(flag, key, value)| {
-            value.clone().map(|value| Setting { source: flag.to_owned(), key: key.to_owned(), value })
-        });
-        given.into_iter().flatten()
+        self.each().into_iter().filter_map(|(flag, key, value)| {
+            Some(Setting { source: flag.to_owned(), key: key.to_owned(), value: value.clone()? })
+        })
     }
 }
 
@@ -147,7 +151,7 @@ pub fn main_with(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(args) => args,
         Err(error) => {
             let _ = error.print();
-            return ExitCode::from(if error.use_stderr() { 2 } else { 0 });
+            return ExitCode::from(if error.use_stderr() { EXIT_USAGE } else { 0 });
         }
     };
     let sources = match &args.command {
@@ -158,35 +162,37 @@ pub fn main_with(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(config) => config,
         Err(message) => {
             dynamo_output::errln!("error: {message}");
-            return ExitCode::from(2);
+            return ExitCode::from(EXIT_USAGE);
         }
     };
     if let Some(Command::Prestop(prestop)) = &args.command {
-        return hand_over(&config, prestop.seconds);
+        return run_prestop(&config, prestop.seconds);
     }
+
     let warnings = [config.expand_home(std::env::home_dir().as_deref()), config.addresses_replaced()].concat();
-    let taken = config.fit(&Machine::here());
+    let derived = config.fit(&Machine::here());
     if args.print_config {
-        dynamo_output::out!("{}", printed(&config, &taken));
+        dynamo_output::out!("{}", config_with_comments(&config, &derived));
         return dynamo_output::finish(ExitCode::SUCCESS);
     }
     if args.check {
         return ExitCode::SUCCESS;
     }
-    let code = match start(config, (&taken, &warnings), args.exit_with_stdin) {
+
+    let code = match start(config, &derived, &warnings, args.exit_with_stdin) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            log::last_words(&format!("{error:#}"));
+            log::log_fatal(&format!("{error:#}"));
             ExitCode::FAILURE
         }
     };
     dynamo_output::finish(code)
 }
 
-fn hand_over(config: &Config, seconds: u64) -> ExitCode {
+fn run_prestop(config: &Config, seconds: u64) -> ExitCode {
     match prestop::ask(&config.node.http_listen, seconds) {
-        Ok(said) => {
-            dynamo_output::out!("{said}");
+        Ok(response) => {
+            dynamo_output::out!("{response}");
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -200,9 +206,9 @@ fn hand_over(config: &Config, seconds: u64) -> ExitCode {
 }
 
 /// The configuration as YAML. Values that the node chose by itself follow as comments.
-fn printed(config: &Config, taken: &[Taken]) -> String {
-    let comment = |Taken { key, value, why }: &Taken| format!("# {key}: {value} was not set; {why}\n");
-    config.to_yaml() + &taken.iter().map(comment).collect::<String>()
+fn config_with_comments(config: &Config, derived: &[DerivedValue]) -> String {
+    let comment = |DerivedValue { key, value, why }: &DerivedValue| format!("# {key}: {value} was not set; {why}\n");
+    config.to_yaml() + &derived.iter().map(comment).collect::<String>()
 }
 
 fn load(args: &Sources) -> Result<Config, String> {
@@ -212,12 +218,16 @@ fn load(args: &Sources) -> Result<Config, String> {
         Some(path) => Some((path.display().to_string(), config::read(path)?)),
     };
     let file = text.as_ref().map(|(name, text)| (name.as_str(), text.as_str()));
-    let mut flags = args.sets.iter().map(|flag| Setting::from_flag(flag)).collect::<Result<Vec<_>, _>>();
-    if let Ok(flags) = &mut flags {
-        flags.extend(args.common.settings());
+
+    let mut flags = Vec::new();
+    for flag in &args.sets {
+        flags.push(Setting::from_flag(flag).map_err(|error| error.to_string())?);
     }
-    let load = |flags: Vec<Setting>| config::load(file, variables()?, &flags);
-    flags.and_then(load).map_err(|error| error.to_string())
+    // These come last, so they win over --set.
+    flags.extend(args.common.settings());
+
+    let variables = variables().map_err(|error| error.to_string())?;
+    config::load(file, variables, &flags).map_err(|error| error.to_string())
 }
 
 /// The variables for this program. Those of other programs may have values that are not text.
@@ -231,33 +241,38 @@ fn variables() -> Result<Vec<(String, String)>, config::ConfigError> {
     ours.map(as_text).collect()
 }
 
-fn start(config: Config, (taken, warnings): (&[Taken], &[String]), exit_with_stdin: bool) -> anyhow::Result<()> {
+fn start(config: Config, derived: &[DerivedValue], warnings: &[String], exit_with_stdin: bool) -> anyhow::Result<()> {
     log::init(&config.log).map_err(|message| anyhow::anyhow!(message))?;
     raise_file_limit();
     refuse_huge_pages();
-    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    for Taken { key, value, why } in taken {
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    for DerivedValue { key, value, why } in derived {
         tracing::debug!(key, value, why, "taken by the limits");
     }
+
     // Signals have a runtime of their own, because the node's runtime may be replaced while this process runs. It
     // needs a worker thread: `block_on` ends before the task does.
-    let listening = built(Builder::new_multi_thread().worker_threads(1))?;
+    let signal_runtime = build_runtime(Builder::new_multi_thread().worker_threads(1))?;
     let (stop, stopped) = watch::channel(false);
-    listening.block_on(async {
+    signal_runtime.block_on(async {
         let signals = Signals::listen(exit_with_stdin).context("signal handlers can't be installed")?;
         tokio::spawn(async move {
-            signals.told_twice(stop).await;
+            signals.wait_for_second(stop).await;
             tracing::warn!("told to stop twice: stopping at once; nothing acknowledged is lost");
             dynamo_output::flush();
             std::process::exit(1);
         });
         anyhow::Ok(())
     })?;
+
+    // A node whose disk was an old copy runs again, with a new incarnation.
     let outcome = loop {
         let runtime = runtime(config.runtime.threads)?;
         let ended = runtime.block_on(run::run(config.clone(), stopped.clone()));
         // Tasks that still serve connections of the old incarnation end with the runtime's threads.
-        runtime.shutdown_timeout(Duration::from_secs(2));
+        runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
         match ended {
             Ok(Ended::AsAnOldCopy) => {}
             Ok(Ended::Stopped) => break Ok(()),
@@ -265,19 +280,19 @@ fn start(config: Config, (taken, warnings): (&[Taken], &[String]), exit_with_std
         }
     };
     // The task that reads standard input can't be cancelled.
-    listening.shutdown_background();
+    signal_runtime.shutdown_background();
     outcome
 }
 
 /// A single thread shares its tasks with no other, and does not need the queues for that.
 fn runtime(threads: usize) -> anyhow::Result<Runtime> {
     if threads == 1 {
-        return built(&mut Builder::new_current_thread());
+        return build_runtime(&mut Builder::new_current_thread());
     }
-    built(Builder::new_multi_thread().worker_threads(threads))
+    build_runtime(Builder::new_multi_thread().worker_threads(threads))
 }
 
-fn built(runtime: &mut Builder) -> anyhow::Result<Runtime> {
+fn build_runtime(runtime: &mut Builder) -> anyhow::Result<Runtime> {
     runtime.enable_all().build().context("the runtime's threads can't be started")
 }
 

@@ -14,6 +14,8 @@
 //! | `cluster` | drives gossip and the turns to compact, and keeps the view of ring, members and buckets |
 //! | `maintenance` | drives ring changes, repair and the collection of tombstones |
 //! | `net`, `tls`, `store`, `system` | connections, the storage engine, the operating system |
+//! | `losses` | shows a possible loss, and saves the items that the node had to give up |
+//! | `memory` | the memory that requests may reserve |
 //! | `insight` | hot keys and timelines |
 //! | `telemetry` | log and metrics |
 //!

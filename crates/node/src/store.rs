@@ -37,13 +37,14 @@ pub fn error_of(busy: Busy) -> StoreError {
 }
 
 impl Done {
-    /// The engine's queue did not take the operation.
-    pub fn not_taken(self, busy: Busy) {
+    /// Fails the operation, because the engine's queue did not take it.
+    pub fn reject(self, busy: Busy) {
         let error = error_of(busy);
         match &self {
             // In another task, because the caller may hold the request's lock.
             Self::Request(node, _) | Self::Table(node, _) | Self::ItemOfBucket(node, _) => {
-                drop(node.runtime.clone().spawn(async move { self.done(Err(error)) }))
+                let runtime = node.runtime.clone();
+                runtime.spawn(async move { self.done(Err(error)) });
             }
             Self::Maintenance(_) | Self::Task(_) => self.done(Err(error)),
         }

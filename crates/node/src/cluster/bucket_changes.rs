@@ -1,4 +1,4 @@
-//! Asks maintenance to change the buckets in the ring configuration, and words its refusals
+//! Asks maintenance to change the buckets in the ring configuration, and turns its errors into messages
 //! (docs/internals/BUCKETS.md, "Agreeing on buckets"). Before the first change in a cluster of an earlier release, it
 //! collects the tables that the members have stored.
 //!
@@ -35,8 +35,8 @@ use crate::{
 /// How long a member may take to send its table. A client waits a little longer for this node.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the import is tried. Nodes that have just started need a moment to hear of each other.
-const TIMEOUT: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(100);
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(3);
+const IMPORT_PAUSE: Duration = Duration::from_millis(100);
 /// How often a cluster with counters tries the import by itself.
 const COUNTERS_PAUSE: Duration = Duration::from_secs(1);
 
@@ -44,7 +44,7 @@ impl Membership {
     /// Makes a change, and returns whether the buckets are different now.
     pub async fn change_buckets(self: &Arc<Self>, permit: &Permit, change: BucketChange) -> Result<bool, Refused> {
         self.prepare_buckets(permit).await?;
-        let has_changed = self.ask_maintenance(change).await?;
+        let has_changed = self.submit_bucket_change(change).await?;
         // Nodes that have left or wait to join serve clients, too.
         self.spread().await;
         Ok(has_changed)
@@ -52,14 +52,14 @@ impl Membership {
 
     /// Returns once the ring configuration has the buckets, or gets them with its first change.
     pub async fn prepare_buckets(self: &Arc<Self>, _: &Permit) -> Result<(), Refused> {
-        let until = Instant::now() + TIMEOUT;
+        let until = Instant::now() + IMPORT_TIMEOUT;
         while self.node.cluster.view().config.buckets().is_none() && self.founding() != Founding::Due {
             match self.import_buckets().await {
                 Ok(()) => break,
                 Err(refused) if refused.code == ErrorCode::InvalidArgument || Instant::now() >= until => {
                     return Err(refused);
                 }
-                Err(_) => sleep(PAUSE).await,
+                Err(_) => sleep(IMPORT_PAUSE).await,
             }
         }
         Ok(())
@@ -69,7 +69,7 @@ impl Membership {
     /// deletion of a counter exact. Runs until the ring configuration has the buckets, or `stop` turns true.
     pub async fn import_for_counters(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         while self.node.cluster.view().config.buckets().is_none() {
-            if self.with(|gossip| gossip.buckets().iter().any(|bucket| bucket.mode == BucketMode::Counter)) {
+            if self.with_gossip(|gossip| gossip.buckets().iter().any(|bucket| bucket.mode == BucketMode::Counter)) {
                 // It fails while a member is down or not upgraded.
                 let _ = self.import_buckets().await;
             }
@@ -84,7 +84,7 @@ impl Membership {
     pub fn check_deletion(&self) -> Result<(), Refused> {
         self.check_all_members("deleting a bucket")?;
         let view = self.node.cluster.view();
-        let failing = self.with(|gossip| {
+        let failing = self.with_gossip(|gossip| {
             let fails = |member: &&Member| gossip.info(member.id).is_some_and(|info| info.disk == Disk::Failing);
             names(members(&view.config).filter(fails))
         });
@@ -99,17 +99,20 @@ impl Membership {
     /// Refuses while a member is down, or would change its own table without a vote.
     fn check_all_members(&self, occasion: &str) -> Result<(), Refused> {
         let view = self.node.cluster.view();
-        self.with(|gossip| {
-            let heard = |member: &Member| gossip.info(member.id).filter(|info| info.incarnation != 0);
-            let is_old =
-                |member: &&Member| heard(member).is_some_and(|info| info.protocol < PEER_PROTOCOL_AGREED_BUCKETS);
+        self.with_gossip(|gossip| {
+            let gossiped_info = |member: &Member| gossip.info(member.id).filter(|info| info.incarnation != 0);
+            let is_old = |member: &&Member| {
+                gossiped_info(member).is_some_and(|info| info.protocol < PEER_PROTOCOL_AGREED_BUCKETS)
+            };
             if let Some(old) = names(members(&view.config).filter(is_old)) {
                 let why = format!(
                     "some nodes run a release that does not vote on buckets: nothing was changed; upgrade {old} first"
                 );
                 return Err(Refused::new(ErrorCode::InvalidArgument, why));
             }
-            let is_down = |member: &&Member| heard(member).is_none() || gossip.state(member.id) != PeerState::Up;
+
+            let is_down =
+                |member: &&Member| gossiped_info(member).is_none() || gossip.state(member.id) != PeerState::Up;
             let Some(down) = names(members(&view.config).filter(is_down)) else { return Ok(()) };
             let why = format!(
                 "{occasion} needs all nodes, and there is no answer from {down}: nothing was changed; try again when \
@@ -123,8 +126,9 @@ impl Membership {
     async fn import_buckets(self: &Arc<Self>) -> Result<(), Refused> {
         let occasion = "the first change of a bucket after a founding or an upgrade";
         // Gossip names a version only after the view has it. So the members below are not older than this.
-        let version = self.with(|gossip| gossip.info(self.me()).map_or(0, |me| me.ring_version));
+        let version = self.with_gossip(|gossip| gossip.info(self.me()).map_or(0, |me| me.ring_version));
         self.check_all_members(occasion)?;
+
         let config = self.node.cluster.view().config.clone();
         let others = Vec::from_iter(members(&config).filter(|member| member.id != self.me()));
         let results = join_all(others.iter().map(|member| self.fetch_buckets(member.id))).await;
@@ -139,13 +143,16 @@ impl Membership {
                 return Err(Refused::new(ErrorCode::NotEnoughReplicas, why));
             }
         }
-        let merged = self.with(|gossip| gossip.buckets().clone());
-        self.ask_maintenance(BucketChange::Import { merged, version }).await.map(drop)
+
+        let merged = self.with_gossip(|gossip| gossip.buckets().clone());
+        self.submit_bucket_change(BucketChange::Import { merged, version }).await?;
+        Ok(())
     }
 
+    /// Merges a member's table of buckets into this node's.
     async fn fetch_buckets(self: &Arc<Self>, id: NodeId) -> Result<(), Status> {
         let envelope = self.envelope(self.my_address(), Message::Buckets(Vec::new()));
-        let mut peer = BucketSyncClient::new(self.channel((&self.address(id), Some(id)))?);
+        let mut peer = BucketSyncClient::new(self.channel(&self.address(id), Some(id))?);
         let response = tokio::time::timeout(SYNC_TIMEOUT, peer.sync_buckets(envelope)).await;
         let reply = response.map_err(|_| Status::deadline_exceeded("no answer in time"))??.into_inner();
         if id_from_wire(&reply.from) != Some(id) {
@@ -156,13 +163,13 @@ impl Membership {
         Ok(())
     }
 
-    async fn ask_maintenance(&self, change: BucketChange) -> Result<bool, Refused> {
+    async fn submit_bucket_change(&self, change: BucketChange) -> Result<bool, Refused> {
         let (reply, result) = oneshot::channel();
-        self.node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::ChangeBuckets { change, reply }));
-        result.await.unwrap_or(Err(BucketError::Unknown)).map_err(|error| self.refusal(error))
+        self.node.maintenance.send(MaintenanceEvent::Admin(AdminRequest::ChangeBuckets { change, reply }));
+        result.await.unwrap_or(Err(BucketError::Unknown)).map_err(|error| self.bucket_refusal(error))
     }
 
-    fn refusal(&self, error: BucketError) -> Refused {
+    fn bucket_refusal(&self, error: BucketError) -> Refused {
         let (code, why) = match error {
             BucketError::Conflict(existing) => return conflict(&BucketSettings::from(&existing)),
             BucketError::Deleting(name) => (
@@ -182,13 +189,16 @@ impl Membership {
             BucketError::Unable(why) => (ErrorCode::NotReady, format!("{why}: nothing was changed; ask another node")),
             BucketError::NoMajority => (
                 ErrorCode::NotEnoughReplicas,
-                format!("no majority of the members votes on the bucket: nothing was changed; {}", self.for_votes()),
+                format!(
+                    "no majority of the members votes on the bucket: nothing was changed; {}",
+                    self.advice_for_majority()
+                ),
             ),
             BucketError::Unknown => (
                 ErrorCode::NotEnoughReplicas,
                 format!(
                     "the vote on the bucket has not ended in time: it may still be changed; {}, and repeat the call",
-                    self.for_votes()
+                    self.advice_for_majority()
                 ),
             ),
             BucketError::Unconfirmed(silent) => {
@@ -205,8 +215,8 @@ impl Membership {
         Refused::new(code, why)
     }
 
-    /// What gives the register a majority again.
-    fn for_votes(&self) -> &'static str {
+    /// What an administrator can do to give the register a majority again.
+    fn advice_for_majority(&self) -> &'static str {
         if self.node.losses.is_ring_frozen() {
             "accept the possible loss first (dynamo accept-loss)"
         } else {

@@ -19,15 +19,25 @@ pub async fn create_bucket(
 ) -> Result<CreateBucketResponse, Refused> {
     permit.note_dataset(&settings.name);
     permit.note_change(settings.to_wire().mode_name().to_owned());
-    let done = |created: bool| {
-        if !created {
-            permit.note_unchanged();
-        }
-        Ok(CreateBucketResponse { bucket: Some(settings.to_wire()), created })
+
+    let created = match node.buckets.get(&settings.name) {
+        Ok(existing) if existing.to_wire() == settings.to_wire() => false,
+        Ok(existing) => return Err(conflict(&existing)),
+        Err(_) => propose(node, membership, permit, &settings).await?,
     };
-    if let Ok(existing) = node.buckets.get(&settings.name) {
-        return if existing.to_wire() == settings.to_wire() { done(false) } else { Err(conflict(&existing)) };
+    if !created {
+        permit.note_unchanged();
     }
+    Ok(CreateBucketResponse { bucket: Some(settings.to_wire()), created })
+}
+
+/// Has the members vote on a bucket that this node does not know. Returns false if it exists all the same.
+async fn propose(
+    node: &Arc<LocalNode>,
+    membership: &Arc<Membership>,
+    permit: &Permit,
+    settings: &BucketSettings,
+) -> Result<bool, Refused> {
     membership.prepare_buckets(permit).await?;
     if settings.table {
         tables::activate(node, membership, Feature::Tables).await?;
@@ -42,5 +52,5 @@ pub async fn create_bucket(
         generation: 0,
         state: BucketState::Live,
     };
-    done(membership.change_buckets(permit, BucketChange::Create(bucket)).await?)
+    membership.change_buckets(permit, BucketChange::Create(bucket)).await
 }

@@ -50,7 +50,7 @@ impl Buckets {
     }
 
     /// The flag is read first, so that an older table never passes for complete.
-    fn with<T>(&self, read: impl FnOnce(&BucketTable, bool) -> T) -> T {
+    fn with_table<T>(&self, read: impl FnOnce(&BucketTable, bool) -> T) -> T {
         let complete = self.are_complete();
         read(&self.table.load(), complete)
     }
@@ -58,7 +58,7 @@ impl Buckets {
     /// See [`BucketTable::get`].
     pub fn get(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
         let is_behind = self.is_behind.load(Ordering::Acquire);
-        self.with(|table, complete| table.get(name, complete && !is_behind))
+        self.with_table(|table, complete| table.get(name, complete && !is_behind))
     }
 
     /// See [`BucketTable::list`].
@@ -73,11 +73,11 @@ impl Buckets {
 
     /// See [`BucketTable::replicas_needed`].
     pub fn replicas_needed(&self, n: u8) -> usize {
-        self.with(|table, complete| table.replicas_needed(n, complete))
+        self.with_table(|table, complete| table.replicas_needed(n, complete))
     }
 
     /// See [`BucketTable::quorum`].
     pub fn quorum(&self, n: u8) -> usize {
-        self.with(|table, complete| table.quorum(n, complete))
+        self.with_table(|table, complete| table.quorum(n, complete))
     }
 }

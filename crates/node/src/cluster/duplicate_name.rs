@@ -19,7 +19,7 @@ use crate::cluster::{gossip_wire, membership::Membership};
 const TIMEOUT: Duration = Duration::from_millis(250);
 
 /// An empty message that tells the receiver who sends it, and from which address.
-const GREETING: Message = Message::Ping { seq: 0 };
+const INTRODUCTION: Message = Message::Ping { seq: 0 };
 
 impl Membership {
     /// Introduces this node to the nodes at these addresses. Returns the nodes that answered.
@@ -27,12 +27,12 @@ impl Membership {
     /// # Errors
     /// One of them knows another process with this name that is alive.
     pub async fn introduce(self: &Arc<Self>, addresses: Vec<String>) -> anyhow::Result<Vec<NodeId>> {
-        let greet = async |address: String| {
-            let receipt = self.hand_over((&address, None), self.my_address(), GREETING).await;
+        let introduce_to = async |address: String| {
+            let receipt = self.send_envelope(&address, None, self.my_address(), INTRODUCTION).await;
             (address, receipt)
         };
         let mut answered = Vec::new();
-        for (address, receipt) in join_all(addresses.into_iter().map(greet)).await {
+        for (address, receipt) in join_all(addresses.into_iter().map(introduce_to)).await {
             let refusal = match receipt {
                 Ok(receipt) => {
                     answered.extend(gossip_wire::id_from_wire(&receipt.from));
@@ -62,22 +62,23 @@ impl Membership {
     ///
     /// # Errors
     /// A node of this name answers at the known address.
-    pub async fn check_namesake(&self, from: NodeId, address: &str) -> Result<(), Status> {
+    pub async fn check_duplicate_name(&self, from: NodeId, address: &str) -> Result<(), Status> {
         let known = self.address(from);
         if address.is_empty() || known.is_empty() || known == address {
             return Ok(());
         }
+        // This node knows that it is alive itself. Any other has to answer at its known address.
         if from != self.me() {
             // Sent without an address, so that the receiver does not check this node in turn.
-            let asked = self.hand_over((&known, None), "", GREETING);
-            let Ok(Ok(receipt)) = tokio::time::timeout(TIMEOUT, asked).await else { return Ok(()) };
+            let probe = self.send_envelope(&known, None, "", INTRODUCTION);
+            let Ok(Ok(receipt)) = tokio::time::timeout(TIMEOUT, probe).await else { return Ok(()) };
             // One process may be reached at several addresses: the configured one, and the one that it publishes.
             let is_another = gossip_wire::id_from_wire(&receipt.from) == Some(from) && receipt.address != address;
             if !is_another {
                 return Ok(());
             }
         }
-        let name = self.with(|machine| machine.info(from).map(|info| info.name.clone())).unwrap_or_default();
+        let name = self.name_of(from);
         Err(Status::already_exists(format!(
             "{name} is alive at {known}, and another node of the same name, at {address}, is refused: nothing was \
              taken from it; stop the one that is alive, or give the other a node.name of its own"

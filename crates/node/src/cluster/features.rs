@@ -41,7 +41,7 @@ pub enum Feature {
 
 impl Feature {
     /// Repeats [`Feature::switch_on`] for some seconds.
-    pub async fn switch_on_patiently(self, node: &LocalNode, membership: &Membership) -> Result<(), Refused> {
+    pub async fn switch_on_with_retries(self, node: &LocalNode, membership: &Membership) -> Result<(), Refused> {
         let until = Instant::now() + TIMEOUT;
         while let Err(refused) = self.switch_on(node, membership).await {
             if refused.code == ErrorCode::InvalidArgument || Instant::now() >= until {
@@ -54,25 +54,26 @@ impl Feature {
 
     /// Makes one attempt to switch the feature on. The error is `InvalidArgument` if another will not help.
     pub async fn switch_on(self, node: &LocalNode, membership: &Membership) -> Result<(), Refused> {
-        let check = |config: &RingConfig| membership.with(|gossip| self.check_members(config, gossip, node.cluster.me));
-        // The names of the nodes that are down say more than a failed vote.
-        let status =
-            newest(node).await.map_err(|refused| check(&node.cluster.view().config).err().unwrap_or(refused))?;
-        let ring_config = Box::new(self.added_to(&status.ring_config)?);
-        if *ring_config == *status.ring_config {
+        let check_members =
+            |config: &RingConfig| membership.with_gossip(|gossip| self.check_members(config, gossip, node.cluster.me));
+        let status = match newest(node).await {
+            Ok(status) => status,
+            Err(no_majority) => {
+                // The names of the nodes that are down say more than a failed vote.
+                check_members(&node.cluster.view().config)?;
+                return Err(no_majority);
+            }
+        };
+
+        let with_feature = self.added_to(&status.ring_config)?;
+        if with_feature == *status.ring_config {
             return Ok(());
         }
-        check(&status.ring_config)?;
-        let (reply, made) = oneshot::channel();
-        node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::Change {
-            expected: status.version,
-            ring_config,
-            reply,
-        }));
-        match made.await.map_err(|_| not_now("the node is stopping"))? {
+        check_members(&status.ring_config)?;
+        match propose(node, status.version, with_feature).await? {
             Ok(_) => Ok(()),
-            Err(ChangeError::Outdated { .. }) => Err(not_now("the ring has just changed")),
-            Err(_) => Err(not_now(&format!("too few members have voted for {}", self.occasion()))),
+            Err(ChangeError::Outdated { .. }) => Err(not_ready("the ring has just changed")),
+            Err(_) => Err(not_ready(&format!("too few members have voted for {}", self.occasion()))),
         }
     }
 
@@ -87,7 +88,7 @@ impl Feature {
     }
 
     fn lacks_nodes(self, down: &str) -> Refused {
-        not_now(&format!("{} needs all nodes, and there is no answer from {down}", self.occasion()))
+        not_ready(&format!("{} needs all nodes, and there is no answer from {down}", self.occasion()))
     }
 
     fn occasion(self) -> &'static str {
@@ -129,11 +130,11 @@ pub(super) fn members(config: &RingConfig) -> impl Iterator<Item = &Member> {
     config.ring().members().iter().chain(planned.filter(|member| config.ring().member(member.id).is_none()))
 }
 
-/// Their names for a message, if there are any.
+/// The members' names for a message. `None` if there are no members.
 pub fn names<'a>(members: impl Iterator<Item = &'a Member>) -> Option<String> {
     let mut names: Vec<&str> = members.map(|member| member.name.as_str()).collect();
     names.sort_unstable();
-    Some(names.join(", ")).filter(|names| !names.is_empty())
+    if names.is_empty() { None } else { Some(names.join(", ")) }
 }
 
 /// Makes the first change of a new cluster, which gives it its id. It does nothing in any other cluster.
@@ -145,28 +146,34 @@ pub async fn found(node: &LocalNode, membership: &Membership) -> Result<(), Refu
     if status.version > FIRST_VERSION || membership.founding() == Founding::Over {
         return Ok(());
     }
-    let ring_config = Box::new(RingConfig::clone(&status.ring_config));
-    let (reply, made) = oneshot::channel();
-    node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::Change {
-        expected: status.version,
-        ring_config,
-        reply,
-    }));
-    match made.await.map_err(|_| not_now("the node is stopping"))? {
-        // The read ends once this node has adopted the result.
-        Ok(_) | Err(ChangeError::Outdated { .. }) => newest(node).await.map(drop),
-        Err(_) => Err(not_now("too few members have voted for the founding of the cluster")),
+
+    // The change keeps the configuration as it is. It is the vote that founds the cluster.
+    match propose(node, status.version, RingConfig::clone(&status.ring_config)).await? {
+        Ok(_) | Err(ChangeError::Outdated { .. }) => {
+            // The read ends once this node has adopted the result.
+            newest(node).await?;
+            Ok(())
+        }
+        Err(_) => Err(not_ready("too few members have voted for the founding of the cluster")),
     }
+}
+
+/// Has the members vote on a ring configuration that replaces the `expected` version. Returns the result of the vote.
+async fn propose(node: &LocalNode, expected: u64, config: RingConfig) -> Result<Result<u64, ChangeError>, Refused> {
+    let (reply, result) = oneshot::channel();
+    let change = AdminRequest::Change { expected, ring_config: Box::new(config), reply };
+    node.maintenance.send(MaintenanceEvent::Admin(change));
+    result.await.map_err(|_| not_ready("the node is stopping"))
 }
 
 /// The ring configuration, as a majority of the members confirms it.
 pub async fn newest(node: &LocalNode) -> Result<Arc<MaintenanceStatus>, Refused> {
     let (reply, read) = oneshot::channel();
-    node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::QuorumRead { reply }));
-    let (result, status) = read.await.map_err(|_| not_now("the node is stopping"))?;
-    result.map(|_| status).map_err(|_| not_now("no majority of the members answered in time"))
+    node.maintenance.send(MaintenanceEvent::Admin(AdminRequest::QuorumRead { reply }));
+    let (result, status) = read.await.map_err(|_| not_ready("the node is stopping"))?;
+    result.map(|_| status).map_err(|_| not_ready("no majority of the members answered in time"))
 }
 
-fn not_now(why: &str) -> Refused {
+fn not_ready(why: &str) -> Refused {
     Refused::new(ErrorCode::NotReady, format!("{why}: nothing was read or written; try again, or ask another node"))
 }

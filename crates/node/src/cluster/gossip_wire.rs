@@ -191,6 +191,7 @@ pub fn bucket_to_wire(bucket: &Bucket) -> GossipBucket {
 /// Decodes a bucket from a peer, or from this node's disk.
 pub fn bucket_from_wire(bucket: GossipBucket) -> Option<Bucket> {
     dynamo_bucket_requests::buckets::check_name(&bucket.name).ok()?;
+    // On the wire, 0 stands for the default. A number that is too large makes the bucket invalid.
     let quorum = |value: u32| u8::try_from(value).ok().map(|value| (value > 0).then_some(value));
     Some(Bucket {
         mode: match bucket.mode {

@@ -23,13 +23,13 @@ impl Versions {
     pub const HERE: Self = Self { lowest: PEER_PROTOCOL_LOWEST, highest: PEER_PROTOCOL };
 
     /// The versions that a node names. Without a lowest one, it knows only the highest.
-    pub fn said(lowest: u32, highest: u32) -> Self {
+    pub fn announced(lowest: u32, highest: u32) -> Self {
         let lowest = if lowest == 0 { highest } else { lowest };
         Self { lowest, highest }
     }
 
     /// The newest common version, if there is one.
-    pub fn with(self, other: Self) -> Option<u32> {
+    pub fn newest_common(self, other: Self) -> Option<u32> {
         let newest = self.highest.min(other.highest);
         (newest >= self.lowest && newest >= other.lowest).then_some(newest)
     }
@@ -39,7 +39,7 @@ impl Versions {
     /// # Errors
     /// There is no common version. The message names the versions of both, and says what to do.
     pub fn common(self) -> Result<u32, String> {
-        Self::HERE.with(self).ok_or_else(|| {
+        Self::HERE.newest_common(self).ok_or_else(|| {
             let which = if self.lowest > PEER_PROTOCOL { "this node" } else { "the caller" };
             format!(
                 "the caller speaks {self} of the language between nodes, this node {}: nothing was exchanged; upgrade \
@@ -53,9 +53,9 @@ impl Versions {
     ///
     /// # Errors
     /// This program does not know that version.
-    pub fn answered(version: Option<&[u8]>) -> Result<u32, String> {
-        let said = version.and_then(|version| std::str::from_utf8(version).ok()?.parse().ok());
-        said.filter(|said| (Self::HERE.lowest..=Self::HERE.highest).contains(said)).ok_or_else(|| {
+    pub fn chosen_by_peer(version: Option<&[u8]>) -> Result<u32, String> {
+        let chosen = version.and_then(|version| std::str::from_utf8(version).ok()?.parse().ok());
+        chosen.filter(|chosen| (Self::HERE.lowest..=Self::HERE.highest).contains(chosen)).ok_or_else(|| {
             let shown = String::from_utf8_lossy(version.unwrap_or_default());
             format!(
                 "the peer answers in version {shown:?} of the language between nodes, and this node speaks {}: nothing \
@@ -84,10 +84,10 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
     if [member.protocol, newcomer.protocol].contains(&0) {
         return None;
     }
-    let spoken = |info: &NodeInfo| Versions::said(info.protocol_lowest, info.protocol);
-    let theirs = spoken(newcomer);
-    let ours = spoken(member);
-    if ours.with(theirs).is_some() {
+    let versions = |info: &NodeInfo| Versions::announced(info.protocol_lowest, info.protocol);
+    let theirs = versions(newcomer);
+    let ours = versions(member);
+    if ours.newest_common(theirs).is_some() {
         return None;
     }
     let is_newer = theirs.lowest > ours.highest;
@@ -122,21 +122,21 @@ impl fmt::Display for Versions {
 mod tests {
     use super::*;
 
-    fn spoken(lowest: u32, highest: u32) -> Versions {
+    fn versions(lowest: u32, highest: u32) -> Versions {
         Versions { lowest, highest }
     }
 
     #[test]
     fn two_speak_the_newest_that_both_know_whoever_asks() {
         for (one, other, common) in [
-            (spoken(2, 2), spoken(2, 2), Some(2)),
-            (spoken(2, 3), spoken(3, 4), Some(3)),
-            (spoken(1, 5), spoken(2, 3), Some(3)),
-            (spoken(1, 2), spoken(3, 4), None),
+            (versions(2, 2), versions(2, 2), Some(2)),
+            (versions(2, 3), versions(3, 4), Some(3)),
+            (versions(1, 5), versions(2, 3), Some(3)),
+            (versions(1, 2), versions(3, 4), None),
             // A range that makes no sense matches nothing.
-            (spoken(4, 1), spoken(1, 9), None),
+            (versions(4, 1), versions(1, 9), None),
         ] {
-            assert_eq!((one.with(other), other.with(one)), (common, common), "{one} {other}");
+            assert_eq!((one.newest_common(other), other.newest_common(one)), (common, common), "{one} {other}");
         }
     }
 
@@ -144,9 +144,9 @@ mod tests {
     fn an_upgrade_step_by_step_never_splits_the_cluster() {
         // Each release knows its own version and that of the release before.
         for version in 2..50 {
-            let old = spoken(version - 1, version);
-            let new = spoken(version, version + 1);
-            assert_eq!(old.with(new), Some(version));
+            let old = versions(version - 1, version);
+            let new = versions(version, version + 1);
+            assert_eq!(old.newest_common(new), Some(version));
         }
     }
 
@@ -164,22 +164,22 @@ mod tests {
 
     #[test]
     fn a_node_that_names_no_version_is_refused() {
-        assert!(Versions::said(0, 0).common().unwrap_err().contains("upgrade the caller first"));
-        assert!(Versions::answered(None).is_err());
+        assert!(Versions::announced(0, 0).common().unwrap_err().contains("upgrade the caller first"));
+        assert!(Versions::chosen_by_peer(None).is_err());
     }
 
     #[test]
     fn a_refusal_names_what_both_speak_and_who_is_to_be_upgraded() {
         assert_eq!(Versions::HERE.common(), Ok(PEER_PROTOCOL));
-        let newer = spoken(PEER_PROTOCOL + 1, PEER_PROTOCOL + 2);
+        let newer = versions(PEER_PROTOCOL + 1, PEER_PROTOCOL + 2);
         let why = newer.common().unwrap_err();
         assert!(why.contains(&newer.to_string()) && why.contains(&Versions::HERE.to_string()), "{why}");
         assert!(why.contains("upgrade this node first"), "{why}");
-        let older = spoken(PEER_PROTOCOL_LOWEST - 1, PEER_PROTOCOL_LOWEST - 1);
+        let older = versions(PEER_PROTOCOL_LOWEST - 1, PEER_PROTOCOL_LOWEST - 1);
         assert!(older.common().unwrap_err().contains("upgrade the caller first"));
         for response in [&b"99"[..], b"", b"x", b"0"] {
-            assert!(Versions::answered(Some(response)).is_err(), "{response:?}");
+            assert!(Versions::chosen_by_peer(Some(response)).is_err(), "{response:?}");
         }
-        assert_eq!(Versions::answered(Some(PEER_PROTOCOL.to_string().as_bytes())), Ok(PEER_PROTOCOL));
+        assert_eq!(Versions::chosen_by_peer(Some(PEER_PROTOCOL.to_string().as_bytes())), Ok(PEER_PROTOCOL));
     }
 }

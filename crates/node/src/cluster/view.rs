@@ -2,10 +2,12 @@
 //!
 //! Gossip and the links update it. Requests read it without a lock.
 
-use std::collections::BTreeMap;
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering},
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering},
+    },
 };
 
 use arc_swap::ArcSwap;
@@ -13,7 +15,10 @@ use dynamo_bucket_requests::{Standing, average_latency_us};
 use dynamo_peer_link::Class;
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 
-use crate::{cluster::ring_mark::RingMark, net::link::Link};
+use crate::{
+    cluster::{features, ring_mark::RingMark},
+    net::link::Link,
+};
 
 /// A member of the cluster.
 pub struct Peer {
@@ -71,7 +76,7 @@ impl Peer {
     }
 
     /// Adds a response time to the average.
-    pub fn answered_in(&self, us: u64) {
+    pub fn record_latency(&self, us: u64) {
         self.latency_us.store(average_latency_us(self.latency_us(), us), Ordering::Relaxed);
     }
 }
@@ -85,6 +90,7 @@ pub struct View {
     peers: Vec<Arc<Peer>>,
     /// For each member of the ring, its index in `peers`.
     members: Vec<u16>,
+    /// This node's index in `peers`.
     me: usize,
 }
 
@@ -95,28 +101,38 @@ impl View {
     /// If one of them is missing.
     pub fn new(config: RingConfig, mut peers: Vec<Arc<Peer>>, me: NodeId) -> Self {
         peers.sort_by_key(|peer| peer.id);
-        let place = |id| peers.binary_search_by_key(&id, |peer: &Arc<Peer>| peer.id).expect("it is among the peers");
-        let members = config.ring().members().iter().map(|member| place(member.id) as u16).collect();
-        let zone =
-            |id| crate::cluster::features::members(&config).find(|member| member.id == id).map(|member| &member.zone);
-        for (peer, links) in peers.iter().filter_map(|peer| Some((peer.id, peer.links.as_ref()?))) {
-            let is_far = zone(peer) != zone(me);
-            [&links.foreground, &links.background].iter().for_each(|link| link.is_far.store(is_far, Ordering::Relaxed));
+        debug_assert!(peers.is_sorted_by(|one, next| one.id < next.id), "each node is among the peers once");
+        let index_of = |id| peers.binary_search_by_key(&id, |peer| peer.id).expect("it is among the peers");
+        let members = config.ring().members().iter().map(|member| index_of(member.id) as u16).collect();
+
+        let zone_of = |id| features::members(&config).find(|member| member.id == id).map(|member| &member.zone);
+        for peer in &peers {
+            if let Some(links) = &peer.links {
+                let is_far = zone_of(peer.id) != zone_of(me);
+                links.foreground.is_far.store(is_far, Ordering::Relaxed);
+                links.background.is_far.store(is_far, Ordering::Relaxed);
+            }
         }
-        let me = place(me);
+
+        let me = index_of(me);
         Self { config, peers, members, me }
     }
 
     /// The time of a round trip to the most distant zone. Each zone counts with its quickest stream.
     pub fn distance_us(&self) -> u64 {
-        let mut zones = BTreeMap::new();
+        let mut quickest_by_zone = BTreeMap::new();
         for (index, member) in self.ring().members().iter().enumerate() {
-            let links = self.member(index).links.iter().flat_map(|links| [&links.foreground, &links.background]);
-            for us in links.filter(|link| link.is_far.load(Ordering::Relaxed)).filter_map(|link| link.round_trip_us()) {
-                zones.entry(&member.zone).and_modify(|known| *known = us.min(*known)).or_insert(us);
+            let Some(links) = &self.member(index).links else { continue };
+            for link in [&links.foreground, &links.background] {
+                if link.is_far.load(Ordering::Relaxed)
+                    && let Some(round_trip_us) = link.round_trip_us()
+                {
+                    let quickest_us = quickest_by_zone.entry(&member.zone).or_insert(round_trip_us);
+                    *quickest_us = round_trip_us.min(*quickest_us);
+                }
             }
         }
-        zones.into_values().max().unwrap_or(0)
+        quickest_by_zone.into_values().max().unwrap_or(0)
     }
 
     /// The ring.
@@ -160,8 +176,8 @@ pub struct Cluster {
     /// Identifies the ring of the current view. The links send it to peers.
     pub mark: Arc<RingMark>,
     /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a replica.
-    whole: ArcSwap<Vec<bool>>,
-    in_doubt: AtomicBool,
+    complete: ArcSwap<Vec<bool>>,
+    is_quarantined: AtomicBool,
 }
 
 impl Cluster {
@@ -169,8 +185,9 @@ impl Cluster {
     pub fn new(name: String, me: NodeId, view: View, mark: Arc<RingMark>) -> Self {
         mark.set(view.ring());
         let view = ArcSwap::from_pointee(view);
-        let in_doubt = AtomicBool::new(true);
-        Self { name, me, view, mark, whole: ArcSwap::default(), in_doubt }
+        // Until maintenance has checked the disk.
+        let is_quarantined = AtomicBool::new(true);
+        Self { name, me, view, mark, complete: ArcSwap::default(), is_quarantined }
     }
 
     /// The current view.
@@ -187,22 +204,22 @@ impl Cluster {
     /// Whether this node can answer strict reads of a partition. It can if its disk was never emptied, or has been
     /// filled since.
     pub fn is_complete(&self, partition: Partition) -> bool {
-        self.whole.load().get(usize::from(partition.0)).copied().unwrap_or(false)
+        self.complete.load().get(usize::from(partition.0)).copied().unwrap_or(false)
     }
 
     /// Whether this node is in stale-disk quarantine: its records may be older than the last tombstone collection. It
     /// then gives none of them to nodes with a newer ring, and delivers no hints.
-    pub fn is_in_doubt(&self) -> bool {
-        self.in_doubt.load(Ordering::Relaxed)
+    pub fn is_quarantined(&self) -> bool {
+        self.is_quarantined.load(Ordering::Relaxed)
     }
 
     /// Starts or ends the quarantine.
-    pub fn set_quarantined(&self, in_doubt: bool) {
-        self.in_doubt.store(in_doubt, Ordering::Relaxed);
+    pub fn set_quarantined(&self, is_quarantined: bool) {
+        self.is_quarantined.store(is_quarantined, Ordering::Relaxed);
     }
 
     /// Sets which partitions are complete.
-    pub fn set_complete(&self, whole: Arc<Vec<bool>>) {
-        self.whole.store(whole);
+    pub fn set_complete(&self, complete: Arc<Vec<bool>>) {
+        self.complete.store(complete);
     }
 }

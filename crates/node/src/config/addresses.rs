@@ -36,7 +36,7 @@ pub(super) fn is_reachable(listen: &str) -> bool {
 
 impl MemberConfig {
     /// The address that is advertised to clients. It is empty if unknown.
-    pub fn told_to_clients(&self) -> String {
+    pub fn advertised_client_address(&self) -> String {
         with_host(&self.client_address, host_of(&self.address)).unwrap_or_default()
     }
 }
@@ -55,7 +55,7 @@ impl Config {
         if let Some(address) = with_host(&this.address, host.as_deref()) {
             this.address = address;
         }
-        this.client_address = this.told_to_clients();
+        this.client_address = this.advertised_client_address();
         this
     }
 

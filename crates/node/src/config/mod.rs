@@ -24,7 +24,7 @@ pub use dynamodb::{DynamoDbAuth, DynamoDbConfig};
 pub use files::read;
 pub use load::{ENV_PREFIX, Setting, is_setting, load};
 use serde::{Deserialize, Serialize};
-pub use sizes::Taken;
+pub use sizes::DerivedValue;
 pub use tls::{ClientAuth, TlsConfig, TlsMode};
 
 /// The whole configuration. `docs/reference/CONFIGURATION.md` describes each key for users.

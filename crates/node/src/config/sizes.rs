@@ -32,7 +32,7 @@ const THREADS_MAX: usize = 1024;
 
 /// A key that was not set, and the value chosen for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Taken {
+pub struct DerivedValue {
     /// `section.key`
     pub key: &'static str,
     /// The chosen value.
@@ -43,7 +43,7 @@ pub struct Taken {
 
 impl Config {
     /// Derives the keys that are still 0 from the limits. Returns each value with its reason.
-    pub fn fit(&mut self, machine: &Machine) -> Vec<Taken> {
+    pub fn fit(&mut self, machine: &Machine) -> Vec<DerivedValue> {
         let mut sizer = Sizer { memory_limit_mib: machine.memory.map(|bytes| bytes >> 20), taken: Vec::new() };
         self.fit_memory(&mut sizer);
         self.fit_threads(&mut sizer, machine);
@@ -82,7 +82,7 @@ impl Config {
         if self.runtime.threads == 0 {
             let (value, why) = match machine.processors {
                 Some(processors) => (processors, limit(processors)),
-                None => (machine.there.max(1), "as many as there are processors".to_owned()),
+                None => (machine.processors_total.max(1), "as many as there are processors".to_owned()),
             };
             self.runtime.threads = sizer.take("runtime.threads", value.min(THREADS_MAX) as u64, why) as usize;
         }
@@ -92,7 +92,7 @@ impl Config {
 /// Chooses values, and records each with its reason.
 struct Sizer {
     memory_limit_mib: Option<u64>,
-    taken: Vec<Taken>,
+    taken: Vec<DerivedValue>,
 }
 
 impl Sizer {
@@ -113,7 +113,7 @@ impl Sizer {
 
     /// Records a value, and returns it.
     fn take(&mut self, key: &'static str, value: u64, why: String) -> u64 {
-        self.taken.push(Taken { key, value, why });
+        self.taken.push(DerivedValue { key, value, why });
         value
     }
 }
@@ -138,8 +138,11 @@ mod tests {
 
     #[test]
     fn sizes_follow_the_limits_within_bounds() {
-        let limited =
-            |mib: u64, processors| Machine { memory: Some(mib << 20), processors: Some(processors), there: 64 };
+        let limited = |mib: u64, processors| Machine {
+            memory: Some(mib << 20),
+            processors: Some(processors),
+            processors_total: 64,
+        };
         assert_eq!(fitted(limited(2048, 4)), [256, 256, 32, 4, 4]);
         assert_eq!(fitted(limited(64, 1)), [16, 16, 4, 2, 1]);
         assert_eq!(fitted(limited(1 << 20, 60)), [4096, 4096, 64, 8, 60]);
@@ -147,7 +150,7 @@ mod tests {
 
     #[test]
     fn without_limits_sizes_are_modest_and_threads_as_many_as_processors() {
-        assert_eq!(fitted(Machine { there: 16, ..Machine::default() }), [16, 128, 16, 2, 16]);
+        assert_eq!(fitted(Machine { processors_total: 16, ..Machine::default() }), [16, 128, 16, 2, 16]);
         assert_eq!(fitted(Machine::default()), [16, 128, 16, 2, 1]);
     }
 

@@ -30,13 +30,13 @@ use crate::{
     config::Config,
     front::Permit,
     local_node::LocalNode,
-    tables::{self, Trip},
+    tables::{self, RequestTrace},
 };
 
 /// How often the tasks check whether the node serves tables.
-const IDLE: Duration = Duration::from_secs(1);
+const IDLE_PAUSE: Duration = Duration::from_secs(1);
 /// How often the tasks' reports go into the metrics.
-const SAMPLE: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The API of this node, without HTTP.
 pub struct NodeApi {
@@ -94,13 +94,16 @@ impl NodeApi {
 
     /// Runs a call with the rights of the permit's caller.
     pub async fn call(&self, permit: &Permit, operation: Operation, body: Bytes, setting: &Setting<'_>) -> CallOutcome {
+        // The kind of an operation does not depend on its body.
         if operation.preview(&[]).0 == Kind::Change {
             permit.note_change(Operation::summary(&body));
         }
         let call = Call { operation, body, rights: &permit.principal().caller.rights, meter: permit.meter(), setting };
-        let (outcome, (requests, slowest)) = Trip::count(self.api.call(self, call)).await;
-        permit.note_outcome(&outcome, requests);
-        slowest.iter().for_each(|trip| trip.note_if_slow(permit));
+        let (outcome, requests) = RequestTrace::collect(self.api.call(self, call)).await;
+        permit.note_outcome(&outcome, requests.count);
+        if let Some(slowest) = &requests.slowest {
+            slowest.note_if_slow(permit);
+        }
         outcome
     }
 
@@ -127,13 +130,14 @@ impl NodeApi {
         }
     }
 
+    /// Keeps the metrics of tasks up to date, and drops those of deleted tables.
     async fn sample(&self) {
         loop {
             self.metrics.sample(&self.tasks(), self.database().take_repairs());
             let is_table = |name: &str| self.database().catalog.cached(name, self.now_ms()).is_some();
             self.metrics.free_labels(is_table);
             self.node.front.free_labels(|name| is_table(name) || self.node.buckets.get(name).is_ok());
-            sleep(SAMPLE).await;
+            sleep(SAMPLE_INTERVAL).await;
         }
     }
 
@@ -141,27 +145,32 @@ impl NodeApi {
         let mut metrics = RegionMetrics::new();
         let backend = &Background(self);
         loop {
-            let shows = self.node.cluster.view().config.has_regions()
+            // One node reports for the whole region: the leader of the catalog's partition.
+            let is_reporter = self.node.cluster.view().config.has_regions()
                 && backend.leadership(catalog::partition(backend)).is_some();
-            if !shows {
+            if !is_reporter {
                 metrics.show(&RegionStatus::default());
             } else if let Ok(status) = regions::status(self.database(), backend).await {
                 metrics.show(&status);
             }
-            sleep(SAMPLE).await;
+            sleep(SAMPLE_INTERVAL).await;
         }
     }
 
+    /// Runs one step of the background tasks, and the pause after it.
     async fn work(&self) {
         if !self.is_serving() || !self.node.cluster.view().config.has_tables() {
-            return sleep(IDLE).await;
+            return sleep(IDLE_PAUSE).await;
         }
         let worked = self.database().work(&Background(self)).await;
-        worked.expired.iter().for_each(|(table, items)| self.metrics.expired(table, *items));
+        if let Some((table, items)) = &worked.expired {
+            self.metrics.expired(table, *items);
+        }
         if let Some((table, records)) = &worked.dropped {
             tracing::warn!(%table, records, "a stream's oldest records were deleted to free full disks");
             self.metrics.dropped(table, *records);
         }
+
         self.node.scans.charge(worked.bytes);
         match worked.pause_ms {
             0 => yield_now().await,
@@ -169,13 +178,13 @@ impl NodeApi {
         }
         if worked.bytes > 0 {
             // The tasks share the background rate of scans.
-            self.node.scans.turn(|| Ok(())).await.ok();
+            self.node.scans.wait().await;
         }
     }
 
     /// The name of a node for which bulk tasks slow down.
     pub fn strained_node(&self) -> Option<String> {
-        self.membership.with(|gossip| gossip.strained().map(|info| info.name.clone()))
+        self.membership.with_gossip(|gossip| gossip.strained().map(|info| info.name.clone()))
     }
 }
 
@@ -218,11 +227,11 @@ impl Backend for NodeApi {
     }
 
     fn wall_clock(&self) -> WallClock {
-        self.node.tables.look(|tables| tables.wall_clock(self.node.clock.now_us()))
+        self.node.tables.with_machine(|tables| tables.wall_clock(self.node.clock.now_us()))
     }
 
     fn is_full(&self, partition: u16) -> bool {
-        self.node.tables.look(|tables| tables.is_full(partition))
+        self.node.tables.with_machine(|tables| tables.is_full(partition))
     }
 
     fn stream_limits(&self) -> StreamLimits {
@@ -286,11 +295,11 @@ impl Backend for Background<'_> {
 
 impl TaskBackend for Background<'_> {
     fn leaderships(&self) -> Vec<Leadership> {
-        self.0.node.tables.look(Tables::leaderships)
+        self.0.node.tables.with_machine(Tables::leaderships)
     }
 
     fn leadership(&self, partition: u16) -> Option<Leadership> {
-        self.0.node.tables.look(|tables| tables.leadership(partition))
+        self.0.node.tables.with_machine(|tables| tables.leadership(partition))
     }
 
     /// A tenth of the disk, and no more than is still free. The node leads only one in N of the logs that it stores.
@@ -314,7 +323,7 @@ impl TaskBackend for Background<'_> {
     }
 
     fn full_partitions(&self) -> Vec<u16> {
-        self.0.node.tables.look(Tables::full_partitions)
+        self.0.node.tables.with_machine(Tables::full_partitions)
     }
 
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {

@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | `backend` | runs calls and background tasks on the tables |
 //! | `observe` | metrics |
+//! | `regions` | the metrics of links to other regions |
 
 mod backend;
 mod observe;

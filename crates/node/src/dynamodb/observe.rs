@@ -52,6 +52,7 @@ impl ApiMetrics {
         describe_gauge!("dynamo_dynamodb_archive_age_seconds", "How far the archive is behind. One node reports it");
         describe_gauge!("dynamo_tasks_failing", "Lines of `dynamo tasks` in the state failing");
         describe_gauge!("dynamo_dynamodb_reserved_bytes", "Memory that calls have reserved, of dynamodb.memory_mib");
+
         let none = Series::new(NONE.into(), SeriesGroup::default());
         let other = Arc::new(Series::new(OTHER.into(), SeriesGroup::default()));
         // Dashboards find each metric before the first call.
@@ -65,7 +66,8 @@ impl ApiMetrics {
         Self { tables: RwLock::default(), none, other, failing, archive_age, archive_ahead, reserved }
     }
 
-    fn of(&self, table: &Arc<str>) -> Arc<Series> {
+    /// Creates the table's series if there is room for them.
+    fn series_of(&self, table: &Arc<str>) -> Arc<Series> {
         if let Some(series) = self.tables.read().get(table) {
             return series.clone();
         }
@@ -80,42 +82,58 @@ impl ApiMetrics {
     }
 
     /// A batch counts once for each of its tables.
-    pub fn answered(&self, operation: Option<&'static str>, outcome: &CallOutcome, took: Duration) {
+    pub fn record_call(&self, operation: Option<&'static str>, outcome: &CallOutcome, took: Duration) {
         let operation = operation.unwrap_or(NONE);
         let error = outcome.result.as_ref().err().map(|error| error.name());
         if outcome.tables.is_empty() {
-            self.none.answered(operation, error, took);
+            self.none.record_call(operation, error, took);
         }
-        outcome.tables.iter().for_each(|table| self.of(table).answered(operation, error, took));
+        for table in &outcome.tables {
+            self.series_of(table).record_call(operation, error, took);
+        }
     }
 
     pub fn expired(&self, table: &Arc<str>, items: u64) {
-        self.of(table).expired.increment(items);
+        self.series_of(table).expired.increment(items);
     }
 
     pub fn dropped(&self, table: &Arc<str>, records: u64) {
-        self.of(table).dropped.increment(records);
+        self.series_of(table).dropped.increment(records);
     }
 
+    /// Updates the metrics of background tasks. `repairs` has the index entries that were mended since the last call.
     pub fn sample(&self, tasks: &[TaskReport], repairs: BTreeMap<Arc<str>, u64>) {
         self.failing.set(tasks.iter().filter(|task| task.problem.is_some()).count() as f64);
         let archive = tasks.iter().find(|task| task.kind == TaskKind::Archive);
         self.archive_age.set(archive.map_or(0.0, |task| task.lag_ms as f64 / 1000.0));
         self.archive_ahead.set(archive.map_or(0.0, |task| (task.lead_ms / 1000) as f64));
-        repairs.iter().for_each(|(table, items)| self.of(table).repairs.increment(*items));
-        let mut sums = HashMap::<(Arc<str>, bool), (u64, u64)>::new();
-        for task in tasks.iter().filter(|task| matches!(task.kind, TaskKind::Expiry | TaskKind::Delivery)) {
-            let sum = sums.entry((self.of(&task.table).table.clone(), task.kind == TaskKind::Expiry)).or_default();
-            *sum = (sum.0 + task.progress.map_or(0, |progress| progress.backlog), sum.1.max(task.lag_ms));
+        for (table, items) in &repairs {
+            self.series_of(table).repairs.increment(*items);
         }
+        self.sample_backlogs(tasks);
+    }
+
+    fn sample_backlogs(&self, tasks: &[TaskReport]) {
+        // By label, because the tables beyond the limit share one.
+        let mut backlogs = HashMap::<Arc<str>, Backlog>::new();
+        for task in tasks.iter().filter(|task| matches!(task.kind, TaskKind::Expiry | TaskKind::Delivery)) {
+            let label = self.series_of(&task.table).table.clone();
+            let backlog = backlogs.entry(label).or_default();
+            let waiting = task.progress.map_or(0, |progress| progress.backlog);
+            if task.kind == TaskKind::Expiry {
+                backlog.expired_items += waiting;
+            } else {
+                backlog.index_entries += waiting;
+                backlog.index_lag_ms = backlog.index_lag_ms.max(task.lag_ms);
+            }
+        }
+
         // A table that is not listed was deleted, or has no such task.
         for series in self.tables.read().values().chain([&self.other]) {
-            let sum = |is_expiry| sums.get(&(series.table.clone(), is_expiry)).copied().unwrap_or_default();
-            let (expired, _) = sum(true);
-            let (entries, lag_ms) = sum(false);
-            series.backlog.set(expired as f64);
-            series.index_backlog.set(entries as f64);
-            series.index_lag.set(lag_ms as f64 / 1000.0);
+            let backlog = backlogs.get(&series.table).copied().unwrap_or_default();
+            series.backlog.set(backlog.expired_items as f64);
+            series.index_backlog.set(backlog.index_entries as f64);
+            series.index_lag.set(backlog.index_lag_ms as f64 / 1000.0);
         }
     }
 
@@ -123,13 +141,21 @@ impl ApiMetrics {
     pub fn free_labels(&self, exists: impl Fn(&str) -> bool) {
         let mut tables = self.tables.write();
         let is_crowded = 2 * tables.len() > TABLES_MAX;
-        tables.retain(|name, series| series.group.stays(exists(name), is_crowded));
+        tables.retain(|name, series| series.group.should_keep(exists(name), is_crowded));
     }
 
     /// The table that a refused call names, if it has a label.
     pub fn known(&self, table: &str) -> Vec<Arc<str>> {
         self.tables.read().get(table).map(|series| series.table.clone()).into_iter().collect()
     }
+}
+
+/// The work that the tasks of a table have left.
+#[derive(Clone, Copy, Default)]
+struct Backlog {
+    expired_items: u64,
+    index_entries: u64,
+    index_lag_ms: u64,
 }
 
 /// The series with one value of the label `table`.
@@ -179,7 +205,7 @@ impl Series {
         self.group.register(|| counter!("dynamo_dynamodb_errors_total", "table" => self.table.clone(), "error" => name))
     }
 
-    fn answered(&self, operation: &'static str, error: Option<&'static str>, took: Duration) {
+    fn record_call(&self, operation: &'static str, error: Option<&'static str>, took: Duration) {
         let (requests, seconds) = self.operation(operation);
         requests.increment(1);
         seconds.record(took);

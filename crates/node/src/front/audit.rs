@@ -19,8 +19,12 @@ const TARGET: &str = "dynamo_node::audit";
 /// Longer texts are cut.
 const NAME_CHARS: usize = 300;
 const DETAIL_CHARS: usize = 4000;
+/// How many different lines of each kind the log takes in a minute.
+const UNAUTHENTICATED_LINES_MAX: usize = 20;
+const REFUSED_LINES_MAX: usize = 60;
+const BULK_LINES_MAX: usize = 1000;
 /// These results leave open whether a change has happened, so each gets its line.
-const OPEN: [&str; 7] =
+const MAY_HAVE_CHANGED: [&str; 7] =
     ["ok", "unknown", "InternalServerError", "Internal", "Unavailable", "Aborted", "ServiceUnavailable"];
 
 /// The kinds of lines.
@@ -77,8 +81,11 @@ struct Fields<'a> {
 pub(super) struct Audit {
     /// `None` if the log is off.
     node: Option<String>,
-    /// For strangers, for the refused calls of known callers, and for bulk calls. So no flood hides another kind.
-    repeats: [Mutex<Repeats>; 3],
+    // Each kind of line has its own filter for repeats, so that a flood of one kind hides no other.
+    unauthenticated: Mutex<Repeats>,
+    /// For the refused calls of known callers.
+    refused: Mutex<Repeats>,
+    bulk: Mutex<Repeats>,
     skipped: Counter,
     lost: Counter,
 }
@@ -92,7 +99,9 @@ impl Audit {
         );
         Self {
             node: config.log.audit.then(|| config.node.name.clone()),
-            repeats: [20, 60, 1000].map(|lines| Mutex::new(Repeats::new(lines))),
+            unauthenticated: Mutex::new(Repeats::new(UNAUTHENTICATED_LINES_MAX)),
+            refused: Mutex::new(Repeats::new(REFUSED_LINES_MAX)),
+            bulk: Mutex::new(Repeats::new(BULK_LINES_MAX)),
             skipped: counter!(SKIPPED, "reason" => "repeated"),
             lost: counter!(SKIPPED, "reason" => "slow-reader"),
         }
@@ -107,20 +116,30 @@ impl Audit {
         );
     }
 
+    /// Writes the entry's line, unless it repeats a recent one.
     #[cold]
     pub fn note(&self, now_us: u64, entry: &Entry<'_>) {
         let Some(node) = &self.node else { return };
         let &Entry { event, principal, operation, dataset, result, .. } = entry;
         let caller = &**principal.caller.name();
         let host = principal.from.map(|from| from.ip().to_string()).unwrap_or_default();
-        let admit = |at: usize, words: &[&str]| self.repeats[at].lock().admit(now_us, words);
+        // `None` leaves the line out. A number says how many lines were left out before this one.
         let skipped = match event {
             Event::Data => Some(0),
-            Event::Change if OPEN.contains(&result) => Some(0),
-            Event::Denied if principal.caller.rights.are_none() => admit(0, &[&host, caller]),
-            Event::Denied | Event::Change => admit(1, &[&host, caller, operation, dataset, result]),
-            Event::Bulk if admit(2, &[&host, caller, operation, dataset]).is_some() => Some(0),
-            Event::Bulk => return,
+            Event::Change if MAY_HAVE_CHANGED.contains(&result) => Some(0),
+            Event::Denied if principal.caller.rights.are_none() => {
+                self.unauthenticated.lock().admit(now_us, &[&host, caller])
+            }
+            Event::Denied | Event::Change => {
+                self.refused.lock().admit(now_us, &[&host, caller, operation, dataset, result])
+            }
+            Event::Bulk => {
+                // One listing or backup makes many calls. They share one line, and do not count as left out.
+                if self.bulk.lock().admit(now_us, &[&host, caller, operation, dataset]).is_none() {
+                    return;
+                }
+                Some(0)
+            }
         };
         match skipped {
             None => self.skipped.increment(1),
@@ -137,27 +156,32 @@ fn line(node: &str, entry: &Entry<'_>, skipped: u64) -> String {
         message: "audit",
         event,
         node,
-        caller: cut(principal.caller.name(), NAME_CHARS),
+        caller: truncate(principal.caller.name(), NAME_CHARS),
         from: principal.from.map(|from| std::net::SocketAddr::new(from.ip().to_canonical(), from.port()).to_string()),
         door: principal.listener,
         operation,
-        dataset: cut(dataset, NAME_CHARS),
-        detail: cut(detail, DETAIL_CHARS),
+        dataset: truncate(dataset, NAME_CHARS),
+        detail: truncate(detail, DETAIL_CHARS),
         result,
         request_id,
         skipped: (skipped > 0).then_some(skipped),
     };
     let json = serde_json::to_string(&Line { timestamp: Timestamp::now(), level: "INFO", fields, target: TARGET });
-    let mut line = String::new();
-    for unit in json.expect("it has only texts and numbers").encode_utf16() {
-        match u8::try_from(unit) {
-            Ok(byte @ b' '..=b'~') => line.push(byte.into()),
-            _ => _ = write!(line, "\\u{unit:04x}"),
-        }
-    }
-    line
+    escape_to_ascii(&json.expect("it has only texts and numbers"))
 }
 
-fn cut(text: &str, chars: usize) -> &str {
+/// Writes each character of `json` that is no printable ASCII as an escape of JSON.
+fn escape_to_ascii(json: &str) -> String {
+    let mut escaped = String::new();
+    for unit in json.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte @ b' '..=b'~') => escaped.push(byte.into()),
+            _ => write!(escaped, "\\u{unit:04x}").expect("a string takes any text"),
+        }
+    }
+    escaped
+}
+
+fn truncate(text: &str, chars: usize) -> &str {
     text.char_indices().nth(chars).map_or(text, |(at, _)| &text[..at])
 }

@@ -25,7 +25,6 @@ use crate::{
     local_node::LocalNode,
     memory::Inflow,
     net::{
-        budget::Reservation,
         connections::{Connection, Framed},
         graceful_close::{GracefulClose, Open},
     },
@@ -35,7 +34,7 @@ use crate::{
 };
 
 /// A silent client is pinged after this time.
-const SILENCE: Duration = Duration::from_secs(20);
+const PING_AFTER: Duration = Duration::from_secs(20);
 
 /// Serves sessions.
 pub struct SessionService {
@@ -47,7 +46,7 @@ pub struct SessionService {
 impl SessionService {
     /// The service in front of `node`. `message_bytes` is the largest request.
     pub fn new(node: Arc<LocalNode>, closing: GracefulClose, message_bytes: usize) -> Self {
-        Self { node, closing, limits: Limits { message_bytes, silence: SILENCE } }
+        Self { node, closing, limits: Limits { message_bytes, silence: PING_AFTER } }
     }
 }
 
@@ -78,7 +77,7 @@ impl Framed for SessionService {
         let (responses, queue) = mpsc::channel(self.node.limits.session_inflight);
         let inflow = Inflow::of_session(&self.node.memory);
         let requests = Requests { node: self.node.clone(), inflow, responses: Some(responses), principal };
-        // The queue ends once each reserved place was used.
+        // The queue ends once each reserved permit was used. So the last message follows all responses.
         let end = SessionResponse { id: 0, response: Some(Response::End(SessionEnd {})) };
         let responses = Queue::new(queue).chain(stream::iter([end]));
         open.run(Exchange::new(opened, self.limits, requests, responses)).await
@@ -98,8 +97,8 @@ struct Requests {
 impl Incoming for Requests {
     type Message = SessionRequest;
 
-    /// A request is taken only if there is a place for its response. So requests of a client that does not read its
-    /// answers are not read. Only this type reserves places, and each response that is sent frees one.
+    /// A request is taken only if the queue has room for its response. So the node stops reading from a client that
+    /// does not read its responses. Only this type reserves room, and each response that is sent frees some.
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<()> {
         match &self.responses {
             Some(responses) if responses.capacity() == 0 => Poll::Pending,
@@ -113,13 +112,15 @@ impl Incoming for Requests {
 
     fn take(&mut self, request: SessionRequest) {
         let memory = self.inflow.take();
+        // A session outlives its token, so each request checks it. Without the right to read, the session ends.
         self.node.front.renew(&mut self.principal);
         if !self.principal.caller.rights.have(Right::Read) {
             self.responses = None;
         }
         let Some(responses) = self.responses.clone() else { return };
-        let permit = responses.try_reserve_owned().expect("`poll_ready` has seen one");
-        begin(&self.node, &self.principal, request, (permit, memory));
+        let permit = responses.try_reserve_owned().expect("`poll_ready` has seen room in the queue");
+        let reply_permit = ReplyPermit::new(request.id, write_kind(&request), permit, memory);
+        begin(&self.node, &self.principal, request, reply_permit);
     }
 
     fn ended(&mut self) -> Result<(), Status> {
@@ -128,20 +129,18 @@ impl Incoming for Requests {
     }
 }
 
-fn begin(
-    node: &Arc<LocalNode>,
-    principal: &Arc<Principal>,
-    request: SessionRequest,
-    (permit, memory): (mpsc::OwnedPermit<SessionResponse>, Option<Reservation>),
-) {
-    let SessionRequest { id, request } = request;
-    let kind = match request {
+/// The type of response that the request gets if it is a write.
+fn write_kind(request: &SessionRequest) -> WriteKind {
+    match request.request {
         Some(session_request::Request::Delete(_)) => WriteKind::Delete,
         Some(session_request::Request::Update(_)) => WriteKind::Update,
         _ => WriteKind::Put,
-    };
-    let reply_permit = ReplyPermit::new(id, kind, permit, memory);
-    let request = match request {
+    }
+}
+
+/// Has the request admitted, and begins it then. It does not wait, because it runs on the task of the connection.
+fn begin(node: &Arc<LocalNode>, principal: &Arc<Principal>, request: SessionRequest, reply_permit: ReplyPermit) {
+    let request = match request.request {
         Some(session_request::Request::Get(get)) => ClientRequest::Get(get),
         Some(session_request::Request::Fetch(fetch)) => ClientRequest::Fetch(fetch),
         Some(session_request::Request::Put(put)) => ClientRequest::Put(put),
@@ -150,17 +149,18 @@ fn begin(
         Some(session_request::Request::Write(write)) => {
             return admit_then(node, principal, write, intent_of_write, |node, write, admitted| match admitted {
                 Ok(permit) => requests::begin_write(node, permit, write, |response| reply_permit.fill_write(response)),
-                Err(refusal) => reply_permit.fill(Err(requests::counted(node, refusal.into()))),
+                Err(refusal) => reply_permit.fill(Err(requests::count_refusal(node, refusal.into()))),
             });
         }
         None => {
             let why = "a session request without get, put or delete: nothing was done; is the client newer than the \
                        node?";
-            return reply_permit.fill(Err(requests::counted(node, Refused::new(ErrorCode::InvalidArgument, why))));
+            let refused = requests::count_refusal(node, Refused::new(ErrorCode::InvalidArgument, why));
+            return reply_permit.fill(Err(refused));
         }
     };
     admit_then(node, principal, request, intent_of, |node, request, admitted| match admitted {
         Ok(permit) => requests::begin(node, request, ReplyTo::Client(permit, Destination::Session(reply_permit))),
-        Err(refusal) => reply_permit.fill(Err(requests::counted(node, refusal.into()))),
+        Err(refusal) => reply_permit.fill(Err(requests::count_refusal(node, refusal.into()))),
     });
 }

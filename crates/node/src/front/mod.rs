@@ -79,7 +79,7 @@ pub struct Front {
     limits: Mutex<Limits>,
     table_limits: TableLimits,
     /// Wakes the task that reports to the peers.
-    has_news: Notify,
+    report_due: Notify,
     usage: UsageMetrics,
     slow_log: SlowLog,
     audit: Audit,
@@ -98,7 +98,7 @@ impl Front {
             queue: Queue::new(config, memory),
             limits: Mutex::new(Limits::new(config.dynamodb.burst_ms * 1000)),
             table_limits: config.dynamodb.table_limits,
-            has_news: Notify::new(),
+            report_due: Notify::new(),
             usage: UsageMetrics::new(),
             slow_log: SlowLog::new(),
             audit: Audit::new(config),
@@ -128,7 +128,7 @@ impl Front {
 
     /// The number of calls that wait for their turn.
     pub fn waiting(&self) -> usize {
-        self.queue.queue.lock().waiting()
+        self.queue.fair_queue.lock().waiting()
     }
 }
 
@@ -168,9 +168,10 @@ impl From<Refusal> for Refused {
 /// Puts the handshakes that fail on a port into the audit log.
 pub fn audited(node: &Arc<LocalNode>, acceptor: Acceptor) -> Acceptor {
     let node = node.clone();
-    let refused = ("handshake", "Unauthenticated");
     acceptor.on_refusal(move |from| {
-        node.front.note_unauthenticated_caller(node.clock.now_us(), Caller::UNKNOWN, from, ListenerKind::Tls, refused)
+        let principal = Principal::unauthenticated(Caller::UNKNOWN, from, ListenerKind::Tls);
+        let intent = Intent::new("handshake", Kind::Look, "");
+        node.front.audit.denied(node.clock.now_us(), &principal, &intent, "Unauthenticated");
     })
 }
 
@@ -179,12 +180,13 @@ pub fn audited(node: &Arc<LocalNode>, acceptor: Acceptor) -> Acceptor {
 /// # Errors
 /// The caller may not make this call.
 pub fn check(node: &LocalNode, principal: &Principal, intent: &Intent<'_>) -> Result<(), Refusal> {
-    intent.needs.map_or(Ok(()), |needed| principal.caller.check(needed)).map_err(|denial| {
-        counter!("dynamo_calls_not_allowed_total").increment(1);
-        let result = if denial.is_known { "PermissionDenied" } else { "Unauthenticated" };
-        node.front.audit.denied(node.clock.now_us(), principal, intent, result);
-        Refusal::Denied(denial)
-    })
+    let Some(needed_right) = intent.needs else { return Ok(()) };
+    let Err(denial) = principal.caller.check(needed_right) else { return Ok(()) };
+
+    counter!("dynamo_calls_not_allowed_total").increment(1);
+    let result = if denial.is_known { "PermissionDenied" } else { "Unauthenticated" };
+    node.front.audit.denied(node.clock.now_us(), principal, intent, result);
+    Err(Refusal::Denied(denial))
 }
 
 /// Decides whether a call may begin, and waits for its turn.
@@ -193,17 +195,18 @@ pub fn check(node: &LocalNode, principal: &Principal, intent: &Intent<'_>) -> Re
 /// The call may not begin.
 pub async fn admit(node: &Arc<LocalNode>, principal: &Arc<Principal>, intent: Intent<'_>) -> Result<Permit, Refusal> {
     check(node, principal, &intent)?;
-    let turn = {
+    // The block ends before the await, because `entrance` holds the queue's lock.
+    let decision = {
         let permit = Permit::new(node, principal, &intent);
-        let Some(place) = node.front.queue.arrive(&permit, &intent) else { return Ok(permit) };
-        let (next, turn) = oneshot::channel();
-        place.wait(permit, Next::Wake(next));
-        turn
+        let Some(entrance) = node.front.queue.arrive(&permit, &intent) else { return Ok(permit) };
+        let (sender, decision) = oneshot::channel();
+        entrance.wait(permit, Next::Wake(sender));
+        decision
     };
-    turn.await.unwrap_or(Err(Refusal::Stopping))
+    decision.await.unwrap_or(Err(Refusal::Stopping))
 }
 
-/// The same for a listener that does not wait. `then` gets the call back with the decision, and must not block.
+/// As [`admit`], for a listener that does not wait. `then` gets the call back with the decision, and must not block.
 fn admit_then<T: Send + 'static>(
     node: &Arc<LocalNode>,
     principal: &Arc<Principal>,
@@ -218,7 +221,7 @@ fn admit_then<T: Send + 'static>(
     let permit = Permit::new(node, principal, &intent);
     match node.front.queue.arrive(&permit, &intent) {
         None => then(node, call, Ok(permit)),
-        Some(place) => place.wait(permit, Next::Run(Box::new(move |node, decision| then(node, call, decision)))),
+        Some(entrance) => entrance.wait(permit, Next::Run(Box::new(move |node, decision| then(node, call, decision)))),
     }
 }
 
@@ -231,7 +234,7 @@ pub async fn admit_request(
     principal: &Arc<Principal>,
     request: &ClientRequest,
 ) -> Result<Permit, Refused> {
-    admit(node, principal, intent_of(request)).await.map_err(|refusal| requests::counted(node, refusal.into()))
+    admit(node, principal, intent_of(request)).await.map_err(|refusal| requests::count_refusal(node, refusal.into()))
 }
 
 /// Admits a request to a bucket, and waits for its response.
@@ -242,19 +245,23 @@ async fn call(node: &Arc<LocalNode>, principal: &Arc<Principal>, request: Client
 
 fn intent_of(request: &ClientRequest) -> Intent<'_> {
     match request.written_bytes() {
-        None => Intent::new("get", Kind::Read, named(request.bucket())).needing(Right::Read).with_turn(0),
+        None => Intent::new("get", Kind::Read, bucket_or_default(request.bucket())).needing(Right::Read).with_turn(0),
         Some(bytes) => intent_to_put(request.bucket(), bytes),
     }
 }
 
 fn intent_of_write(write: &WriteRequest) -> Intent<'_> {
-    intent_to_put(&write.bucket, if let Some(Change::Put(value)) = &write.change { value.len() } else { 0 })
+    let bytes = match &write.change {
+        Some(Change::Put(value)) => value.len(),
+        _ => 0,
+    };
+    intent_to_put(&write.bucket, bytes)
 }
 
 fn intent_to_put(bucket: &str, bytes: usize) -> Intent<'_> {
-    Intent::new("put", Kind::Write, named(bucket)).needing(Right::Write).with_turn(bytes)
+    Intent::new("put", Kind::Write, bucket_or_default(bucket)).needing(Right::Write).with_turn(bytes)
 }
 
-fn named(bucket: &str) -> &str {
+fn bucket_or_default(bucket: &str) -> &str {
     if bucket.is_empty() { DEFAULT_BUCKET } else { bucket }
 }

@@ -11,8 +11,16 @@ use super::{
     ListenerKind, Principal, Refusal, RequestIds, SlowPart,
     audit::{Entry, Event},
     slow_log::SlowCall,
+    usage::ThrottleReason,
 };
 use crate::local_node::LocalNode;
+
+/// The bytes that half a capacity unit stands for, in a read and in a write.
+const READ_BYTES_PER_HALF_UNIT: usize = 4 << 10;
+const WRITTEN_BYTES_PER_HALF_UNIT: usize = 512;
+
+/// The [`Notes::began_us`] of a call that the queue has refused. Such a call has no latency.
+const NEVER_BEGUN: u64 = u64::MAX;
 
 /// The call has ended when the last clone is dropped. Each of its requests holds one until it is answered, so a client
 /// that leaves does not end its call.
@@ -28,16 +36,22 @@ struct Admitted {
     notes: Mutex<Notes>,
 }
 
+/// What becomes known about a call while it runs.
 #[derive(Default)]
 struct Notes {
     /// Its bucket or its tables. Most names need no allocation.
     dataset: SmallVec<[u8; 32]>,
+    /// When the call arrived, or [`NEVER_BEGUN`].
     began_us: u64,
-    /// Its part of the window, and how long it has waited for that.
-    seat: Option<(Seat, u64)>,
+    /// Its part of the window. A call without cost has none.
+    seat: Option<Seat>,
+    /// How long it has waited for that.
+    waited_us: u64,
     cost: Cost,
+    /// The units that the call has reserved from limits, until they are settled.
     tab: Tab,
     ids: Option<RequestIds>,
+    /// Its slowest request, if the call is slow.
     slow: Option<Box<SlowPart>>,
     /// What the audit log takes it for. `None` gives no line.
     event: Option<Event>,
@@ -49,21 +63,64 @@ impl Notes {
     fn dataset(&self) -> &str {
         std::str::from_utf8(&self.dataset).unwrap_or_default()
     }
+
+    /// Takes the tables that the call has really used. The listener's preview of the name could be misled.
+    fn set_dataset_of(&mut self, CallOutcome { tables, report, .. }: &CallOutcome) {
+        self.dataset = match (&report.denied, &report.managed[..], &tables[..]) {
+            (Some(table), ..) => table.as_bytes().into(),
+            (None, [], [table]) => table.as_bytes().into(),
+            (None, [], []) => return,
+            (None, [], tables) => tables.join(",").as_bytes().into(),
+            (None, managed, _) => managed.join(",").as_bytes().into(),
+        };
+    }
+
+    /// Takes what the audit log says about the call.
+    fn set_result_of(&mut self, CallOutcome { result, report, .. }: &CallOutcome) {
+        let result = match result {
+            Ok(_) => report.failed_part.unwrap_or("ok"),
+            Err(error) => error.name(),
+        };
+        self.result = Some(result.into());
+        if report.failed_part.is_some() {
+            self.detail = "a part of the batch has failed; the others may have run".to_owned();
+        }
+        if report.is_audited {
+            self.event = Some(Event::Data);
+        } else if report.denied.is_some() {
+            self.event = Some(Event::Denied);
+        }
+    }
+}
+
+/// The work that a DynamoDB call has made, judged by its requests and its capacity units.
+fn cost_of(outcome: &CallOutcome, requests: usize) -> Cost {
+    let half_units = |direction| -> usize {
+        let usages = outcome.report.usage.iter().filter(|usage| usage.direction == direction);
+        usages.map(|usage| usage.halves as usize).sum()
+    };
+    let read_bytes = half_units(Direction::Read) * READ_BYTES_PER_HALF_UNIT;
+    let written_bytes = half_units(Direction::Write) * WRITTEN_BYTES_PER_HALF_UNIT;
+    Cost::of(requests, read_bytes, written_bytes)
 }
 
 impl Permit {
     pub(super) fn new(node: &Arc<LocalNode>, principal: &Arc<Principal>, intent: &Intent<'_>) -> Self {
-        let (&Intent { operation, kind, cost, .. }, admitted_us) = (intent, node.clock.now_us());
-        let dataset = intent.dataset.as_bytes().into();
-        let event = (kind == Kind::Change).then_some(Event::Change);
-        let notes = Mutex::new(Notes { dataset, began_us: admitted_us, cost, event, ..Notes::default() });
+        let admitted_us = node.clock.now_us();
+        let notes = Notes {
+            dataset: intent.dataset.as_bytes().into(),
+            began_us: admitted_us,
+            cost: intent.cost,
+            event: (intent.kind == Kind::Change).then_some(Event::Change),
+            ..Notes::default()
+        };
         Self(Arc::new(Admitted {
             node: node.clone(),
             principal: principal.clone(),
-            operation,
-            kind,
+            operation: intent.operation,
+            kind: intent.kind,
             admitted_us,
-            notes,
+            notes: Mutex::new(notes),
         }))
     }
 
@@ -85,8 +142,12 @@ impl Permit {
         self.0.admitted_us
     }
 
+    /// The call has got its part of the window. The permit returns that when the call ends.
     pub(super) fn take_seat(&self, seat: Seat, now_us: u64) {
-        self.0.notes.lock().seat = Some((seat, now_us.saturating_sub(self.0.admitted_us)));
+        let mut notes = self.0.notes.lock();
+        assert!(notes.seat.is_none(), "a call is admitted once");
+        notes.seat = Some(seat);
+        notes.waited_us = now_us.saturating_sub(self.0.admitted_us);
     }
 
     /// What keeps the limits of a DynamoDB call, if it can meet any.
@@ -131,56 +192,46 @@ impl Permit {
     }
 
     /// A call of the DynamoDB API has run, with so many requests to partitions.
-    pub fn note_outcome(&self, CallOutcome { result, tables, report }: &CallOutcome, requests: usize) {
+    pub fn note_outcome(&self, outcome: &CallOutcome, requests: usize) {
         let front = &self.0.node.front;
         let caller = &self.0.principal.caller;
+        let report = &outcome.report;
+
         let mut notes = self.0.notes.lock();
-        // The listener's preview of the name could be misled.
-        match (&report.denied, &report.managed[..], &tables[..]) {
-            (Some(table), ..) => notes.dataset = table.as_bytes().into(),
-            (None, [], [table]) => notes.dataset = table.as_bytes().into(),
-            (None, [], []) => {}
-            (None, [], tables) => notes.dataset = tables.join(",").as_bytes().into(),
-            (None, managed, _) => notes.dataset = managed.join(",").as_bytes().into(),
-        }
-        let bytes = |direction, bytes_of_half| {
-            let usage = report.usage.iter().filter(|usage| usage.direction == direction);
-            usage.map(|usage| usage.halves as usize * bytes_of_half).sum()
-        };
-        notes.cost = Cost::of(requests, bytes(Direction::Read, 4 << 10), bytes(Direction::Write, 512));
-        notes.result =
-            Some(result.as_ref().map_or_else(|error| error.name(), |_| report.failed_part.unwrap_or("ok")).into());
-        if report.failed_part.is_some() {
-            notes.detail = "a part of the batch has failed; the others may have run".to_owned();
-        }
-        match (report.denied.is_some(), report.is_audited) {
-            (true, false) => notes.event = Some(Event::Denied),
-            (_, true) => notes.event = Some(Event::Data),
-            (false, false) => {}
-        }
+        notes.set_dataset_of(outcome);
+        notes.set_result_of(outcome);
+        notes.cost = cost_of(outcome, requests);
         let tab = std::mem::take(&mut notes.tab);
         drop(notes);
+
+        // The call has reserved an estimate from its limits. Only now are its units known.
         if !tab.is_empty() {
             self.with_limits(|limits, now_us| limits.settle(now_us, tab, caller, &report.usage));
         }
-        report.usage.iter().for_each(|usage| front.usage.used(caller, usage));
+        for usage in &report.usage {
+            front.usage.used(caller, usage);
+        }
         if let Some((table, kind)) = &report.exceeded {
-            front.usage.throttled(caller, table, if *kind == LimitKind::Key { "key" } else { "table" });
+            let reason = if *kind == LimitKind::Key { ThrottleReason::KeyLimit } else { ThrottleReason::TableLimit };
+            front.usage.throttled(caller, table, reason);
         }
     }
 
+    /// The queue has refused the call while it waited.
     pub(super) fn note_refusal(&self, refusal: &Refusal) {
         let node = &self.0.node;
         let mut notes = self.0.notes.lock();
+        assert!(notes.seat.is_none(), "a refused call has not begun");
         if matches!(refusal, Refusal::Overloaded) {
             // Only a name that exists gets a label.
             let name = notes.dataset();
             let now_ms = node.clock.now_us() / 1000;
             let exists = node.buckets.get(name).is_ok() || node.tables.database.catalog.cached(name, now_ms).is_some();
-            node.front.usage.throttled(&self.0.principal.caller, if exists { name } else { "(none)" }, "overload");
+            let label = if exists { name } else { "(none)" };
+            node.front.usage.throttled(&self.0.principal.caller, label, ThrottleReason::Overload);
         }
         // The metric counts it, so the slow log need not.
-        notes.began_us = u64::MAX;
+        notes.began_us = NEVER_BEGUN;
     }
 
     /// For a call over HTTP: when its headers arrived, and what its client knows it by.
@@ -205,6 +256,7 @@ impl Permit {
         }
     }
 
+    /// Changes the limits, and wakes the reporting task if the peers should learn of that early.
     fn with_limits<T>(&self, change: impl FnOnce(&mut dynamo_admission::Limits, u64) -> T) -> T {
         let front = &self.0.node.front;
         let now_us = self.0.node.clock.now_us();
@@ -212,7 +264,7 @@ impl Permit {
         let was_urgent = limits.is_urgent();
         let result = change(&mut limits, now_us);
         if limits.is_urgent() && !was_urgent {
-            front.has_news.notify_one();
+            front.report_due.notify_one();
         }
         result
     }
@@ -235,35 +287,52 @@ impl Meter for Permit {
 }
 
 impl Drop for Admitted {
+    /// The call has ended. This is the one place that reports it.
     fn drop(&mut self) {
         let node = &self.node;
         let principal = &*self.principal;
         let operation = self.operation;
         let notes = self.notes.get_mut();
         let now_us = node.clock.now_us();
-        let (seat, waited_us) = notes.seat.take().unzip();
-        seat.into_iter().for_each(|seat| node.front.queue.finish(now_us, seat, notes.cost));
+
+        if let Some(seat) = notes.seat.take() {
+            node.front.queue.finish(now_us, seat, notes.cost);
+        }
+
         // Other calls wait by design, so only their requests can be slow.
         let is_timed = principal.listener == ListenerKind::DynamoDb || self.kind.is_data();
+        let call_us = if is_timed { now_us.saturating_sub(notes.began_us) } else { 0 };
+        if self.kind.is_data() && notes.began_us != NEVER_BEGUN {
+            node.metrics.traffic.ended(call_us);
+        }
+
         let part = notes.slow.as_deref();
         let ids = notes.ids.as_ref();
-        let took_us = if is_timed { now_us.saturating_sub(notes.began_us) } else { 0 };
-        if self.kind.is_data() && notes.began_us != u64::MAX {
-            node.metrics.traffic.ended(took_us);
-        }
-        let took_us = took_us.max(part.map_or(0, |part| part.took_us));
+        let took_us = call_us.max(part.map_or(0, |part| part.took_us));
         if took_us >= node.requests.settings.slow_us {
-            let caller = principal.caller.name();
-            let dataset = notes.dataset();
-            let waited_us = waited_us.unwrap_or(0);
-            node.front.slow_log.note(node, &SlowCall { operation, caller, dataset, took_us, waited_us, part, ids });
+            let call = SlowCall {
+                operation,
+                caller: principal.caller.name(),
+                dataset: notes.dataset(),
+                took_us,
+                waited_us: notes.waited_us,
+                part,
+                ids,
+            };
+            node.front.slow_log.note(node, &call);
         }
+
         if let Some(event) = notes.event {
-            let dataset = notes.dataset();
-            let detail = &notes.detail;
-            let result = notes.result.as_deref().unwrap_or("unknown");
-            let request_id = ids.and_then(|ids| ids.request.to_str().ok());
-            node.front.audit.note(now_us, &Entry { event, principal, operation, dataset, detail, result, request_id });
+            let entry = Entry {
+                event,
+                principal,
+                operation,
+                dataset: notes.dataset(),
+                detail: &notes.detail,
+                result: notes.result.as_deref().unwrap_or("unknown"),
+                request_id: ids.and_then(|ids| ids.request.to_str().ok()),
+            };
+            node.front.audit.note(now_us, &entry);
         }
     }
 }

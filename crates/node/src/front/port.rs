@@ -88,6 +88,7 @@ pub async fn serve_clients(
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
         .expect("the descriptors were generated with the code");
+
     let service = NodeService { node: node.clone(), membership };
     let kv = KvServer::new(service.clone())
         .max_decoding_message_size(limits.message_bytes)
@@ -110,13 +111,16 @@ pub async fn serve_clients(
         .add_service(TasksServer::new(tasks))
         .add_service(DynamoDbAdminServer::new(dynamodb))
         .add_service(RingAdminServer::new(ring));
+
+    // The layer that is added last sees a call first. So the gate refuses a caller before its message takes memory.
     let routes = memory::grpc::for_clients(routes, node.memory.clone(), http_transfer);
     let acceptor = node.front.tls.as_ref().map(|tls| super::audited(&node, tls.for_clients()));
     let routes = gated(routes, node.clone(), acceptor.is_some().then_some(metrics));
+
     let http = HttpApi::new(node.clone(), records, sessions.clone(), http_transfer);
     let frames = SessionService::new(node, sessions, limits.message_bytes);
-    let places = files.for_clients(limits.connections);
-    let incoming = incoming(listener, "client", places, acceptor, frames, Some(http.clone().http1()));
+    let connections_max = files.for_clients(limits.connections);
+    let incoming = incoming(listener, "client", connections_max, acceptor, frames, Some(http.clone().http1()));
     server()
         .max_concurrent_streams(limits.session_inflight as u32)
         .add_routes(http.beside(routes))

@@ -1,8 +1,10 @@
-//! A caller at a listener.
+//! The principal of a call: the caller, its address, and the listener that it has used.
+//!
+//! This module identifies the callers of the clients' port. The DynamoDB API identifies its own, by their access keys.
 
 use std::{net::SocketAddr, sync::Arc};
 
-use dynamo_admission::{Caller, Intent, Kind};
+use dynamo_admission::Caller;
 use dynamo_tls::{Name, Token, bearer};
 use http::{HeaderMap, header::AUTHORIZATION};
 
@@ -23,43 +25,35 @@ pub enum ListenerKind {
     Inside,
 }
 
-/// Who calls, from where, and through which listener.
+/// The caller of a call, with its address and its listener.
 pub struct Principal {
     pub caller: Caller,
     pub from: Option<SocketAddr>,
     pub listener: ListenerKind,
-    shown: Option<Shown>,
+    credentials: Option<Credentials>,
 }
 
 /// The credentials of a caller on the clients' port. A session or a listing checks them again when the tokens change.
 #[derive(Clone)]
-struct Shown {
+struct Credentials {
     names: Arc<[Name]>,
     token: Option<Token>,
-    tokens_number: u64,
+    tokens_generation: u64,
 }
 
 impl Principal {
     /// For a listener that has identified the caller by itself.
     pub fn new(caller: Caller, from: Option<SocketAddr>, listener: ListenerKind) -> Arc<Self> {
-        Arc::new(Self { caller, from, listener, shown: None })
+        Arc::new(Self { caller, from, listener, credentials: None })
+    }
+
+    /// A caller that has proved no identity, for the audit log. It has no rights. `name` is what it claims to be.
+    pub fn unauthenticated(name: &str, from: Option<SocketAddr>, listener: ListenerKind) -> Self {
+        Self { caller: Caller::new(name, Arc::default()), from, listener, credentials: None }
     }
 }
 
 impl Front {
-    /// Notes a caller whom the DynamoDB API or a TLS handshake has turned away. `name` is what it claims to be.
-    pub fn note_unauthenticated_caller(
-        &self,
-        now_us: u64,
-        name: &str,
-        from: Option<SocketAddr>,
-        listener: ListenerKind,
-        (operation, result): (&'static str, &str),
-    ) {
-        let principal = Principal { caller: Caller::new(name, Arc::default()), from, listener, shown: None };
-        self.audit.denied(now_us, &principal, &Intent::new(operation, Kind::Look, ""), result);
-    }
-
     /// Identifies a caller on the clients' port, by its certificate and its token.
     pub fn identify(&self, listener: ListenerKind, tls_peer: &TlsPeer, headers: &HeaderMap) -> Arc<Principal> {
         let token = headers.get(AUTHORIZATION).and_then(|header| bearer(header.as_bytes())).map(Token::of);
@@ -68,10 +62,10 @@ impl Front {
 
     /// Identifies the caller again if the tokens have changed.
     pub fn renew(&self, principal: &mut Arc<Principal>) {
-        if let (Some(tls), Some(shown)) = (&self.tls, &principal.shown)
-            && shown.tokens_number != tls.tokens_number()
+        if let (Some(tls), Some(credentials)) = (&self.tls, &principal.credentials)
+            && credentials.tokens_generation != tls.tokens_generation()
         {
-            let Shown { names, token, .. } = shown.clone();
+            let Credentials { names, token, .. } = credentials.clone();
             *principal = self.principal(principal.listener, principal.from, Some(names), token);
         }
     }
@@ -83,13 +77,15 @@ impl Front {
         names: Option<Arc<[Name]>>,
         token: Option<Token>,
     ) -> Arc<Principal> {
+        // Without TLS the port takes no credentials, and each caller has all rights.
         let Some(tls) = &self.tls else { return Principal::new(self.anonymous.clone(), from, listener) };
-        let shown = Shown { names: names.unwrap_or_default(), token, tokens_number: tls.tokens_number() };
+        let credentials =
+            Credentials { names: names.unwrap_or_default(), token, tokens_generation: tls.tokens_generation() };
         Arc::new(Principal {
-            caller: tls.caller(&shown.names, shown.token.as_ref()),
+            caller: tls.caller(&credentials.names, credentials.token.as_ref()),
             from,
             listener,
-            shown: Some(shown),
+            credentials: Some(credentials),
         })
     }
 }

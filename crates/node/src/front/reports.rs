@@ -25,9 +25,10 @@ use crate::{
     service::NodeService,
 };
 
+/// The usual time between two rounds of reports.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// The least time between two rounds.
-const URGENT: Duration = Duration::from_millis(10);
+/// The least time between two rounds, if a limit has urgent news.
+const INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// A larger cluster takes several rounds to reach all peers.
 const PEERS_IN_A_ROUND: usize = 12;
 /// The time for a response, and the pause after a failure.
@@ -37,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 impl DoorPeer for NodeService {
     async fn exchange(&self, request: Request<DoorReport>) -> Result<Response<DoorReport>, Status> {
         let (from, report) = identify_peer(&self.node, request)?;
-        take(&self.node, from, report);
+        apply_report(&self.node, from, report);
         // A node with used units makes calls of its own, which reach all peers.
         Ok(Response::new(own_report(&self.node, Vec::new())))
     }
@@ -54,43 +55,55 @@ pub async fn run(node: Arc<LocalNode>, peers: PeerCalls, mut stop: watch::Receiv
 
 async fn send_rounds(node: &Arc<LocalNode>, peers: &Arc<PeerCalls>) {
     let front = &node.front;
-    let mut calls = JoinSet::new();
-    let mut busy = HashSet::new();
-    let mut first = 0;
+    let mut exchanges = JoinSet::new();
+    // A peer gets its next report only after it has answered the last one.
+    let mut unanswered = HashSet::new();
+    let mut first_index = 0;
     loop {
         let began = Instant::now();
         let spent = front.limits.lock().report(node.clock.now_us());
         let report = own_report(node, spent);
         if !report.is_pressed && report.limits.is_empty() {
-            front.has_news.notified().await;
+            front.report_due.notified().await;
             continue;
         }
-        while let Some(Ok(peer)) = calls.try_join_next() {
-            busy.remove(&peer);
+        while let Some(Ok(peer)) = exchanges.try_join_next() {
+            unanswered.remove(&peer);
         }
+
         let view = Arc::clone(&node.cluster.view());
         let up = view.peers().iter().filter(|peer| peer.id != node.cluster.me && peer.standing() != Standing::Down);
-        let up = Vec::from_iter(up.map(|peer| peer.id));
+        let up: Vec<NodeId> = up.map(|peer| peer.id).collect();
         // Peers that are down count too. In a large cluster, few quorums have both a silent and a slow node.
-        front.queue.queue.lock().on_asked((view.peers().len() - 1).min(PEERS_IN_A_ROUND));
-        first = (first + PEERS_IN_A_ROUND) % up.len().max(1);
-        for peer in up.iter().cycle().skip(first).take(up.len().min(PEERS_IN_A_ROUND)).filter(|id| busy.insert(**id)) {
-            calls.spawn(exchange(node.clone(), peers.clone(), *peer, report.clone()));
-        }
-        sleep(URGENT).await;
-        while Instant::now() < began + INTERVAL && !front.limits.lock().is_urgent() {
-            tokio::select! {
-                () = sleep_until(began + INTERVAL) => {}
-                () = front.has_news.notified() => {}
+        front.queue.fair_queue.lock().on_asked((view.peers().len() - 1).min(PEERS_IN_A_ROUND));
+
+        // Each round goes on where the last one has ended, so that all peers get reports.
+        first_index = (first_index + PEERS_IN_A_ROUND) % up.len().max(1);
+        for &peer in up.iter().cycle().skip(first_index).take(up.len().min(PEERS_IN_A_ROUND)) {
+            if unanswered.insert(peer) {
+                exchanges.spawn(exchange(node.clone(), peers.clone(), peer, report.clone()));
             }
+        }
+        wait_for_next_round(node, began + INTERVAL).await;
+    }
+}
+
+/// Waits until `due`. It returns earlier if calls have used so much of a limit that the peers should know.
+async fn wait_for_next_round(node: &LocalNode, due: Instant) {
+    sleep(INTERVAL_MIN).await;
+    while Instant::now() < due && !node.front.limits.lock().is_urgent() {
+        tokio::select! {
+            () = sleep_until(due) => {}
+            () = node.front.report_due.notified() => {}
         }
     }
 }
 
+/// Sends a report, and applies the peer's. Returns `peer` once it may get the next one.
 async fn exchange(node: Arc<LocalNode>, peers: Arc<PeerCalls>, peer: NodeId, report: DoorReport) -> NodeId {
     let call = async { DoorPeerClient::new(peers.channel(peer)?).exchange(peers.request(peer, report)?).await };
     match peers.wait(peer, TIMEOUT, call).await {
-        Ok(response) => take(&node, peer, response),
+        Ok(response) => apply_report(&node, peer, response),
         Err(_) => sleep(TIMEOUT).await,
     }
     peer
@@ -98,7 +111,7 @@ async fn exchange(node: Arc<LocalNode>, peers: Arc<PeerCalls>, peer: NodeId, rep
 
 fn own_report(node: &LocalNode, spent: Vec<Spending>) -> DoorReport {
     let now_us = node.clock.now_us();
-    let queue = node.front.queue.queue.lock();
+    let queue = node.front.queue.fair_queue.lock();
     let is_pressed = queue.is_pressed(now_us);
     let Pressure { delay_us, flows } = queue.report();
     drop(queue);
@@ -115,15 +128,16 @@ fn own_report(node: &LocalNode, spent: Vec<Spending>) -> DoorReport {
     DoorReport { is_pressed, delay_us, flows, limits: spent.into_iter().map(spending).collect() }
 }
 
-fn take(node: &LocalNode, from: NodeId, DoorReport { is_pressed, delay_us, flows, limits }: DoorReport) {
+/// Gives a peer's report to the queue and to the limits.
+fn apply_report(node: &LocalNode, from: NodeId, DoorReport { is_pressed, delay_us, flows, limits }: DoorReport) {
     let front = &node.front;
     let now_us = node.clock.now_us();
     if is_pressed {
-        front.queue.note_asked(now_us);
+        front.queue.note_peer_under_load(now_us);
     }
     let flows =
         flows.into_iter().map(|DoorFlow { caller, dataset, work }| (FlowId { caller, dataset }, work)).collect();
-    front.queue.queue.lock().on_report(now_us, from.0, Pressure { delay_us, flows });
+    front.queue.fair_queue.lock().on_report(now_us, from.0, Pressure { delay_us, flows });
     let spending = |DoorSpending { limit, units_per_s: units, since_us, is_new, spent, balance }| Spending {
         limit: Limit { id: LimitId(limit), units },
         since_us,

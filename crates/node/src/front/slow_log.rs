@@ -64,7 +64,7 @@ impl SlowLog {
         Self { next_us: AtomicU64::new(0), skipped: AtomicU64::new(0), total: counter!("dynamo_slow_requests_total") }
     }
 
-    /// If the request gets a line: how many since the last line did not.
+    /// Counts a slow call. If it gets a line, returns the number of calls since the last line that got none.
     fn admit(&self, now_us: u64) -> Option<u64> {
         self.total.increment(1);
         if self.next_us.fetch_update(Relaxed, Relaxed, |next| (now_us >= next).then_some(now_us + PAUSE_US)).is_ok() {
@@ -81,6 +81,7 @@ impl SlowLog {
         let &SlowCall { operation, caller, dataset, took_us, waited_us, part, ids } = call;
         let request_id = ids.and_then(|ids| ids.request.to_str().ok());
         let trace_id = ids.and_then(|ids| ids.trace.as_deref());
+        // A request that took less than a quarter of the call's time does not explain it.
         let late = part.iter().filter(|part| part.took_us >= took_us / 4).flat_map(|part| &part.late);
         let mut late = Vec::from_iter(late.map(|id| maintenance::name(&node.cluster.view().config, *id)));
         late.sort();
@@ -99,13 +100,21 @@ impl SlowLog {
 /// The id in `traceparent` or `X-Amzn-Trace-Id`. Only a well-formed one counts, so a client can't write into the log.
 fn trace_id(headers: &HeaderMap) -> Option<&str> {
     let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let has_form = |text: &str, lengths: &[usize]| {
-        text.split('-').map(str::len).eq(lengths.iter().copied())
-            && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
-    };
-    let w3c = header("traceparent").filter(|text| has_form(text, &[2, 32, 16, 2])).map(|text| &text[3..35]);
-    let root = || header("x-amzn-trace-id")?.split(';').find_map(|field| field.trim().strip_prefix("Root="));
-    w3c.or_else(|| root().filter(|id| has_form(id, &[1, 8, 24])))
+    // W3C Trace Context: version, trace id, parent id, flags.
+    if let Some(traceparent) = header("traceparent")
+        && is_hex_groups(traceparent, &[2, 32, 16, 2])
+    {
+        return traceparent.split('-').nth(1);
+    }
+    // AWS X-Ray: version, time, random number.
+    let root = header("x-amzn-trace-id")?.split(';').find_map(|field| field.trim().strip_prefix("Root="))?;
+    is_hex_groups(root, &[1, 8, 24]).then_some(root)
+}
+
+/// Whether `text` is groups of hexadecimal digits with these lengths, joined by hyphens.
+fn is_hex_groups(text: &str, lengths: &[usize]) -> bool {
+    text.split('-').map(str::len).eq(lengths.iter().copied())
+        && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
 #[cfg(test)]

@@ -16,13 +16,26 @@ use crate::telemetry::exposition::SeriesGroup;
 
 const UNITS: &str = "dynamo_consumed_units_total";
 const THROTTLED: &str = "dynamo_throttled_calls_total";
-const REASONS: [&str; 3] = ["overload", "key", "table"];
 /// The most pairs of a caller and a table that have labels of their own.
 const PAIRS_MAX: usize = 500;
 const OTHER: &str = "(other)";
 
+/// Why a call was throttled.
+#[derive(Clone, Copy)]
+pub(super) enum ThrottleReason {
+    Overload,
+    KeyLimit,
+    TableLimit,
+}
+
+impl ThrottleReason {
+    /// The values of the label `reason`, in the order of the variants.
+    const LABELS: [&str; 3] = ["overload", "key", "table"];
+}
+
 pub(super) struct UsageMetrics {
     pairs: RwLock<Pairs>,
+    /// For all pairs beyond the limit.
     other: Series,
     waiting: Gauge,
     delay: Gauge,
@@ -32,14 +45,29 @@ pub(super) struct UsageMetrics {
 struct Pairs {
     /// By caller, and then by table.
     callers: HashMap<Arc<str>, HashMap<Box<str>, Series>>,
-    number: usize,
+    count: usize,
 }
 
+/// The series of one caller and one table.
 struct Series {
-    /// The halves so far, and the whole units: read, and written.
-    units: [(AtomicU64, Counter); 2],
+    read: UnitCounter,
+    written: UnitCounter,
+    /// By [`ThrottleReason`].
     throttled: [Counter; 3],
     group: SeriesGroup,
+}
+
+/// Calls use half units, and a counter takes only whole numbers. This carries the odd half over to the next call.
+struct UnitCounter {
+    halves: AtomicU64,
+    units: Counter,
+}
+
+impl UnitCounter {
+    fn add_halves(&self, halves: u64) {
+        let carried = self.halves.fetch_add(halves, Ordering::Relaxed) % 2;
+        self.units.increment((carried + halves) / 2);
+    }
 }
 
 impl Series {
@@ -49,9 +77,12 @@ impl Series {
         };
 
         let counter = |metric: &'static str, label, value| group.register(|| counter!(metric, &labels(label, value)));
-        let units = ["read", "write"].map(|direction| (AtomicU64::new(0), counter(UNITS, "direction", direction)));
-        let throttled = REASONS.map(|reason| counter(THROTTLED, "reason", reason));
-        Self { units, throttled, group }
+        let unit_counter =
+            |direction| UnitCounter { halves: AtomicU64::new(0), units: counter(UNITS, "direction", direction) };
+        let read = unit_counter("read");
+        let written = unit_counter("write");
+        let throttled = ThrottleReason::LABELS.map(|reason| counter(THROTTLED, "reason", reason));
+        Self { read, written, throttled, group }
     }
 }
 
@@ -69,43 +100,48 @@ impl UsageMetrics {
         Self { pairs: RwLock::default(), other: Series::new(OTHER, OTHER, SeriesGroup::default()), waiting, delay }
     }
 
-    fn with(&self, caller: &Caller, dataset: &str, count: impl FnOnce(&Series)) {
+    /// Calls `update` with the series of a pair, which it creates if there is room.
+    fn with_series(&self, caller: &Caller, dataset: &str, update: impl FnOnce(&Series)) {
         let pairs = self.pairs.read();
-        match pairs.callers.get(caller.name()).and_then(|datasets| datasets.get(dataset)) {
-            Some(series) => return count(series),
-            None if pairs.number >= PAIRS_MAX => return count(&self.other),
-            None => drop(pairs),
+        if let Some(series) = pairs.callers.get(caller.name()).and_then(|datasets| datasets.get(dataset)) {
+            return update(series);
         }
-        let Pairs { callers, number } = &mut *self.pairs.write();
-        count(callers.entry(caller.name().clone()).or_default().entry(dataset.into()).or_insert_with(|| {
-            *number += 1;
+        if pairs.count >= PAIRS_MAX {
+            return update(&self.other);
+        }
+        drop(pairs);
+
+        // Another thread may have created the series between the two locks.
+        let Pairs { callers, count } = &mut *self.pairs.write();
+        let datasets = callers.entry(caller.name().clone()).or_default();
+        let series = datasets.entry(dataset.into()).or_insert_with(|| {
+            *count += 1;
             Series::new(caller.name(), dataset, SeriesGroup::removable())
-        }));
+        });
+        update(series);
     }
 
+    /// Counts the capacity units that a call has used in one table.
     pub fn used(&self, caller: &Caller, usage: &Usage) {
-        self.with(caller, &usage.table, |series| {
-            let (halves, units) = &series.units[usize::from(usage.direction == Direction::Write)];
-            let more = usage.halves.into();
-            let before = halves.fetch_add(more, Ordering::Relaxed);
-            units.increment((before % 2 + more) / 2);
+        self.with_series(caller, &usage.table, |series| {
+            let counter = if usage.direction == Direction::Write { &series.written } else { &series.read };
+            counter.add_halves(usage.halves.into());
         });
     }
 
-    /// `reason` is one of [`REASONS`].
-    pub fn throttled(&self, caller: &Caller, dataset: &str, reason: &str) {
-        let at = REASONS.iter().position(|known| *known == reason).expect("the reasons are listed");
-        self.with(caller, dataset, |series| series.throttled[at].increment(1));
+    pub fn throttled(&self, caller: &Caller, dataset: &str, reason: ThrottleReason) {
+        self.with_series(caller, dataset, |series| series.throttled[reason as usize].increment(1));
     }
 
+    /// Drops the series of tables and buckets that are gone.
     pub fn free_labels(&self, exists: impl Fn(&str) -> bool) {
-        let Pairs { callers, number } = &mut *self.pairs.write();
-        let is_crowded = 2 * *number > PAIRS_MAX;
+        let Pairs { callers, count } = &mut *self.pairs.write();
+        let is_crowded = 2 * *count > PAIRS_MAX;
         for datasets in callers.values_mut() {
-            datasets.retain(|name, series| series.group.stays(&**name == "(none)" || exists(name), is_crowded));
+            datasets.retain(|name, series| series.group.should_keep(&**name == "(none)" || exists(name), is_crowded));
         }
         callers.retain(|_, datasets| !datasets.is_empty());
-        *number = callers.values().map(HashMap::len).sum();
+        *count = callers.values().map(HashMap::len).sum();
     }
 
     pub fn sample(&self, waiting: usize, delay_us: u64) {

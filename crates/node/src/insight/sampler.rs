@@ -65,27 +65,38 @@ struct Sample {
 #[derive(Default)]
 #[repr(align(64))]
 struct Batch {
-    /// Each with the length of its key.
-    usages: Vec<(TableId, usize, Usage)>,
+    hits: Vec<Hit>,
+    /// The keys of the hits, one after the other.
     keys: Vec<u8>,
 }
 
+/// One use of a key.
+struct Hit {
+    dataset: TableId,
+    key_length: usize,
+    usage: Usage,
+}
+
 /// Ends its sample when it is dropped, also if the user has gone away.
-struct Running<'a>(&'a Sampler, usize);
+struct Running<'a> {
+    sampler: &'a Sampler,
+    /// Its key in [`Sampler::samples`].
+    index: usize,
+}
 
 impl Running<'_> {
     fn end(self) -> [Sketch; MEASURES.len()] {
-        self.0.empty_all();
-        take(&mut self.0.samples.lock()[self.1].sketches)
+        self.sampler.flush_all();
+        take(&mut self.sampler.samples.lock()[self.index].sketches)
     }
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        self.0.empty_all();
-        let mut samples = self.0.samples.lock();
-        samples.remove(self.1);
-        self.0.is_on.store(!samples.is_empty(), Ordering::Relaxed);
+        self.sampler.flush_all();
+        let mut samples = self.sampler.samples.lock();
+        samples.remove(self.index);
+        self.sampler.is_on.store(!samples.is_empty(), Ordering::Relaxed);
     }
 }
 
@@ -96,12 +107,17 @@ impl Sampler {
         self.is_on.load(Ordering::Relaxed)
     }
 
+    /// `None` if too many samples are running.
     fn begin(&self, only: Option<Vec<TableId>>) -> Option<Running<'_>> {
-        self.empty_all();
+        // What the batches hold by now belongs to the earlier samples alone.
+        self.flush_all();
         let mut samples = self.samples.lock();
         self.is_on.store(true, Ordering::Relaxed);
-        (samples.len() < SAMPLES_MAX)
-            .then(|| Running(self, samples.insert(Sample { only, sketches: Default::default() })))
+        if samples.len() >= SAMPLES_MAX {
+            return None;
+        }
+        let index = samples.insert(Sample { only, sketches: Default::default() });
+        Some(Running { sampler: self, index })
     }
 
     fn count(&self, dataset: TableId, key: &[u8], usage: Usage) {
@@ -109,20 +125,21 @@ impl Sampler {
             return;
         }
         let mut batch = self.batches[OWN_BATCH.with(|own| *own)].lock();
-        batch.usages.push((dataset, key.len(), usage));
+        batch.hits.push(Hit { dataset, key_length: key.len(), usage });
         batch.keys.extend_from_slice(key);
-        if batch.usages.len() >= BATCH_KEYS || batch.keys.len() >= BATCH_BYTES {
-            self.empty(&mut batch);
+        if batch.hits.len() >= BATCH_KEYS || batch.keys.len() >= BATCH_BYTES {
+            self.flush(&mut batch);
         }
     }
 
     /// Moves a batch into the sketches of each sample.
     #[cold]
-    fn empty(&self, batch: &mut Batch) {
+    fn flush(&self, batch: &mut Batch) {
         let mut samples = self.samples.lock();
         let mut keys = &batch.keys[..];
-        for (dataset, length, usage) in batch.usages.drain(..) {
-            let key = keys.split_off(..length).expect("each usage has its key");
+        for Hit { dataset, key_length, usage } in batch.hits.drain(..) {
+            let key = keys.split_off(..key_length).expect("each hit has its key");
+            // In the order of `MEASURES`.
             let amounts = match usage {
                 Usage::Read => [1, 0, 0],
                 Usage::Found(bytes) => [0, 0, bytes],
@@ -141,10 +158,10 @@ impl Sampler {
         batch.keys.clear();
     }
 
-    /// Also frees their memory.
-    fn empty_all(&self) {
+    /// Flushes each batch, and frees its memory.
+    fn flush_all(&self) {
         for batch in &self.batches {
-            self.empty(&mut take(&mut batch.lock()));
+            self.flush(&mut take(&mut batch.lock()));
         }
     }
 
@@ -163,10 +180,11 @@ impl Sampler {
         if let Action::Transact(step) = &request.action
             && let Step::Lock { intents, .. } | Step::AtOnce { intents, .. } = &**step
         {
-            intents.iter().for_each(|intent| {
-                self.count(intent.table, &intent.key.partition_key, usage(intent.mutation.as_ref()))
-            });
+            for intent in intents {
+                self.count(intent.table, &intent.key.partition_key, usage(intent.mutation.as_ref()));
+            }
         }
+
         let key = match request.action.without_wrapper() {
             Action::Get(key) => &key.partition_key,
             Action::Query(query) => &query.partition_key,
@@ -198,13 +216,19 @@ fn dataset_of(bucket: &BucketSettings) -> TableId {
 
 /// Counts for a while: the DynamoDB table with this name, or everything if the name is empty.
 pub(super) async fn sample(node: &LocalNode, duration: Duration, table: &str) -> Result<NodeSample, Refused> {
-    let own = || KeySpace::all(&node.tables.database).into_iter().filter(|space| *space.table == *table);
-    let only = (!table.is_empty()).then(|| own().map(|space| space.id).collect());
+    let only = if table.is_empty() {
+        None
+    } else {
+        // The table and its indexes.
+        let spaces = KeySpace::all(&node.tables.database).into_iter().filter(|space| *space.table == *table);
+        Some(spaces.map(|space| space.id).collect())
+    };
     let busy = format!("{SAMPLES_MAX} other samples are running: nothing was counted; try again in a minute");
     let running = node.sampler.begin(only).ok_or(Refused::new(ErrorCode::Overloaded, busy))?;
     tokio::time::sleep(duration).await;
     let sketches = running.end();
 
+    // The sketches know datasets by their numbers, and keys as they are stored. The user gets names and readable keys.
     let buckets = node.buckets.all().into_iter().map(|bucket| (dataset_of(&bucket), bucket));
     let buckets: HashMap<_, _> = buckets.collect();
     let tables: HashMap<_, _> =

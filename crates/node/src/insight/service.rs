@@ -23,7 +23,7 @@ use super::{
 use crate::{
     front::{
         self,
-        grpc::{admitted, visit},
+        grpc::{admitted, identified},
     },
     local_node::LocalNode,
     maintenance,
@@ -39,9 +39,9 @@ use crate::{
 };
 
 /// How long a peer may take to send what it has in memory.
-const GRACE: Duration = Duration::from_millis(1500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Serves both.
+/// Serves the calls of clients and of peers.
 pub struct InsightService {
     /// The node.
     pub node: Arc<LocalNode>,
@@ -70,7 +70,7 @@ impl InsightService {
         }
         let call = async { self.peer(id)?.sample(self.peers.request(id, request.clone())?).await };
         // A longer sample also waits longer, for nodes that are overloaded.
-        self.peers.wait(id, duration + GRACE.max(duration / 5), call).await
+        self.peers.wait(id, duration + RESPONSE_TIMEOUT.max(duration / 5), call).await
     }
 
     async fn load_of(&self, id: NodeId) -> Result<NodeLoad, Status> {
@@ -83,12 +83,13 @@ impl InsightService {
             return Ok(NodeLoad { name: self.name(id), requests, clock_ms, hints, traffic });
         }
         let call = async { self.peer(id)?.own_load(self.peers.request(id, LoadRequest {})?).await };
-        self.peers.wait(id, GRACE, call).await
+        self.peers.wait(id, RESPONSE_TIMEOUT, call).await
     }
 
-    async fn explain<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> Response<Explanation> {
-        let (principal, message) = visit(request);
-        let request = kind(message);
+    /// Runs a request as any other, and returns its result with its timeline.
+    async fn explain<T>(&self, request: Request<T>, wrap: fn(T) -> ClientRequest) -> Response<Explanation> {
+        let (principal, message) = identified(request);
+        let request = wrap(message);
         let view = Arc::clone(&self.node.cluster.view());
         let partition = partition_of(view.ring().partitions(), request.key()).into();
         let (caller, explained) = oneshot::channel();
@@ -119,15 +120,13 @@ fn checked_duration(request: &HotKeysRequest) -> Result<Duration, Status> {
     Err(status(Refused::new(ErrorCode::InvalidArgument, why)))
 }
 
+/// The names of a partition's replicas. Empty if the ring has no such partition: the number may come from a peer.
 fn replica_nodes(ring: &Ring, partition: u32) -> Vec<String> {
-    let partition =
-        u16::try_from(partition).ok().map(Partition).filter(|partition| ring.partitions().contains(*partition));
-    partition
-        .into_iter()
-        .flat_map(|partition| ring.walk(partition))
-        .take(ring.replicas())
-        .map(|replica| replica.name.clone())
-        .collect()
+    let Ok(partition) = u16::try_from(partition).map(Partition) else { return Vec::new() };
+    if !ring.partitions().contains(partition) {
+        return Vec::new();
+    }
+    ring.walk(partition).take(ring.replicas()).map(|replica| replica.name.clone()).collect()
 }
 
 fn why_missing(status: &Status) -> String {
@@ -144,9 +143,10 @@ impl Insight for InsightService {
         checked_duration(&request)?;
         let mut report =
             HotKeysResponse { began_ms: Clock::wall_ms(), duration_ms: request.duration_ms, ..Default::default() };
+
         let mut nodes = Vec::from_iter(self.nodes().into_iter().map(|(id, _)| (self.name(id), id)));
         nodes.sort();
-        let samples = join_all(nodes.iter().map(|its| self.sample_of(its.1, &request))).await;
+        let samples = join_all(nodes.iter().map(|(_, id)| self.sample_of(*id, &request))).await;
         let mut rankings = Vec::new();
         for ((name, id), sample) in nodes.into_iter().zip(samples) {
             match sample {
@@ -155,21 +155,25 @@ impl Insight for InsightService {
                     report.counted.push(name);
                 }
                 Err(status) if id == self.node.cluster.me => return Err(status),
+                // A node that has left, or has not joined yet, is not missed.
                 Err(_) if self.node.cluster.view().ring().member(id).is_none() => {}
                 Err(status) => report.missing.push(MissingNode { name, why: why_missing(&status) }),
             }
         }
+
         let merged = |measure| {
             merge(measure, rankings.iter().filter(|ranking| ranking.measure == measure), request.top as usize)
         };
         report.rankings = MEASURES.map(merged).into();
+
+        // A key is data. Only a caller that could list or scan its dataset gets it.
         let view = self.node.cluster.view();
         let rights = &permit.principal().caller.rights;
         let reads_tables = rights.have(Right::Backup) && self.node.front.check_tables().is_ok();
         for key in report.rankings.iter_mut().flat_map(|ranking| &mut ranking.keys) {
             key.homes = replica_nodes(view.ring(), key.partition);
-            let is_shown = if key.dynamodb { reads_tables } else { rights.have(Right::List) };
-            if !is_shown {
+            let may_see = if key.dynamodb { reads_tables } else { rights.have(Right::List) };
+            if !may_see {
                 key.key = Bytes::new();
             }
         }

@@ -19,7 +19,7 @@ pub struct Sketch {
     /// By the hash of dataset and key.
     entries: HashMap<u64, Entry>,
     /// No key without an entry has a higher count.
-    floor: u64,
+    evicted_max: u64,
     total: u64,
 }
 
@@ -27,26 +27,29 @@ struct Entry {
     dataset: TableId,
     /// A copy, because a slice would keep its whole request in memory.
     key: Box<[u8]>,
-    /// What was added since the entry exists, and the floor at that time.
+    /// What was added since the entry exists.
     count: u64,
+    /// The most that the key may have had before that.
     error: u64,
 }
 
 impl Sketch {
     pub fn add(&mut self, hash: u64, dataset: TableId, key: &[u8], amount: u64) {
         self.total += amount;
-        let new = || Entry { dataset, key: key.into(), count: 0, error: self.floor };
+        let new = || Entry { dataset, key: key.into(), count: 0, error: self.evicted_max };
         self.entries.entry(hash).or_insert_with(new).count += amount;
         if self.entries.len() >= 2 * KEYS {
             self.evict();
         }
     }
 
+    /// Keeps at most [`KEYS`] entries: those with the highest upper bounds.
     fn evict(&mut self) {
         let mut bounds = Vec::from_iter(self.entries.values().map(|entry| Reverse(entry.count + entry.error)));
         if bounds.len() > KEYS {
-            self.floor = bounds.select_nth_unstable(KEYS).1.0;
-            self.entries.retain(|_, entry| entry.count + entry.error > self.floor);
+            let (_, Reverse(highest_evicted), _) = bounds.select_nth_unstable(KEYS);
+            self.evicted_max = *highest_evicted;
+            self.entries.retain(|_, entry| entry.count + entry.error > self.evicted_max);
         }
     }
 
@@ -55,27 +58,30 @@ impl Sketch {
         self.evict();
         let key = |Entry { dataset, key, count, error }| HotKey { count, error, ..describe(dataset, &key) };
         let keys = self.entries.into_values().map(key).collect();
-        Ranking { measure: measure.to_owned(), total: self.total, keys, others_at_most: self.floor }
+        Ranking { measure: measure.to_owned(), total: self.total, keys, others_at_most: self.evicted_max }
     }
 }
 
-/// The `top` keys of several nodes together. A node that does not list a key adds its floor to that key's error.
+/// The `top` keys of several nodes together. A node that does not list a key adds its `others_at_most` to that key's
+/// error.
 pub fn merge<'a>(measure: &str, rankings: impl Iterator<Item = &'a Ranking> + Clone, top: usize) -> Ranking {
-    let floors: u64 = rankings.clone().map(|ranking| ranking.others_at_most).sum();
+    let evicted_sum: u64 = rankings.clone().map(|ranking| ranking.others_at_most).sum();
     let mut sums = BTreeMap::new();
     let mut total = 0;
     for ranking in rankings {
         total += ranking.total;
         for key in &ranking.keys {
             let name = (&key.dataset, key.dynamodb, &key.index, &key.key, key.partition);
-            let sum = sums.entry(name).or_insert_with(|| HotKey { count: 0, error: floors, ..key.clone() });
+            // At first the error is as if no node listed the key. Each node that does replaces its part by its own.
+            let sum = sums.entry(name).or_insert_with(|| HotKey { count: 0, error: evicted_sum, ..key.clone() });
             sum.count += key.count;
             sum.error = (sum.error + key.error).saturating_sub(ranking.others_at_most);
         }
     }
+
     let mut keys = Vec::from_iter(sums.into_values());
     keys.sort_by_key(|key| Reverse(key.count));
-    let others_at_most = keys.drain(top.min(keys.len())..).map(|key| key.count + key.error).fold(floors, u64::max);
+    let others_at_most = keys.drain(top.min(keys.len())..).map(|key| key.count + key.error).fold(evicted_sum, u64::max);
     Ranking { measure: measure.to_owned(), total, keys, others_at_most }
 }
 

@@ -11,7 +11,7 @@ use dynamo_store::{DataDir, Durability as StoreDurability, Identity as Minting, 
 
 use crate::{
     config::{Config, DurabilityKind, EngineKind},
-    lifecycle::identity::{DataDirectory, Identity},
+    lifecycle::identity::{DataDirectory, HighestKnown, Identity},
     store::LocalStore,
     system::{clock::Clock, files_open::FilesOpen},
 };
@@ -39,7 +39,7 @@ pub fn has_new_disk(data_dir: &Path) -> bool {
 /// Opens the store, and returns what was found. New versions get this incarnation at first.
 pub async fn open_store(
     config: &Config,
-    at: PathBuf,
+    store_dir: PathBuf,
     id: NodeId,
     incarnation: u64,
 ) -> anyhow::Result<(LocalStore, Opened)> {
@@ -56,20 +56,22 @@ pub async fn open_store(
         reserve_bytes: storage.reserve_mib << 20,
         hints_bytes_max: storage.hints_max_mib << 20,
         siblings_max: config.limits.siblings_max,
-        siblings_bytes_max: Some((config.limits.siblings_mib as usize) << 20)
-            .filter(|bytes| *bytes > 0)
-            .unwrap_or(usize::MAX),
+        siblings_bytes_max: match config.limits.siblings_mib {
+            0 => usize::MAX,
+            mib => (mib as usize) << 20,
+        },
         read_threads: storage.readers,
         processors: config.runtime.threads,
         files_open_max: FilesOpen::here().engine,
         ..StoreSettings::default()
     };
+
     let minting = Minting { node: id.0, incarnation };
     let engine = storage.engine;
     let dir = config.node.data_dir.clone();
     tracing::info!(target: "dynamo_node::server", "opening the store, which may take a minute after a crash");
     let opened = tokio::task::spawn_blocking(move || match engine {
-        EngineKind::Fjall => LocalStore::open(DataDir::take(at)?, settings, minting),
+        EngineKind::Fjall => LocalStore::open(DataDir::take(store_dir)?, settings, minting),
         EngineKind::Memory => {
             LocalStore::in_memory(MemoryEngine::new(), settings, minting, dynamo_store::disk_probe(&dir))
         }
@@ -87,22 +89,23 @@ pub async fn open_store(
 
 /// Whether the disk's incarnation begins with this start. It does on a new disk, and on one whose store is gone or has
 /// lost durable writes: then the disk gets a new incarnation.
-pub fn is_born(
+pub fn begins_incarnation(
     config: &Config,
     directory: &mut DataDirectory,
     store: &LocalStore,
     found: &Opened,
 ) -> anyhow::Result<bool> {
-    let first = directory.identity.boot == 1;
+    let is_first_start = directory.identity.boot == 1;
     if config.storage.engine == EngineKind::Memory {
-        return Ok(first);
+        return Ok(is_first_start);
     }
-    let gone = found.new && !first;
-    if found.lost_tail || gone {
-        directory.begin_incarnation(Clock::wall_ms(), (0, 0))?;
+    let is_store_gone = found.new && !is_first_start;
+    if found.lost_tail || is_store_gone {
+        directory.begin_incarnation(Clock::wall_ms(), HighestKnown::default())?;
         store.loss_is_known().context("the loss of durable writes can't be noted")?;
     }
-    if gone {
+
+    if is_store_gone {
         let incarnation = directory.identity.incarnation;
         tracing::warn!(
             target: "dynamo_node::server",
@@ -119,7 +122,7 @@ pub fn is_born(
              lacks is fetched from the replicas, and strict reads are refused here until then; check the disk"
         );
     }
-    Ok(first || found.lost_tail || gone)
+    Ok(is_first_start || found.lost_tail || is_store_gone)
 }
 
 /// How this start is identified to other nodes.

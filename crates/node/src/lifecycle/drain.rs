@@ -23,7 +23,7 @@ pub const TIMEOUT_MAX_S: u64 = 3600;
 
 /// The parts of the node that a drain and a shutdown need.
 #[derive(Clone)]
-pub struct Drain {
+pub struct StoppingNode {
     /// For hints and requests.
     pub node: Arc<LocalNode>,
     /// To tell the peers.
@@ -34,9 +34,9 @@ pub struct Drain {
     pub dynamodb: Option<Arc<Port>>,
 }
 
-impl Drain {
+impl StoppingNode {
     /// Drains the node, for at most `time_limit`. Returns the result as a message for users.
-    pub async fn run(&self, time_limit: Duration) -> String {
+    pub async fn drain(&self, time_limit: Duration) -> String {
         tracing::info!(target: "dynamo_node::handover", seconds = time_limit.as_secs(), "handing over before a stop");
         let mut drain = stop::Drain::new(time_limit.as_micros() as u64, self.now_us());
         while let Some(action) = drain.next_action(self) {
@@ -92,7 +92,7 @@ impl Drain {
     }
 }
 
-impl Host for Drain {
+impl Host for StoppingNode {
     fn now_us(&self) -> u64 {
         self.node.clock.now_us()
     }
@@ -119,16 +119,16 @@ impl Host for Drain {
 
 /// Both ends of a connection to the HTTP port.
 #[derive(Debug, Clone, Copy)]
-pub struct Ends {
+pub struct ConnectionEnds {
     /// The caller's address.
     pub from: SocketAddr,
     /// The address of this node's end. `None` if it is not known.
     pub at: Option<SocketAddr>,
 }
 
-impl Ends {
+impl ConnectionEnds {
     /// Whether the caller is on this machine: it has a loopback address, or the same address as this node's end.
-    pub fn are_here(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         let from = canonical(self.from);
         from.is_loopback() || self.at.is_some_and(|at| canonical(at) == from && !from.is_unspecified())
     }
@@ -144,8 +144,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_this_machine_is_here() {
-        let ends = |from: &str, at: &str| Ends { from: from.parse().unwrap(), at: Some(at.parse().unwrap()) };
+    fn only_a_caller_on_this_machine_is_local() {
+        let ends = |from: &str, at: &str| ConnectionEnds { from: from.parse().unwrap(), at: Some(at.parse().unwrap()) };
         for (from, at) in [
             ("127.0.0.1:5", "127.0.0.1:9400"),
             ("[::1]:5", "[::1]:9400"),
@@ -153,13 +153,13 @@ mod tests {
             ("10.0.0.7:5", "10.0.0.7:9400"),
             ("[::ffff:10.0.0.7]:5", "10.0.0.7:9400"),
         ] {
-            assert!(ends(from, at).are_here(), "{from}");
+            assert!(ends(from, at).is_local(), "{from}");
         }
         for (from, at) in
             [("10.0.0.8:5", "10.0.0.7:9400"), ("[fd00::1]:5", "[fd00::2]:9400"), ("0.0.0.0:5", "0.0.0.0:9400")]
         {
-            assert!(!ends(from, at).are_here(), "{from}");
+            assert!(!ends(from, at).is_local(), "{from}");
         }
-        assert!(!Ends { from: "10.0.0.8:5".parse().unwrap(), at: None }.are_here());
+        assert!(!ConnectionEnds { from: "10.0.0.8:5".parse().unwrap(), at: None }.is_local());
     }
 }

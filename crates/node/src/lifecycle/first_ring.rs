@@ -13,8 +13,8 @@ use crate::config::ClusterConfig;
 
 const FILE: &str = "first-ring";
 
-/// Compares the note with the configuration if the disk `depends` on that, and otherwise writes the note.
-pub(super) fn check(dir: &Path, cluster: &ClusterConfig, depends: bool) -> anyhow::Result<()> {
+/// Compares the note with the configuration if the disk has data of the first ring. Otherwise it writes the note.
+pub(super) fn check(dir: &Path, cluster: &ClusterConfig, disk_depends_on_config: bool) -> anyhow::Result<()> {
     let path = dir.join(FILE);
     let configured = describe(cluster);
     let noted = match fs::read(&path) {
@@ -24,7 +24,7 @@ pub(super) fn check(dir: &Path, cluster: &ClusterConfig, depends: bool) -> anyho
     };
     match noted {
         Some(noted) if noted == configured => Ok(()),
-        Some(noted) if depends && cluster.founded_ms != 0 => bail!(
+        Some(noted) if disk_depends_on_config && cluster.founded_ms != 0 => bail!(
             "this disk's cluster was founded with {noted}, and the configuration has {configured}: nothing was \
              changed; start with the former members, and resize the cluster afterwards"
         ),
@@ -60,7 +60,9 @@ mod tests {
     #[test]
     fn a_founded_disk_without_a_ring_of_its_own_refuses_other_members() {
         let dir = tempfile::tempdir().unwrap();
-        let start = |names, founded_ms, depends| check(dir.path(), &cluster(names, founded_ms), depends);
+        let start = |names, founded_ms, disk_depends_on_config| {
+            check(dir.path(), &cluster(names, founded_ms), disk_depends_on_config)
+        };
         start(&["a", "typo"], 0, true).unwrap();
         start(&["a", "b"], 0, true).unwrap();
         start(&["b", "a"], 7, true).unwrap();

@@ -20,7 +20,7 @@ use crate::config;
 
 const FILE: &str = "identity.yaml";
 const FORMAT: u32 = 1;
-/// The folder of the storage engine, and the place of a store that is being deleted.
+/// The folder of the storage engine, and that of a store that is being deleted.
 const STORE: &str = "store";
 const DISCARDED: &str = "store.discarded";
 
@@ -51,6 +51,15 @@ impl Identity {
     }
 }
 
+/// The highest numbers that are known of a disk, apart from those in its own identity.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct HighestKnown {
+    /// A new incarnation is above this one.
+    pub incarnation: u64,
+    /// The boot number goes on from this one at least.
+    pub boot: u64,
+}
+
 /// A data directory. This process has it for itself until this value is dropped.
 #[derive(Debug)]
 pub struct DataDirectory {
@@ -62,16 +71,15 @@ pub struct DataDirectory {
 
 impl DataDirectory {
     /// Begins a new incarnation of the disk, durably. This is needed when the disk lacks some of its former data: what
-    /// it promised or wrote in the old incarnation then no longer counts as this node's own. `after` is the highest
-    /// incarnation and boot number that are known of the disk.
+    /// it promised or wrote in the old incarnation then no longer counts as this node's own.
     ///
     /// # Errors
     /// The file can't be written. The old incarnation continues.
-    pub fn begin_incarnation(&mut self, now_ms: u64, after: (u64, u64)) -> Result<(), IdentityError> {
+    pub fn begin_incarnation(&mut self, now_ms: u64, known: HighestKnown) -> Result<(), IdentityError> {
         let failed = |error| IdentityError::Io { dir: self.dir.display().to_string(), error };
         let identity = Identity {
-            incarnation: now_ms.max(self.identity.incarnation.max(after.0).saturating_add(1)),
-            boot: self.identity.boot.max(after.1),
+            incarnation: now_ms.max(self.identity.incarnation.max(known.incarnation).saturating_add(1)),
+            boot: self.identity.boot.max(known.boot),
             ..self.identity.clone()
         };
         write(&self.dir.join(FILE), &identity).map_err(failed)?;
@@ -95,7 +103,7 @@ impl DataDirectory {
         }
         let failed = |error| IdentityError::Io { dir: self.dir.display().to_string(), error };
         self.discard_store().map_err(failed)?;
-        self.begin_incarnation(now_ms, (retired, 0))?;
+        self.begin_incarnation(now_ms, HighestKnown { incarnation: retired, boot: 0 })?;
         tracing::warn!(
             target: "dynamo_node::identity",
             node = self.identity.name,
@@ -231,6 +239,7 @@ pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> R
     let failed = |error| IdentityError::Io { dir: dir.display().to_string(), error };
     fs::create_dir_all(dir).map_err(failed)?;
     let lock = lock(dir)?;
+
     let path = dir.join(FILE);
     let damaged = |what: String| IdentityError::Damaged { path: path.display().to_string(), what };
     let mut identity = match fs::read(&path) {
@@ -254,6 +263,7 @@ pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> R
             ours: cluster.to_owned(),
         });
     }
+
     // With an engine in memory, the sum of the two numbers is an incarnation, too.
     let next = identity.boot.checked_add(1).filter(|next| identity.incarnation.checked_add(*next).is_some());
     identity.boot = next.ok_or_else(|| damaged("its generation is at the maximum".into()))?;
@@ -264,12 +274,12 @@ pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> R
 /// Locks the directory itself. A lock file would change a directory that may belong to another program.
 fn lock(dir: &Path) -> Result<File, IdentityError> {
     let failed = |error| IdentityError::Io { dir: dir.display().to_string(), error };
-    let held = File::open(dir).map_err(failed)?;
-    match rustix::fs::flock(&held, FlockOperation::NonBlockingLockExclusive) {
+    let directory = File::open(dir).map_err(failed)?;
+    match rustix::fs::flock(&directory, FlockOperation::NonBlockingLockExclusive) {
         Err(Errno::WOULDBLOCK) => Err(IdentityError::InUse { dir: dir.display().to_string() }),
         // Some network file systems can't lock directories. The store has its own lock file, which still keeps two
         // processes apart. The worst case is that the boot number rises once too often.
-        Ok(()) | Err(_) => Ok(held),
+        Ok(()) | Err(_) => Ok(directory),
     }
 }
 
@@ -279,6 +289,7 @@ fn parse(dir: &Path, bytes: Vec<u8>, damaged: impl Fn(String) -> IdentityError) 
         format: u32,
     }
     let text = String::from_utf8(bytes).map_err(|error| damaged(error.to_string()))?;
+    // The format is read alone first, because a newer one may have keys that this release refuses.
     let Format { format } = config::from_yaml(&text).map_err(&damaged)?;
     match format {
         FORMAT => config::from_yaml(&text).map_err(damaged),
@@ -322,9 +333,9 @@ mod tests {
     fn a_new_incarnation_is_above_all_that_is_known_and_outlives_the_process() {
         let dir = tempfile::tempdir().unwrap();
         let mut directory = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
-        directory.begin_incarnation(5, (0, 0)).unwrap();
+        directory.begin_incarnation(5, HighestKnown::default()).unwrap();
         assert_eq!((directory.identity.incarnation, directory.identity.boot), (8, 1));
-        directory.begin_incarnation(5, (40, 9)).unwrap();
+        directory.begin_incarnation(5, HighestKnown { incarnation: 40, boot: 9 }).unwrap();
         assert_eq!((directory.identity.incarnation, directory.identity.boot), (41, 9));
         drop(directory);
         let again = open_as(dir.path(), "a").unwrap();

@@ -21,12 +21,13 @@ use crate::{
     tables,
 };
 
-pub struct Events {
+/// Takes the events of all links to the parts of the node that they concern.
+pub struct LinkRouter {
     pub node: Arc<LocalNode>,
     pub membership: Arc<Membership>,
 }
 
-impl LinkEvents for Events {
+impl LinkEvents for LinkRouter {
     fn up(&self, peer: NodeId, class: Class) {
         links::on_stream_open(peer, class, &mut &*self);
     }
@@ -41,7 +42,7 @@ impl LinkEvents for Events {
 }
 
 /// The host is a shared reference, because the links of all peers call it at once.
-impl ClientHost for &Events {
+impl ClientHost for &LinkRouter {
     type ReplyPermit = OwnedPermit<ReplicaReply>;
 
     fn standing(&self, peer: NodeId) -> Option<Standing> {
@@ -65,11 +66,11 @@ impl ClientHost for &Events {
     }
 
     fn peer_heard(&mut self, peer: NodeId) {
-        self.membership.heard_from(peer);
+        self.membership.on_heard(peer);
     }
 
     fn peer_failed(&mut self, peer: NodeId, lost: Lost) {
-        self.membership.failed(peer, lost);
+        self.membership.on_failure(peer, lost);
     }
 
     fn tell_handoff(&mut self, event: hinted_handoff::Event) {

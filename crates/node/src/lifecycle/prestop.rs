@@ -14,9 +14,9 @@ use hyper_util::rt::TokioIo;
 use tokio::{net::TcpStream, runtime, time::timeout};
 
 /// The time limit for connecting to a port of this machine.
-const CONNECT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait beyond the time that the node was given.
-const MORE: Duration = Duration::from_secs(5);
+const RESPONSE_MARGIN: Duration = Duration::from_secs(5);
 
 /// Asks the node with this `node.http_listen` to drain within `seconds`. Returns its response.
 ///
@@ -24,18 +24,18 @@ const MORE: Duration = Duration::from_secs(5);
 /// No node is there, or it does not answer in time.
 pub fn ask(http_listen: &str, seconds: u64) -> io::Result<String> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "no address");
-    for address in http_listen.to_socket_addrs()?.flat_map(to_connect) {
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "no address");
+    for address in http_listen.to_socket_addrs()?.flat_map(addresses_to_try) {
         match runtime.block_on(ask_at(address, seconds)) {
             Ok(response) => return Ok(response),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// A node that listens on all addresses also listens on the loopback addresses. A machine may have no IPv6 address.
-fn to_connect(address: SocketAddr) -> Vec<SocketAddr> {
+fn addresses_to_try(address: SocketAddr) -> Vec<SocketAddr> {
     let ips = match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => vec![Ipv4Addr::LOCALHOST.into()],
         IpAddr::V6(ip) if ip.is_unspecified() => vec![Ipv6Addr::LOCALHOST.into(), Ipv4Addr::LOCALHOST.into()],
@@ -45,9 +45,10 @@ fn to_connect(address: SocketAddr) -> Vec<SocketAddr> {
 }
 
 async fn ask_at(address: SocketAddr, seconds: u64) -> io::Result<String> {
-    let stream = timeout(CONNECT, TcpStream::connect(address)).await??;
-    let (status, body) =
-        timeout(Duration::from_secs(seconds) + MORE, post(stream, seconds)).await?.map_err(io::Error::other)?;
+    let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
+    let (status, body) = timeout(Duration::from_secs(seconds) + RESPONSE_MARGIN, post(stream, seconds))
+        .await?
+        .map_err(io::Error::other)?;
     if status != StatusCode::OK {
         return Err(io::Error::other(format!("{address} answered {status}: {}", body.trim_end())));
     }
@@ -69,14 +70,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_listens_everywhere_is_asked_on_the_loopback_address() {
+    fn a_node_that_listens_everywhere_is_asked_on_the_loopback_address() {
         for (listen, connect) in [
             ("0.0.0.0:9400", &["127.0.0.1:9400"][..]),
             ("[::]:9400", &["[::1]:9400", "127.0.0.1:9400"]),
             ("10.1.2.3:1", &["10.1.2.3:1"]),
         ] {
             let connect: Vec<SocketAddr> = connect.iter().map(|address| address.parse().unwrap()).collect();
-            assert_eq!(to_connect(listen.parse().unwrap()), connect);
+            assert_eq!(addresses_to_try(listen.parse().unwrap()), connect);
         }
     }
 

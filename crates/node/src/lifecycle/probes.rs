@@ -35,7 +35,7 @@ use tonic_health::{
 
 use crate::{
     front::grpc::ring::RingService,
-    lifecycle::drain::{Drain, Ends, TIMEOUT_MAX_S},
+    lifecycle::drain::{ConnectionEnds, StoppingNode, TIMEOUT_MAX_S},
     service::NodeService,
     telemetry::exposition::Metrics,
 };
@@ -70,7 +70,7 @@ impl Readiness {
     pub async fn starting() -> (Self, HealthServer<impl Health>) {
         let (health, service) = tonic_health::server::health_reporter();
         let readiness = Self { state: Mutex::new(State::Starting), health };
-        readiness.tell(ServingStatus::NotServing).await;
+        readiness.set_health(ServingStatus::NotServing).await;
         (readiness, service)
     }
 
@@ -79,7 +79,7 @@ impl Readiness {
         let mut state = self.state.lock().await;
         if *state == State::Starting {
             *state = State::Ready;
-            self.tell(ServingStatus::Serving).await;
+            self.set_health(ServingStatus::Serving).await;
         }
     }
 
@@ -92,16 +92,16 @@ impl Readiness {
     pub async fn draining(&self) {
         let mut state = self.state.lock().await;
         *state = State::Draining;
-        self.tell(ServingStatus::NotServing).await;
+        self.set_health(ServingStatus::NotServing).await;
     }
 
-    async fn tell(&self, status: ServingStatus) {
+    async fn set_health(&self, status: ServingStatus) {
         for service in SERVICES {
             self.health.set_service_status(service, status).await;
         }
     }
 
-    async fn answer(&self) -> (StatusCode, &'static str) {
+    async fn http_response(&self) -> (StatusCode, &'static str) {
         match *self.state.lock().await {
             State::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
             State::Ready => (StatusCode::OK, "ready\n"),
@@ -110,9 +110,9 @@ impl Readiness {
     }
 }
 
-const ELSEWHERE: &str = "with TLS, metrics are on the clients' port, for those who may see them\n";
+const METRICS_ELSEWHERE: &str = "with TLS, metrics are on the clients' port, for those who may see them\n";
 
-impl Connected<IncomingStream<'_, TcpListener>> for Ends {
+impl Connected<IncomingStream<'_, TcpListener>> for ConnectionEnds {
     fn connect_info(stream: IncomingStream<'_, TcpListener>) -> Self {
         Self { from: *stream.remote_addr(), at: stream.io().local_addr().ok() }
     }
@@ -120,8 +120,8 @@ impl Connected<IncomingStream<'_, TcpListener>> for Ends {
 
 /// Drains the node, if the caller is on this machine.
 async fn prestop(
-    drain_hook: Arc<Drain>,
-    ends: Ends,
+    stopping: Arc<StoppingNode>,
+    ends: ConnectionEnds,
     query: Option<String>,
     headers: HeaderMap,
 ) -> (StatusCode, String) {
@@ -129,53 +129,54 @@ async fn prestop(
     if headers.contains_key(header::ORIGIN) {
         return (StatusCode::FORBIDDEN, "a web page may not ask for this: nothing was done\n".to_owned());
     }
-    match timeout(ends, query.as_deref()) {
-        Ok(timeout) => (StatusCode::OK, drain_hook.run(timeout).await),
+    match drain_time_limit(ends, query.as_deref()) {
+        Ok(time_limit) => (StatusCode::OK, stopping.drain(time_limit).await),
         Err(refused) => refused,
     }
 }
 
 /// Checks the caller, and reads the time limit from the query.
-fn timeout(ends: Ends, query: Option<&str>) -> Result<Duration, (StatusCode, String)> {
-    if !ends.are_here() {
+fn drain_time_limit(ends: ConnectionEnds, query: Option<&str>) -> Result<Duration, (StatusCode, String)> {
+    if !ends.is_local() {
         let why = "only a process of the node's own machine may ask for this: nothing was done\n";
         return Err((StatusCode::FORBIDDEN, why.to_owned()));
     }
     let seconds = query.and_then(|query| query.strip_prefix("seconds=")?.parse::<u64>().ok());
     let seconds = seconds.filter(|seconds| *seconds <= TIMEOUT_MAX_S);
-    let unsaid = || {
+    let missing_limit = || {
         let why = format!("say for how long at most, ?seconds=0 to {TIMEOUT_MAX_S}: nothing was done\n");
         (StatusCode::BAD_REQUEST, why)
     };
-    seconds.map(Duration::from_secs).ok_or_else(unsaid)
+    seconds.map(Duration::from_secs).ok_or_else(missing_limit)
 }
 
 /// Serves until `stop` turns true. Without `metrics`, these are served elsewhere.
 pub async fn serve(
     listener: TcpListener,
     metrics: Option<Metrics>,
-    drain_hook: Drain,
+    stopping: StoppingNode,
     mut stop: watch::Receiver<bool>,
 ) -> std::io::Result<()> {
-    let readiness = drain_hook.readiness.clone();
-    let drain_hook = Arc::new(drain_hook);
-    let ask = move |ConnectInfo(ends): ConnectInfo<Ends>, RawQuery(query): RawQuery, headers: HeaderMap| {
-        prestop(drain_hook, ends, query, headers)
-    };
+    let readiness = stopping.readiness.clone();
+    let stopping = Arc::new(stopping);
+    let on_prestop = move |ConnectInfo(ends), RawQuery(query), headers| prestop(stopping, ends, query, headers);
     let app = Router::new()
-        .route("/metrics", get(move || std::future::ready(statistics(metrics.as_ref()))))
+        .route("/metrics", get(move || std::future::ready(metrics_page(metrics.as_ref()))))
         .route("/healthz", get(|| std::future::ready("ok\n")))
-        .route("/readyz", get(async move || readiness.answer().await))
-        .route("/prestop", post(ask))
+        .route("/readyz", get(async move || readiness.http_response().await))
+        .route("/prestop", post(on_prestop))
         .fallback((StatusCode::NOT_FOUND, "here are /metrics, /healthz and /readyz\n"));
-    let app = app.into_make_service_with_connect_info::<Ends>();
-    axum::serve(listener, app).with_graceful_shutdown(async move { drop(stop.wait_for(|stop| *stop).await) }).await
+    let app = app.into_make_service_with_connect_info::<ConnectionEnds>();
+    let stopped = async move {
+        let _ = stop.wait_for(|stop| *stop).await;
+    };
+    axum::serve(listener, app).with_graceful_shutdown(stopped).await
 }
 
-fn statistics(metrics: Option<&Metrics>) -> Response {
+fn metrics_page(metrics: Option<&Metrics>) -> Response {
     match metrics {
         Some(metrics) => ([(header::CONTENT_TYPE, CONTENT_TYPE)], metrics.render()).into_response(),
-        None => (StatusCode::FORBIDDEN, ELSEWHERE).into_response(),
+        None => (StatusCode::FORBIDDEN, METRICS_ELSEWHERE).into_response(),
     }
 }
 
@@ -187,7 +188,7 @@ mod tests {
     use super::*;
 
     /// The response of `/readyz`, and that of the health service, which is the same for each name.
-    async fn told(readiness: &Readiness) -> (&'static str, i32) {
+    async fn reported(readiness: &Readiness) -> (&'static str, i32) {
         let service = HealthService::from_health_reporter(readiness.health.clone());
         let mut responses = Vec::new();
         for service_name in SERVICES {
@@ -195,7 +196,7 @@ mod tests {
             responses.push(service.check(Request::new(request)).await.unwrap().into_inner().status);
         }
         assert!(responses.iter().all(|response| *response == responses[0]), "{responses:?}");
-        (readiness.answer().await.1, responses[0])
+        (readiness.http_response().await.1, responses[0])
     }
 
     #[tokio::test]
@@ -203,11 +204,11 @@ mod tests {
         let serving = ServingStatus::Serving as i32;
         let not = ServingStatus::NotServing as i32;
         let (readiness, _) = Readiness::starting().await;
-        assert_eq!((readiness.is_starting().await, told(&readiness).await), (true, ("starting\n", not)));
+        assert_eq!((readiness.is_starting().await, reported(&readiness).await), (true, ("starting\n", not)));
         readiness.ready().await;
-        assert_eq!((readiness.is_starting().await, told(&readiness).await), (false, ("ready\n", serving)));
+        assert_eq!((readiness.is_starting().await, reported(&readiness).await), (false, ("ready\n", serving)));
         readiness.draining().await;
-        assert_eq!(told(&readiness).await, ("draining\n", not));
+        assert_eq!(reported(&readiness).await, ("draining\n", not));
     }
 
     #[tokio::test]
@@ -215,13 +216,14 @@ mod tests {
         let (readiness, _) = Readiness::starting().await;
         readiness.draining().await;
         readiness.ready().await;
-        assert_eq!(told(&readiness).await, ("draining\n", ServingStatus::NotServing as i32));
+        assert_eq!(reported(&readiness).await, ("draining\n", ServingStatus::NotServing as i32));
     }
 
     #[test]
-    fn who_is_elsewhere_is_refused_and_who_is_here_says_for_how_long() {
-        let ends = |from: &str| Ends { from: from.parse().unwrap(), at: Some("10.0.0.7:9400".parse().unwrap()) };
-        let code = |from: &str, query| timeout(ends(from), query).map_err(|(code, _)| code);
+    fn prestop_needs_a_local_caller_and_a_time_limit() {
+        let ends =
+            |from: &str| ConnectionEnds { from: from.parse().unwrap(), at: Some("10.0.0.7:9400".parse().unwrap()) };
+        let code = |from: &str, query| drain_time_limit(ends(from), query).map_err(|(code, _)| code);
         assert_eq!(code("10.0.0.8:4000", Some("seconds=1")), Err(StatusCode::FORBIDDEN));
         assert_eq!(code("10.0.0.7:4000", Some("seconds=1")), Ok(Duration::from_secs(1)));
         for query in [None, Some(""), Some("seconds"), Some("seconds=-1"), Some("seconds=3601"), Some("minutes=1")] {

@@ -22,7 +22,10 @@ pub fn request_settings(config: &Config) -> dynamo_bucket_requests::Settings {
         deadline_us: timeouts.request_ms * 1000,
         replica_us: timeouts.replica_ms * 1000,
         hedge_us: (timeouts.hedge_ms > 0).then_some(timeouts.hedge_ms * 1000),
-        slow_us: Some(config.log.slow_request_ms * 1000).filter(|us| *us > 0).unwrap_or(u64::MAX),
+        slow_us: match config.log.slow_request_ms {
+            0 => u64::MAX,
+            ms => ms * 1000,
+        },
         durability: durability(config),
     }
 }
@@ -41,17 +44,19 @@ pub fn secret(config: &Config) -> [u8; 16] {
     xxhash_rust::xxh3::xxh3_128(source.as_bytes()).to_be_bytes()
 }
 
+/// The address of a member for its peers. Empty if the configuration does not list the member.
 pub fn configured_address(config: &Config, id: NodeId) -> String {
-    let of = |member: &&MemberConfig| config.cluster.node_id(&member.name) == id;
-    config.cluster.members.iter().find(of).map(|member| member.address.clone()).unwrap_or_default()
+    let has_id = |member: &&MemberConfig| config.cluster.node_id(&member.name) == id;
+    config.cluster.members.iter().find(has_id).map(|member| member.address.clone()).unwrap_or_default()
 }
 
 /// The addresses of other nodes.
-pub fn others(config: &Config) -> Vec<String> {
+pub fn peer_addresses(config: &Config) -> Vec<String> {
     let members = config.cluster.members.iter().filter(|member| member.name != config.node.name);
     members.map(|member| member.address.clone()).chain(config.cluster.seeds.iter().cloned()).collect()
 }
 
+/// What this node publishes about itself at its start.
 pub fn my_info(me: &MemberConfig, id: NodeId, identity: &Identity, ring_epoch: u64, ring_version: u64) -> NodeInfo {
     NodeInfo {
         id,
@@ -69,6 +74,7 @@ pub fn my_info(me: &MemberConfig, id: NodeId, identity: &Identity, ring_epoch: u
     }
 }
 
+/// What this node knows of a member before it has heard from it.
 pub fn configured_info(config: &Config, member: &MemberConfig) -> NodeInfo {
     NodeInfo {
         id: config.cluster.node_id(&member.name),
@@ -76,7 +82,7 @@ pub fn configured_info(config: &Config, member: &MemberConfig) -> NodeInfo {
         zone: member.zone.clone(),
         weight: member.weight,
         peer_addr: member.address.clone(),
-        client_addr: member.told_to_clients(),
+        client_addr: member.advertised_client_address(),
         ..NodeInfo::default()
     }
 }

@@ -12,7 +12,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// From now on, signals are held back until [`Signals::told_twice`] is called. With `with_stdin`, the end of
+    /// From now on, signals are held back until [`Signals::wait_for_second`] is called. With `with_stdin`, the end of
     /// standard input also means "stop", and SIGINT is ignored: Ctrl-C in a terminal reaches the parent process as
     /// well, which then stops its nodes in order.
     ///
@@ -23,17 +23,17 @@ impl Signals {
     }
 
     /// Sends `stop` after the first signal. Returns after the second.
-    pub async fn told_twice(mut self, stop: watch::Sender<bool>) {
+    pub async fn wait_for_second(mut self, stop: watch::Sender<bool>) {
         tokio::select! {
-            _ = self.told() => {}
+            _ = self.next_signal() => {}
             () = stdin_closed(), if self.with_stdin => {}
         }
         let _ = stop.send(true);
         // A closed terminal may send SIGHUP twice. Only another signal means that the node should stop at once.
-        while self.told().await == SignalKind::hangup() {}
+        while self.next_signal().await == SignalKind::hangup() {}
     }
 
-    async fn told(&mut self) -> SignalKind {
+    async fn next_signal(&mut self) -> SignalKind {
         loop {
             let kind = self.stop.told().await;
             if kind != SignalKind::interrupt() || !self.with_stdin {
@@ -74,23 +74,23 @@ mod tests {
         for first in [Number::TERM, Number::INT, Number::HUP] {
             for second in [Number::TERM, Number::INT] {
                 let (stop, mut stopped) = watch::channel(false);
-                let told = tokio::spawn(Signals::listen(false).unwrap().told_twice(stop));
+                let second_signal = tokio::spawn(Signals::listen(false).unwrap().wait_for_second(stop));
                 send(first);
                 stopped.wait_for(|stop| *stop).await.unwrap();
                 let mut delivered = signal(SignalKind::hangup()).unwrap();
                 send(Number::HUP);
                 delivered.recv().await;
-                assert!(!told.is_finished());
+                assert!(!second_signal.is_finished());
                 send(second);
-                told.await.unwrap();
+                second_signal.await.unwrap();
             }
         }
         let mut under_a_parent = Signals::listen(true).unwrap();
         let mut delivered = signal(SignalKind::interrupt()).unwrap();
         send(Number::INT);
         delivered.recv().await;
-        assert!(under_a_parent.told().now_or_never().is_none());
+        assert!(under_a_parent.next_signal().now_or_never().is_none());
         send(Number::TERM);
-        under_a_parent.told().await;
+        under_a_parent.next_signal().await;
     }
 }

@@ -17,7 +17,7 @@ use crate::{
 
 /// The parts of the node that its start needs.
 pub struct StartingNode<'a> {
-    pub node: &'a LocalNode,
+    pub node: &'a Arc<LocalNode>,
     pub membership: &'a Arc<Membership>,
     pub readiness: &'a Readiness,
     /// The port of the DynamoDB API, if the node has it.
@@ -74,7 +74,7 @@ impl Host for StartingNode<'_> {
     }
 
     fn with_gossip<T>(&self, read: impl FnOnce(&Gossip) -> T) -> T {
-        self.membership.with(read)
+        self.membership.with_gossip(read)
     }
 
     fn verdict(&self) -> Verdict {

@@ -30,8 +30,10 @@ use crate::{dynamodb::NodeApi, local_node::LocalNode, store::Done, system::clock
 const PAUSE: Duration = Duration::from_secs(1);
 /// The key under which the store keeps up to which accepted loss this node has saved its items.
 const SAVED_KEY: &str = "losses-saved";
+/// How many deletions wait in the store's queue at once.
+const DELETIONS_AT_ONCE: usize = 256;
 
-/// Looks after the items that are quarantined, until `stop` turns true.
+/// Saves or deletes the quarantined items, until `stop` turns true.
 pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: watch::Receiver<bool>) {
     loop {
         if let Err(error) = reconcile(&node, &api).await {
@@ -45,6 +47,7 @@ pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: wa
     }
 }
 
+/// Takes the next step with the quarantined items: saves them, deletes them, or leaves them for later.
 async fn reconcile(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
     // Read before the items, so that they are all that these losses have made this node give up.
     let (accepted, trusted_all) = {
@@ -54,36 +57,48 @@ async fn reconcile(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
     let has_caught_up = node.tables.summary().behind == 0;
     let stored = blocking(node, |node| {
         *node.losses.files.lock() = files_in(&node.losses.folder);
-        Ok((page(node, None)?, saved_losses(node)?))
+        Ok((read_page(node, None)?, saved_losses(node)?))
     });
-    let (mut items, saved) = stored.await?;
-    // Called after the items are read, so that it covers the doubt under which they were quarantined.
-    let judge = move |node: &LocalNode| {
-        let known = node.losses.known.lock();
-        (known.open.is_some() || known.accepted > saved, known.trusts_all)
-    };
-    let (are_owed, _) = judge(node);
-    if !are_owed {
-        return blocking(node, move |node| {
-            while !items.is_empty() && judge(node) == (false, true) {
-                let last = items.last().map(|item| item.meta_key.clone());
-                remove(node, items.into_iter().map(|item| item.meta_key).collect())?;
-                items = page(node, last)?;
-            }
-            Ok(())
-        })
-        .await;
+    let (first_page, saved) = stored.await?;
+
+    // Checked after the items are read, so that it covers the doubt under which they were quarantined.
+    let has_unsaved_loss = node.losses.known.lock().has_loss_after(saved);
+    if !has_unsaved_loss {
+        return blocking(node, move |node| delete_while_no_loss(node, first_page, saved)).await;
     }
-    if has_caught_up && !items.is_empty() {
+    // A node that still catches up may give up more items.
+    if !has_caught_up {
+        return Ok(());
+    }
+
+    if !first_page.is_empty() {
         let tables = portable::tables(api).await.map_err(|error| anyhow!("{}", error.message()))?;
-        blocking(node, |node| remove(node, save(node, tables)?)).await?;
-    } else if has_caught_up && trusted_all && accepted > saved {
+        // The items leave the store only when their exports are durable.
+        blocking(node, |node| delete_items(node, export_all(node, tables)?)).await?;
+    } else if trusted_all && accepted > saved {
         let value = Some(Bytes::copy_from_slice(&accepted.to_be_bytes()));
-        blocking(node, |node| write(node, [(SAVED_KEY.into(), value)])).await?;
+        blocking(node, |node| write_meta(node, [(SAVED_KEY.into(), value)])).await?;
     }
     Ok(())
 }
 
+/// Deletes the quarantined items from this page on, as long as it is certain that no loss concerns them.
+fn delete_while_no_loss(node: &LocalNode, mut page: Vec<QuarantinedItem>, saved: u64) -> anyhow::Result<()> {
+    while let Some(last) = page.last().map(|item| item.meta_key.clone()) {
+        let is_certain = {
+            let known = node.losses.known.lock();
+            known.trusts_all && !known.has_loss_after(saved)
+        };
+        if !is_certain {
+            break;
+        }
+        delete_items(node, page.into_iter().map(|item| item.meta_key).collect())?;
+        page = read_page(node, Some(last))?;
+    }
+    Ok(())
+}
+
+/// Up to which accepted loss this node has saved its items.
 fn saved_losses(node: &LocalNode) -> anyhow::Result<u64> {
     let OpOutcome::Meta(value) = node.store.read_now(&Read::Meta { key: SAVED_KEY.into() })? else {
         unreachable!("the store answers in kind")
@@ -106,7 +121,7 @@ fn files_in(folder: &Path) -> Vec<String> {
     files
 }
 
-fn page(node: &LocalNode, after: Option<Bytes>) -> anyhow::Result<Vec<QuarantinedItem>> {
+fn read_page(node: &LocalNode, after: Option<Bytes>) -> anyhow::Result<Vec<QuarantinedItem>> {
     let OpOutcome::Quarantine(items) = node.store.read_now(&Read::Quarantine { after })? else {
         unreachable!("the store answers in kind")
     };
@@ -114,37 +129,44 @@ fn page(node: &LocalNode, after: Option<Bytes>) -> anyhow::Result<Vec<Quarantine
 }
 
 fn for_each_page(node: &LocalNode, mut take: impl FnMut(Vec<QuarantinedItem>) -> io::Result<()>) -> anyhow::Result<()> {
-    let mut items = page(node, None)?;
+    let mut items = read_page(node, None)?;
     while let Some(last) = items.last().map(|item| item.meta_key.clone()) {
         take(items)?;
-        items = page(node, Some(last))?;
+        items = read_page(node, Some(last))?;
     }
     Ok(())
 }
 
-fn remove(node: &LocalNode, meta_keys: Vec<Bytes>) -> anyhow::Result<()> {
-    meta_keys.chunks(256).try_for_each(|some| write(node, some.iter().map(|key| (key.clone(), None))))
+fn delete_items(node: &LocalNode, meta_keys: Vec<Bytes>) -> anyhow::Result<()> {
+    for keys in meta_keys.chunks(DELETIONS_AT_ONCE) {
+        write_meta(node, keys.iter().map(|key| (key.clone(), None)))?;
+    }
+    Ok(())
 }
 
-fn write(node: &LocalNode, values: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) -> anyhow::Result<()> {
-    let submit = |(key, value)| {
-        let (done, written) = oneshot::channel();
-        node.store.submit(Op::PutMeta { key, value }, Done::Task(done)).map(|()| written).map_err(|(_, busy)| busy)
-    };
-    for written in values.into_iter().map(submit).collect::<Result<Vec<_>, _>>()? {
-        written.blocking_recv()??;
+/// Writes the values, or deletes those that are `None`. It queues them all before it waits, so they can share a sync.
+fn write_meta(node: &LocalNode, values: impl IntoIterator<Item = (Bytes, Option<Bytes>)>) -> anyhow::Result<()> {
+    let mut results = Vec::new();
+    for (key, value) in values {
+        let (done, result) = oneshot::channel();
+        node.store.submit(Op::PutMeta { key, value }, Done::Task(done)).map_err(|(_, busy)| busy)?;
+        results.push(result);
+    }
+    for result in results {
+        result.blocking_recv()??;
     }
     Ok(())
 }
 
 /// Writes one export for each table, durably. Returns the keys of all that it has dealt with.
-fn save(node: &LocalNode, mut tables: Vec<PortableTable>) -> anyhow::Result<Vec<Bytes>> {
+fn export_all(node: &LocalNode, mut tables: Vec<PortableTable>) -> anyhow::Result<Vec<Bytes>> {
     // A table's definition may have been given up with its items.
     for_each_page(node, |items| {
         let entries = items.into_iter().filter_map(|item| item.found).filter(|(table, ..)| *table == TableId::CATALOG);
         tables.extend(entries.filter_map(|(_, key, entry)| portable::table_in(&key, &entry)));
         Ok(())
     })?;
+
     let folder = &node.losses.folder;
     let mut exports = BTreeMap::new();
     let mut done = Vec::new();
@@ -156,25 +178,37 @@ fn save(node: &LocalNode, mut tables: Vec<PortableTable>) -> anyhow::Result<Vec<
             let Some((table, key, item)) = found.filter(is_data) else { continue };
             let export = match exports.entry(table) {
                 Entry::Occupied(export) => export.into_mut(),
-                Entry::Vacant(place) => place.insert(Export::begin(folder, table, settings(node, table, &tables))?),
+                Entry::Vacant(entry) => {
+                    entry.insert(Export::begin(folder, table, export_header(node, table, &tables))?)
+                }
             };
             export.add(table, &key, &item);
         }
         exports.values_mut().try_for_each(Export::flush)
     })?;
+
     for export in exports.into_values() {
         let items = export.items;
         let file = export.finish(folder)?;
         let what = "this node had to give up items that may have been acknowledged: they are saved for `dynamo import`";
         tracing::error!(target: "dynamo_node::losses", items, file = %file.display(), "{what}");
     }
+
+    // The new names have to be durable too, and so has the folder, which may be new.
     File::open(folder)?.sync_all()?;
     File::open(folder.parent().expect("it is in the data directory"))?.sync_all()?;
     Ok(done)
 }
 
-/// A table's name, and the first line of its export. `None` if the cluster does not know the table any more.
-fn settings(node: &LocalNode, id: TableId, tables: &[PortableTable]) -> Option<(String, Value)> {
+/// How the export of a known table begins.
+struct ExportHeader {
+    /// The first part of the file's name.
+    name: String,
+    first_line: Value,
+}
+
+/// `None` if the cluster does not know the table any more.
+fn export_header(node: &LocalNode, id: TableId, tables: &[PortableTable]) -> Option<ExportHeader> {
     let (name, mut header) = if id.is_bucket() {
         let mut buckets = node.buckets.list().into_iter();
         let name = buckets.find(|bucket| bucket.table && TableId::of_bucket(bucket.stored_name()) == id)?.name.clone();
@@ -186,26 +220,30 @@ fn settings(node: &LocalNode, id: TableId, tables: &[PortableTable]) -> Option<(
     };
     header["format"] = json!(1);
     header["cluster"] = json!(*node.cluster.name);
-    Some((name, json!({ "export": header })))
+    Some(ExportHeader { name, first_line: json!({ "export": header }) })
 }
 
 /// A file that is being written. It is open only for a moment, because there may be thousands.
 struct Export {
     name: String,
+    /// The file's path until it is complete.
     partial: PathBuf,
     has_header: bool,
+    /// What is not written to the file yet.
     lines: Vec<u8>,
     items: u64,
 }
 
 impl Export {
-    fn begin(folder: &Path, id: TableId, settings: Option<(String, Value)>) -> io::Result<Export> {
+    fn begin(folder: &Path, id: TableId, header: Option<ExportHeader>) -> io::Result<Export> {
         let partial = folder.join(format!("{:016x}.partial", id.0));
         File::create(&partial)?;
-        let (name, header) = settings.unzip();
-        let name = name.unwrap_or_else(|| format!("unknown-{:016x}", id.0));
-        let lines = header.as_ref().map(|header| format!("{header}\n").into_bytes()).unwrap_or_default();
-        Ok(Export { name, partial, has_header: header.is_some(), lines, items: 0 })
+        let has_header = header.is_some();
+        let (name, lines) = match header {
+            Some(ExportHeader { name, first_line }) => (name, format!("{first_line}\n").into_bytes()),
+            None => (format!("unknown-{:016x}", id.0), Vec::new()),
+        };
+        Ok(Export { name, partial, has_header, lines, items: 0 })
     }
 
     fn add(&mut self, table: TableId, key: &Key, item: &Item) {
@@ -235,8 +273,11 @@ impl Export {
         }
         self.flush()?;
         File::open(&self.partial)?.sync_all()?;
+
+        // No export of an earlier loss is overwritten.
         let mut names = (Clock::wall_ms()..).map(|number| folder.join(format!("{}.{number}.jsonl", self.name)));
         let file = names.find(|file| !file.exists()).expect("the numbers do not end");
-        fs::rename(&self.partial, &file).map(|()| file)
+        fs::rename(&self.partial, &file)?;
+        Ok(file)
     }
 }

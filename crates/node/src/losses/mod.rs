@@ -1,4 +1,4 @@
-//! Shows a possible loss to users: in answers, in metrics and in the log. [`Maintenance`] finds and stores it.
+//! Shows a possible loss to users: in responses, in metrics and in the log. [`Maintenance`] finds and stores it.
 
 mod given_up;
 
@@ -34,7 +34,8 @@ use crate::{
 pub(crate) const GIVEN_UP_FOLDER: &str = "given-up";
 
 /// How long an acceptance waits until the other nodes have it.
-const SPREAD: Duration = Duration::from_secs(2);
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);
+const SPREAD_POLL: Duration = Duration::from_millis(20);
 
 /// What this node knows about possible losses, as of maintenance's last step.
 pub struct NodeLosses {
@@ -49,14 +50,29 @@ pub struct NodeLosses {
 
 #[derive(Default)]
 struct Known {
-    open: Option<(Arc<PossibleLoss>, v1::PossibleLoss)>,
+    /// The possible loss that is not accepted.
+    open: Option<OpenLoss>,
     /// See [`Maintenance::accepted_losses`].
     accepted: u64,
+    /// See [`Maintenance::extent_of_losses`].
     extent: u64,
     /// Whether the peers that answer know the same.
-    spread: bool,
+    is_spread: bool,
     /// Whether this node has found that no member runs on an old copy of its disk.
     trusts_all: bool,
+}
+
+struct OpenLoss {
+    loss: Arc<PossibleLoss>,
+    /// The same for users.
+    report: v1::PossibleLoss,
+}
+
+impl Known {
+    /// Whether a loss is open, or one was accepted after the number `accepted`.
+    fn has_loss_after(&self, accepted: u64) -> bool {
+        self.open.is_some() || self.accepted > accepted
+    }
 }
 
 impl NodeLosses {
@@ -75,7 +91,7 @@ impl NodeLosses {
 
     /// The possible loss that is not accepted.
     pub fn possible(&self) -> Option<v1::PossibleLoss> {
-        self.known.lock().open.as_ref().map(|(_, shown)| shown.clone())
+        self.known.lock().open.as_ref().map(|open| open.report.clone())
     }
 
     /// Whether an administrator has ever accepted a loss.
@@ -85,7 +101,7 @@ impl NodeLosses {
 
     /// Whether the open loss has taken the register's majority.
     pub fn is_ring_frozen(&self) -> bool {
-        self.known.lock().open.as_ref().is_some_and(|(_, shown)| shown.ring_frozen)
+        self.known.lock().open.as_ref().is_some_and(|open| open.report.ring_frozen)
     }
 
     /// See [`Maintenance::extent_of_losses`].
@@ -104,29 +120,42 @@ impl NodeLosses {
         let config = maintenance.ring_config();
         let nodes = open.map_or_else(Vec::new, |loss| names(loss, config, membership));
         let mut known = self.known.lock();
-        known.spread = maintenance.losses_are_spread();
+        known.is_spread = maintenance.losses_are_spread();
         known.trusts_all = maintenance.doubted().next().is_none();
         known.accepted = maintenance.accepted_losses();
         known.extent = maintenance.extent_of_losses();
-        if known.open.as_ref().map(|(loss, shown)| (loss, &shown.nodes)) == open.zip(Some(&nodes)) {
+
+        // A node's name may become known later than the loss, so the names are compared too.
+        let is_unchanged = match (&known.open, open) {
+            (Some(before), Some(loss)) => before.loss == *loss && before.report.nodes == nodes,
+            (None, None) => true,
+            _ => false,
+        };
+        if is_unchanged {
             return;
         }
+
         self.reported.set(u8::from(open.is_some()));
         self.partitions.set(open.map_or(0, |loss| loss.partitions.len() as u32));
-        let now = open.map(|loss| (loss.clone(), shown(loss, nodes, config)));
-        let before = std::mem::replace(&mut known.open, now).map(|(_, shown)| shown);
-        match (before, known.open.as_ref().map(|(_, shown)| shown)) {
-            (Some(before), Some(now)) if before.id == now.id => {}
-            (_, Some(now)) => tracing::error!(
-                target: "dynamo_node::losses",
-                id = now.id,
-                "{}; restore what you can, then run `dynamo accept-loss`",
-                now.summary
-            ),
-            (before, None) => {
-                let id = before.map(|before| before.id);
-                tracing::warn!(target: "dynamo_node::losses", id, "an administrator has accepted the possible loss");
-            }
+        let before = known.open.take();
+        known.open = open.map(|loss| OpenLoss { loss: loss.clone(), report: report_of(loss, nodes, config) });
+        log_change(before.as_ref().map(|open| &open.report), known.open.as_ref().map(|open| &open.report));
+    }
+}
+
+/// Logs each loss once when it opens, and once when it is accepted.
+fn log_change(before: Option<&v1::PossibleLoss>, now: Option<&v1::PossibleLoss>) {
+    match (before, now) {
+        (Some(before), Some(now)) if before.id == now.id => {}
+        (_, Some(now)) => tracing::error!(
+            target: "dynamo_node::losses",
+            id = now.id,
+            "{}; restore what you can, then run `dynamo accept-loss`",
+            now.summary
+        ),
+        (before, None) => {
+            let id = before.map(|before| before.id.as_str());
+            tracing::warn!(target: "dynamo_node::losses", id, "an administrator has accepted the possible loss");
         }
     }
 }
@@ -134,15 +163,15 @@ impl NodeLosses {
 /// Only gossip knows the name of a node whose join is forgotten.
 fn names(loss: &PossibleLoss, config: &RingConfig, membership: &Membership) -> Vec<String> {
     let name = |id| {
-        let heard = membership.with(|gossip| gossip.info(id).map(|info| info.name.clone()));
-        heard.filter(|name| !name.is_empty()).unwrap_or_else(|| maintenance::name(config, id))
+        let gossiped = membership.name_of(id);
+        if gossiped.is_empty() { maintenance::name(config, id) } else { gossiped }
     };
     let mut names: Vec<String> = loss.nodes.iter().copied().map(name).collect();
     names.sort_unstable();
     names
 }
 
-fn shown(loss: &PossibleLoss, nodes: Vec<String>, config: &RingConfig) -> v1::PossibleLoss {
+fn report_of(loss: &PossibleLoss, nodes: Vec<String>, config: &RingConfig) -> v1::PossibleLoss {
     let noticed = Timestamp::from_second(loss.noticed_ms.div_ceil(1000) as i64).unwrap_or_default();
     let disks = match &nodes[..] {
         [node] => format!("the disk of {node} was"),
@@ -172,7 +201,7 @@ impl Losses for NodeService {
         let (permit, AcceptLossRequest { id }) = admitted(request);
         let (reply, done) = oneshot::channel();
         permit.note_change(format!("loss {id}"));
-        self.node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::AcceptLoss { id, reply }));
+        self.node.maintenance.send(MaintenanceEvent::Admin(AdminRequest::AcceptLoss { id, reply }));
         match done.await {
             Ok(Ok(_)) => {}
             Ok(Err(ChangeError::Refused(why))) => return Err(status(Refused::new(ErrorCode::InvalidArgument, why))),
@@ -181,9 +210,10 @@ impl Losses for NodeService {
                 return Err(status(Refused::new(ErrorCode::NotReady, why)));
             }
         }
-        let until = Instant::now() + SPREAD;
-        while !self.node.losses.known.lock().spread && Instant::now() < until {
-            sleep(Duration::from_millis(20)).await;
+
+        let until = Instant::now() + SPREAD_TIMEOUT;
+        while !self.node.losses.known.lock().is_spread && Instant::now() < until {
+            sleep(SPREAD_POLL).await;
         }
         Ok(Response::new(AcceptLossResponse {}))
     }

@@ -69,7 +69,7 @@ impl Host for MaintenanceHost {
     }
 
     fn with_gossip<T>(&self, read: impl FnOnce(&Gossip) -> T) -> T {
-        self.membership.with(read)
+        self.membership.with_gossip(read)
     }
 
     fn replicas_needed(&self) -> usize {
@@ -176,12 +176,8 @@ impl Host for MaintenanceHost {
     fn observe(&mut self, observation: Observation<'_>, maintenance: &Maintenance) {
         match observation {
             Observation::Started => self.node.losses.update(maintenance, &self.membership),
-            Observation::Ticked => self.node.metrics.maintenance(&self.publish_status(maintenance)),
-            Observation::Sampled => {
-                let now = self.now_us();
-                let slices = maintenance.slices(now);
-                self.node.metrics.background(&slices, maintenance.stalest_us(now), maintenance.scrubbing());
-            }
+            Observation::Ticked => self.node.metrics.sample_maintenance(&self.publish_status(maintenance)),
+            Observation::Sampled => self.node.metrics.sample_background(maintenance, self.now_us()),
             Observation::Adopted { version, ring_config } => {
                 tracing::info!(
                     target: "dynamo_node::keeping",

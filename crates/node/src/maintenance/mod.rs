@@ -34,7 +34,7 @@ pub enum MaintenanceEvent {
     /// An event for the driver.
     Driver(Event<ReplyPermit>),
     /// An administrator has sent a request.
-    Asked(AdminRequest),
+    Admin(AdminRequest),
 }
 
 /// Sends events to the task. The queue needs no bound of its own. Requests of peers are bounded by the permits of
@@ -48,7 +48,7 @@ impl MaintenanceQueue {
         let _ = self.0.send(event);
     }
 
-    /// The same for an event of the driver.
+    /// Queues an event for the driver.
     pub fn report(&self, event: Event<ReplyPermit>) {
         self.send(MaintenanceEvent::Driver(event));
     }
@@ -143,7 +143,7 @@ impl MaintenanceTask {
     fn on_event(&mut self, event: MaintenanceEvent) {
         let event = match event {
             MaintenanceEvent::Driver(event) => event,
-            MaintenanceEvent::Asked(request) => self.host.admins.register(request),
+            MaintenanceEvent::Admin(request) => self.host.admins.register(request),
         };
         self.driver.on_event(event, &mut self.host);
     }

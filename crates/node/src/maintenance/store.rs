@@ -55,12 +55,12 @@ impl Pending {
         let pending = Arc::new(Pending { events: node.maintenance.clone(), io_id, task: Mutex::new(task) });
         for operation in operations {
             let done = Done::Maintenance(pending.clone());
-            let taken = match operation {
+            let queued = match operation {
                 StoreOperation::Op(op) => node.store.submit(op, done),
                 StoreOperation::Read(read) => node.store.read(read, done),
             };
-            if let Err((done, busy)) = taken {
-                done.not_taken(busy);
+            if let Err((done, busy)) = queued {
+                done.reject(busy);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Counts the messages of gRPC calls, and their encoded answers. The server holds both outside of any request.
+//! Counts the messages of gRPC calls, and their encoded responses. The server holds both outside of any request.
 //!
 //! A message that finds no memory is refused at once. If it waited, its unread bytes would fill the connection's
 //! window, and hold up the calls that it waits for.
@@ -26,7 +26,7 @@ use super::NodeMemory;
 use crate::{
     net::{
         budget::{Pool, Reservation},
-        expiring::{ClientTimeout, PIECE_BYTES, body_of_frames, pieces_of},
+        expiring::{CHUNK_BYTES, ClientTimeout, body_of_frames, chunks_of},
     },
     requests::reply::status,
 };
@@ -36,12 +36,12 @@ const PREFIX_BYTES: usize = 5;
 /// Its reader may pause for as long as it likes. The service limits the number of listings, and the size of a page.
 const LISTING: &str = "/dynamo.v1.Records/ListKeys";
 
-/// Adds the counting to the calls of clients. A large message or answer that stands still for `timeout` ends its call.
+/// Counts the calls of clients. A large message or response that stands still for `timeout` ends its call.
 pub fn for_clients(routes: Routes, memory: Arc<NodeMemory>, timeout: Duration) -> Routes {
     routes.into_axum_router().layer(from_fn_with_state((memory, timeout), client_call)).into()
 }
 
-/// The same for the responses to peers.
+/// Counts the responses to peers.
 pub fn for_peers(routes: Routes, memory: Arc<NodeMemory>, timeout: Duration) -> Routes {
     routes.into_axum_router().layer(from_fn_with_state((memory, timeout), peer_call)).into()
 }
@@ -51,6 +51,7 @@ type Shared = State<(Arc<NodeMemory>, Duration)>;
 async fn client_call(State((memory, timeout)): Shared, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let is_unary = path.starts_with("/dynamo.") && path != LISTING;
+    // This function keeps the message's memory until the service has answered, which is after the body is dropped.
     let reserved = Arc::new(OnceLock::new());
     let request = request.map(|body| counted_message(body, memory.clone(), reserved.clone(), timeout));
     let response = next.run(request).await;
@@ -62,12 +63,13 @@ async fn peer_call(State((memory, timeout)): Shared, request: Request, next: Nex
 }
 
 /// The first message of a call, while it arrives.
-struct Arriving {
+struct ArrivingMessage {
     chunks: BodyDataStream,
     memory: Arc<NodeMemory>,
     reserved: Arc<OnceLock<Reservation>>,
     timeout: Duration,
     prefix: [u8; PREFIX_BYTES],
+    /// The bytes of the body so far.
     arrived: usize,
 }
 
@@ -80,32 +82,50 @@ fn counted_message(
     let chunks = body.into_data_stream();
     let prefix = [0; PREFIX_BYTES];
     Body::from_stream(stream::try_unfold(
-        Arriving { chunks, memory, reserved, timeout, prefix, arrived: 0 },
-        Arriving::next,
+        ArrivingMessage { chunks, memory, reserved, timeout, prefix, arrived: 0 },
+        ArrivingMessage::next,
     ))
 }
 
-impl Arriving {
+impl ArrivingMessage {
     async fn next(mut self) -> Result<Option<(Bytes, Self)>, Status> {
-        let late = "the message did not arrive in time (timeouts.http_transfer_ms): nothing was read or written; send \
-                    it again";
+        // Only a message that holds memory has to keep arriving.
         let chunk = match self.reserved.get() {
-            Some(_) => timeout(self.timeout, self.chunks.next()).await.map_err(|_| Status::unavailable(late))?,
+            Some(_) => timeout(self.timeout, self.chunks.next()).await.map_err(|_| stalled())?,
             None => self.chunks.next().await,
         };
-        let Some(chunk) = chunk.transpose().map_err(|error| Status::from_error(error.into()))? else { return Ok(None) };
-        let before = self.arrived;
-        self.arrived += chunk.len();
-        self.prefix.iter_mut().skip(before).zip(&chunk).for_each(|(to, byte)| *to = *byte);
-        let [_, length @ ..] = self.prefix;
-        let bytes = u32::from_be_bytes(length) as usize;
-        if before < PREFIX_BYTES && self.arrived >= PREFIX_BYTES && bytes > UNCOUNTED_BYTES {
-            let reservation =
-                self.memory.take(&self.memory.calls, bytes).ok_or_else(|| status(Refused::no_memory()))?;
+        let Some(chunk) = chunk else { return Ok(None) };
+        let chunk = chunk.map_err(|error| Status::from_error(error.into()))?;
+
+        if let Some(length) = self.read_prefix(&chunk)
+            && length > UNCOUNTED_BYTES
+        {
+            let reservation = self.memory.try_reserve(&self.memory.calls, length);
+            let reservation = reservation.ok_or_else(|| status(Refused::no_memory()))?;
             self.reserved.get_or_init(|| reservation);
         }
         Ok(Some((chunk, self)))
     }
+
+    /// Returns the message's length with the chunk that completes the prefix. That may arrive in several chunks.
+    fn read_prefix(&mut self, chunk: &[u8]) -> Option<usize> {
+        let arrived_before = self.arrived;
+        self.arrived += chunk.len();
+        for (missing, byte) in self.prefix.iter_mut().skip(arrived_before).zip(chunk) {
+            *missing = *byte;
+        }
+        if arrived_before >= PREFIX_BYTES || self.arrived < PREFIX_BYTES {
+            return None;
+        }
+        let [_flag, length @ ..] = self.prefix;
+        Some(u32::from_be_bytes(length) as usize)
+    }
+}
+
+fn stalled() -> Status {
+    Status::unavailable(
+        "the message did not arrive in time (timeouts.http_transfer_ms): nothing was read or written; send it again",
+    )
 }
 
 /// The response to a unary call is ready, and its first frame is the whole message. Encoding it drops the message, and
@@ -113,10 +133,10 @@ impl Arriving {
 fn counted_response(mut body: Body, pool: &Pool, timeout: Duration) -> Body {
     let Some(Some(first)) = body.frame().now_or_never() else { return body };
     let rest = BodyStream::new(body);
-    match first.as_ref().ok().and_then(Frame::data_ref).filter(|message| message.len() > PIECE_BYTES) {
+    match first.as_ref().ok().and_then(Frame::data_ref).filter(|message| message.len() > CHUNK_BYTES) {
         Some(message) => {
-            let pieces = stream::iter(pieces_of(message.clone()).map(|piece| Ok(Frame::data(piece))));
-            body_of_frames(pieces.chain(rest), pool.owe(message.len()), ClientTimeout::ForEach(timeout))
+            let chunks = stream::iter(chunks_of(message.clone()).map(|chunk| Ok(Frame::data(chunk))));
+            body_of_frames(chunks.chain(rest), pool.owe(message.len()), ClientTimeout::PerChunk(timeout))
         }
         None => Body::new(StreamBody::new(stream::iter([first]).chain(rest))),
     }

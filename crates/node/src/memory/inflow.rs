@@ -13,7 +13,7 @@ use super::NodeMemory;
 use crate::net::budget::{Pool, Reservation};
 
 /// A smaller message of a peer counts as a buffer of its link. The ring limits the number of links.
-const OF_A_LINK_BYTES: usize = 2 << 20;
+const LINK_BUFFER_BYTES: usize = 2 << 20;
 /// A peer's message is read after this time in any case. Otherwise a peer that hangs in the middle of a message would
 /// hold up the links of the others.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,9 +21,13 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The memory for the next message of one connection.
 pub struct Inflow {
     pool: Pool,
+    /// Small messages try this pool first.
     small: Pool,
+    /// A message up to this size needs no reservation.
     uncounted_bytes: usize,
+    /// After this time, the message is read without a reservation.
     timeout: Duration,
+    /// The wait in the queue of `pool`, while it lasts.
     waiting: Option<BoxFuture<'static, Reservation>>,
     reserved: Option<Reservation>,
 }
@@ -37,7 +41,7 @@ impl Inflow {
 
     pub fn of_peer(memory: &NodeMemory) -> Self {
         let pool = memory.from_peers.clone();
-        Self { pool, uncounted_bytes: OF_A_LINK_BYTES, timeout: PEER_TIMEOUT, ..Self::of_session(memory) }
+        Self { pool, uncounted_bytes: LINK_BUFFER_BYTES, timeout: PEER_TIMEOUT, ..Self::of_session(memory) }
     }
 
     /// For [`Incoming::poll_room`](dynamo_frames::Incoming::poll_room).
@@ -48,12 +52,18 @@ impl Inflow {
 
     fn reserve(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
         if self.waiting.is_none() {
-            let small = (bytes <= BUFFERED_BYTES).then(|| self.small.try_reserve(bytes)).flatten();
-            self.reserved = small.or_else(|| self.pool.try_reserve(bytes));
+            if bytes <= BUFFERED_BYTES {
+                self.reserved = self.small.try_reserve(bytes);
+            }
+            if self.reserved.is_none() {
+                self.reserved = self.pool.try_reserve(bytes);
+            }
             if self.reserved.is_some() {
                 return Poll::Ready(());
             }
         }
+
+        // A timeout gives an empty reservation.
         let queue = || timeout(self.timeout, self.pool.queue(bytes)).map(Result::unwrap_or_default).boxed();
         self.reserved = Some(ready!(self.waiting.get_or_insert_with(queue).poll_unpin(cx)));
         self.waiting = None;

@@ -10,6 +10,7 @@ const SLOTS: usize = 4096;
 /// A slot has the size in KiB in these bits, and a hash of the key in the others.
 const SIZE_MASK: u64 = (1 << 24) - 1;
 
+/// A cache without locks. Each key has one slot, and takes it from any other key.
 pub struct KnownSizes {
     slots: Box<[AtomicU64]>,
     /// Saves the hash at a node without large records.
@@ -21,6 +22,7 @@ impl KnownSizes {
         Self { slots: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(), is_used: AtomicBool::new(false) }
     }
 
+    /// The key's slot, and the tag by which the slot names that key.
     fn slot(&self, key: &[u8]) -> (&AtomicU64, u64) {
         let hash = xxh3_64(key);
         (&self.slots[hash as usize % SLOTS], hash & !SIZE_MASK)
@@ -32,10 +34,12 @@ impl KnownSizes {
             return 0;
         }
         let (slot, tag) = self.slot(key);
+        // The upper bits cancel out only if the slot has this key's tag.
         let kib = slot.load(Relaxed) ^ tag;
         if kib <= SIZE_MASK { (kib as usize) << 10 } else { 0 }
     }
 
+    /// Remembers the size of a large record, and forgets that of one that has become small.
     pub fn note(&self, key: &[u8], bytes: usize) {
         let (slot, tag) = self.slot(key);
         if bytes > BUFFERED_BYTES {

@@ -1,5 +1,5 @@
 //! The memory for the requests of buckets, of scans and of peers: `limits.memory_mib` (docs/internals/ENGINE.md). The
-//! two HTTP APIs have a [`Budget`](crate::net::budget::Budget) each for their bodies and answers.
+//! two HTTP APIs have a [`Budget`](crate::net::budget::Budget) each for their bodies and responses.
 //!
 //! The memory is divided into pools, by what makes it come back. A request may hold memory of one pool while it waits
 //! for a later one in [`NodeMemory`], and never the other way round. So no requests wait for each other in a circle.
@@ -23,7 +23,7 @@ use crate::{
     net::budget::{Pool, Reservation},
 };
 
-/// How often a task looks for free memory.
+/// How often a task checks for free memory.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The pools of a node.
@@ -48,13 +48,17 @@ pub struct NodeMemory {
 
 impl NodeMemory {
     pub fn new(limits: &LimitsConfig) -> Self {
-        let mib = limits.request_mib();
-        let sixteenth = (mib as usize) << 16;
-        let [sessions, calls, records, replies, from_peers, small] =
-            [2, 3, 6, 3, 1, 1].map(|sixteenths| Pool::new(sixteenths * sixteenth));
-        let link_bytes = 3 * sixteenth;
-        let known = KnownSizes::new();
-        Self { sessions, calls, records, replies, from_peers, small, link_bytes, known }
+        let sixteenth_bytes = ((limits.request_mib() as usize) << 20) / 16;
+        Self {
+            sessions: Pool::new(2 * sixteenth_bytes),
+            calls: Pool::new(3 * sixteenth_bytes),
+            records: Pool::new(6 * sixteenth_bytes),
+            replies: Pool::new(3 * sixteenth_bytes),
+            from_peers: Pool::new(sixteenth_bytes),
+            small: Pool::new(sixteenth_bytes),
+            link_bytes: 3 * sixteenth_bytes,
+            known: KnownSizes::new(),
+        }
     }
 
     /// The memory for the messages of gRPC calls.
@@ -67,15 +71,20 @@ impl NodeMemory {
         [sessions, calls, records, replies, from_peers, small].into_iter().map(Pool::reserved_bytes).sum()
     }
 
-    fn take(&self, pool: &Pool, bytes: usize) -> Option<Reservation> {
-        (bytes <= BUFFERED_BYTES).then(|| self.small.try_reserve(bytes)).flatten().or_else(|| pool.try_reserve(bytes))
+    fn try_reserve(&self, pool: &Pool, bytes: usize) -> Option<Reservation> {
+        if bytes <= BUFFERED_BYTES
+            && let Some(reservation) = self.small.try_reserve(bytes)
+        {
+            return Some(reservation);
+        }
+        pool.try_reserve(bytes)
     }
 
-    /// It does not queue. A large amount at the head of a queue would keep out all the requests that can't queue.
+    /// Polls for memory. A large amount at the head of a queue would keep out all the requests that can't queue.
     async fn wait(&self, pool: &Pool, bytes: usize, time_limit: Duration) -> Result<Reservation, Refused> {
         let granted = async {
             loop {
-                match self.take(pool, bytes) {
+                match self.try_reserve(pool, bytes) {
                     Some(reservation) => return reservation,
                     None => sleep(POLL_INTERVAL).await,
                 }
@@ -86,10 +95,10 @@ impl NodeMemory {
 
     /// Memory for a request that this node coordinates, if it is free now.
     pub fn for_request(&self, bytes: usize) -> Option<Reservation> {
-        self.take(&self.records, bytes)
+        self.try_reserve(&self.records, bytes)
     }
 
-    /// Waits for it. The request must hold none meanwhile.
+    /// Waits for the memory of a request that this node coordinates. The request must hold none meanwhile.
     pub async fn wait_for_request(&self, bytes: usize, timeout: Duration) -> Result<Reservation, Refused> {
         self.wait(&self.records, bytes, timeout).await
     }
@@ -100,8 +109,9 @@ impl NodeMemory {
         if part.len() <= UNCOUNTED_BYTES {
             return true;
         }
-        let reservation = self.take(&self.replies, when_sent(part.len(), 1));
-        reservation.map(|reservation| *part = holding(std::mem::take(part), reservation)).is_some()
+        let Some(reservation) = self.try_reserve(&self.replies, when_sent(part.len(), 1)) else { return false };
+        *part = holding(std::mem::take(part), reservation);
+        true
     }
 
     /// Waits for memory for a reply.

@@ -23,17 +23,18 @@ impl<B: hyper::body::Body<Data = Bytes> + Unpin> Body<B> {
         if self.incoming.size_hint().lower() > self.bytes_max as u64 { Err(Overrun::Size) } else { Ok(()) }
     }
 
+    /// Reads the whole body. It takes memory as the bytes arrive, and not by the length that the client has announced.
     pub async fn read(&mut self, pool: &Pool) -> Result<(Bytes, Reservation), Overrun> {
-        let most = self.incoming.size_hint().upper().unwrap_or(u64::MAX).min(self.bytes_max as u64) as usize;
+        let length_max = self.incoming.size_hint().upper().unwrap_or(u64::MAX).min(self.bytes_max as u64) as usize;
         let mut bytes = Vec::new();
         let mut reservation = Reservation::default();
         while let Some(chunk) = self.next_chunk().await? {
             let length = bytes.len() + chunk.len();
-            if length > most {
+            if length > length_max {
                 return Err(Overrun::Size);
             }
             if length > bytes.capacity() {
-                let capacity = (2 * length).min(most);
+                let capacity = (2 * length).min(length_max);
                 if capacity > SMALL_BYTES {
                     pool.grow(&mut reservation, capacity)?;
                 }

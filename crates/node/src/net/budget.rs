@@ -16,7 +16,7 @@ use tokio::{
 
 use crate::system::memory_pressure;
 
-/// How long a call waits for memory. Calls reserve for their largest answer, so a burst fills the pool for a moment.
+/// How long a call waits for memory. Calls reserve for their largest response, so a burst fills the pool for a moment.
 /// Each connection has at most one waiting call.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The bytes of one permit.
@@ -35,6 +35,7 @@ pub enum Overrun {
     Memory,
 }
 
+/// The memory of one HTTP API.
 pub struct Budget {
     /// For bodies, until their calls begin.
     pub bodies: Pool,
@@ -57,6 +58,7 @@ impl Budget {
     }
 }
 
+/// An amount of memory from which requests reserve. It only counts, and allocates nothing. Clones share the amount.
 #[derive(Clone)]
 pub struct Pool {
     free: Arc<Semaphore>,
@@ -91,7 +93,7 @@ impl Pool {
         timeout(TIMEOUT, self.queue(bytes)).await.map_err(|_| Overrun::Memory)
     }
 
-    /// The same without a limit on the time. Nothing else gets memory while this waits.
+    /// Waits for memory without a limit on the time. Nothing else gets memory while this waits.
     pub fn queue(&self, bytes: usize) -> impl Future<Output = Reservation> + Send + use<> {
         self.queue_for(self.units_to_begin(bytes))
     }
@@ -102,18 +104,18 @@ impl Pool {
 
     /// Takes memory that is free now.
     pub fn try_reserve(&self, bytes: usize) -> Option<Reservation> {
-        self.free
-            .clone()
-            .try_acquire_many_owned(self.units_to_begin(bytes))
-            .ok()
-            .map(|permit| Reservation(Some(permit)))
+        let permit = self.free.clone().try_acquire_many_owned(self.units_to_begin(bytes)).ok()?;
+        Some(Reservation(Some(permit)))
     }
 
     /// Counts memory that is in use already, until the result is dropped. If the pool lacks it, the pool grants nothing
     /// more until others have returned that much.
     pub fn owe(&self, bytes: usize) -> impl Send + use<> {
+        // One poll either gets the memory, or enters the semaphore's queue, which then collects what comes back. The
+        // result keeps both. `unconstrained` keeps tokio from skipping that poll for a task that has run for long.
         let mut queued = Box::pin(unconstrained(self.queue_for(self.units_for(bytes))));
-        (queued.as_mut().now_or_never(), queued)
+        let granted = queued.as_mut().now_or_never();
+        (granted, queued)
     }
 
     /// Enlarges a reservation to `bytes`. It does not wait, because growing reservations would wait for each other.
@@ -125,7 +127,7 @@ impl Pool {
         let more = self.free.clone().try_acquire_many_owned(missing).map_err(|_| Overrun::Memory)?;
         match &mut reservation.0 {
             Some(permit) => permit.merge(more),
-            none => *none = Some(more),
+            None => reservation.0 = Some(more),
         }
         Ok(())
     }

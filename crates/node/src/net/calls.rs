@@ -57,7 +57,7 @@ impl PeerCalls {
         Ok(Request::from_parts(headers, Extensions::default(), message))
     }
 
-    /// It connects with its first call.
+    /// The connection to a peer at its present address. It connects with its first call.
     pub fn channel(&self, to: NodeId) -> Result<Channel, Status> {
         let address = self.membership.address(to);
         let mut channels = self.channels.lock();
@@ -79,11 +79,13 @@ impl PeerCalls {
 pub fn identify_peer<T>(node: &LocalNode, request: Request<T>) -> Result<(NodeId, T), Status> {
     let (headers, extensions, message) = request.into_parts();
     let (from, _) = check_peer(&node.cluster, &headers.into_headers())?;
-    extensions.get::<TlsPeer>().map_or(Ok(()), |tls_peer| tls_peer.check(&node.cluster.name, from))?;
+    if let Some(tls_peer) = extensions.get::<TlsPeer>() {
+        tls_peer.check(&node.cluster.name, from)?;
+    }
     Ok((from, message))
 }
 
-/// The same for a call that only a serving node takes.
+/// As [`identify_peer`], for a call that only a serving node takes.
 pub fn admit_peer<T>(node: &Arc<LocalNode>, request: Request<T>) -> Result<T, Status> {
     let (_, message) = identify_peer(node, request)?;
     match NodeHost::new(node).phase() {

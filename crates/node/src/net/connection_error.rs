@@ -17,14 +17,16 @@ pub fn lost(status: &Status) -> Lost {
     if dynamo_tls::refusal(status).is_some() {
         return Lost::Refused;
     }
-    let of_peer = match io_error(status) {
-        Some(error) => is_of_peer(error.kind()),
+    let is_from_peer = match io_error(status) {
+        Some(error) => is_caused_by_peer(error.kind()),
         None => !is_silence(status),
     };
-    match (of_peer, was_open(status)) {
-        (false, _) => Lost::Timeout,
-        (true, true) => Lost::Broke,
-        (true, false) => Lost::Refused,
+    if !is_from_peer {
+        Lost::Timeout
+    } else if was_open(status) {
+        Lost::Broke
+    } else {
+        Lost::Refused
     }
 }
 
@@ -32,19 +34,19 @@ pub fn lost(status: &Status) -> Lost {
 /// that it could not be opened.
 fn was_open(status: &Status) -> bool {
     let mut cause = status.source();
-    let caused = cause.is_some();
+    let has_cause = cause.is_some();
     while let Some(error) = cause {
         if error.is::<ConnectError>() {
             return false;
         }
         cause = error.source();
     }
-    caused
+    has_cause
 }
 
 /// Whether only the peer or its host can have caused this error. All others have causes on this side or on the way: no
 /// route, an unknown name, or too many open files in this process.
-fn is_of_peer(kind: ErrorKind) -> bool {
+fn is_caused_by_peer(kind: ErrorKind) -> bool {
     matches!(
         kind,
         ErrorKind::ConnectionRefused
@@ -95,8 +97,8 @@ mod tests {
     async fn dialled(address: &str) -> [Lost; 2] {
         let endpoint = endpoint(address, Duration::from_millis(500)).unwrap();
         let Err(status) = dial(address, NodeId(1), None).await else { panic!("nobody is there") };
-        let told = GossipClient::new(endpoint.connect_lazy()).tell(GossipEnvelope::default()).await;
-        [lost(&status), lost(&told.expect_err("nobody is there"))]
+        let sent = GossipClient::new(endpoint.connect_lazy()).tell(GossipEnvelope::default()).await;
+        [lost(&status), lost(&sent.expect_err("nobody is there"))]
     }
 
     #[tokio::test]
@@ -106,20 +108,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_that_is_not_known_is_no_word_of_the_peer() {
+    async fn a_name_that_is_not_known_says_nothing_about_the_peer() {
         // A part of this name is longer than allowed, so no name server is asked.
         let name = format!("{}.invalid:8400", "a".repeat(70));
         assert_eq!(dialled(&name).await, [Lost::Timeout; 2]);
     }
 
     #[tokio::test]
-    async fn a_way_that_this_machine_does_not_have_is_no_word_of_the_peer() {
+    async fn a_way_that_this_machine_does_not_have_says_nothing_about_the_peer() {
         // This machine itself refuses to connect to a broadcast address.
         assert_eq!(dialled("255.255.255.255:8400").await, [Lost::Timeout; 2]);
     }
 
     #[tokio::test]
-    async fn without_an_address_there_is_no_word_of_the_peer() {
+    async fn a_missing_address_says_nothing_about_the_peer() {
         let Err(status) = dial("", NodeId(1), None).await else { panic!("there is nobody to connect with") };
         assert_eq!(lost(&status), Lost::Timeout);
         assert_eq!(lost(&endpoint("", Duration::ZERO).unwrap_err()), Lost::Timeout);
@@ -128,7 +130,7 @@ mod tests {
     /// The peer or the network has closed a connection that gossip was about to use. A node that was paused finds all
     /// its connections closed.
     #[tokio::test]
-    async fn a_connection_that_was_closed_meanwhile_is_no_word_of_the_peer() {
+    async fn a_connection_that_was_closed_meanwhile_says_nothing_about_the_peer() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = endpoint(&listener.local_addr().unwrap().to_string(), Duration::from_secs(5)).unwrap();
         let closes = tokio::spawn(async move {
@@ -136,9 +138,9 @@ mod tests {
             // After the request has arrived.
             connection.read_exact(&mut [0; 64]).await.unwrap();
         });
-        let told = GossipClient::new(endpoint.connect_lazy()).tell(GossipEnvelope::default()).await;
+        let sent = GossipClient::new(endpoint.connect_lazy()).tell(GossipEnvelope::default()).await;
         closes.await.unwrap();
-        assert_eq!(lost(&told.unwrap_err()), Lost::Broke);
+        assert_eq!(lost(&sent.unwrap_err()), Lost::Broke);
     }
 
     #[test]

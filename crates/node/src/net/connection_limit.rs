@@ -19,10 +19,10 @@ use crate::system::memory_pressure;
 pub const PEER_PORT: &str = "peer";
 
 /// So few connections are not what fills the memory, and they stay.
-const KEPT: usize = 64;
+const NEVER_SHED: usize = 64;
 
 /// Refused and shed connections are logged at most this often.
-const TOLD: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The permits of one port.
 pub struct ConnectionLimit {
@@ -33,7 +33,7 @@ pub struct ConnectionLimit {
     open: Gauge,
     refused: Counter,
     shed: Counter,
-    told: Mutex<Option<Instant>>,
+    last_logged: Mutex<Option<Instant>>,
 }
 
 impl ConnectionLimit {
@@ -47,17 +47,20 @@ impl ConnectionLimit {
         Arc::new(Self {
             port,
             free: Arc::new(Semaphore::new(limit)),
-            crowded_below: if port == PEER_PORT { 0 } else { limit.saturating_sub(KEPT) },
+            crowded_below: if port == PEER_PORT { 0 } else { limit.saturating_sub(NEVER_SHED) },
             open: gauge!("dynamo_connections", "port" => port),
             refused: counter!("dynamo_connections_refused_total", "port" => port),
             shed: counter!("dynamo_connections_shed_total", "port" => port),
-            told: Mutex::new(None),
+            last_logged: Mutex::new(None),
         })
     }
 
     /// `None` if the port has its limit.
     pub fn take(self: &Arc<Self>) -> Option<ConnectionPermit> {
-        let permit = self.free.clone().try_acquire_owned().inspect_err(|_| self.refused.increment(1)).ok()?;
+        let Ok(permit) = self.free.clone().try_acquire_owned() else {
+            self.refused.increment(1);
+            return None;
+        };
         self.open.increment(1);
         Some(ConnectionPermit { limit: self.clone(), is_shed: false, _permit: permit })
     }
@@ -71,16 +74,16 @@ pub struct ConnectionPermit {
 }
 
 impl ConnectionPermit {
-    /// Call it before each read.
+    /// Sheds the connection if memory is nearly used up. Call it before each read, so that busy connections go first.
     ///
     /// # Errors
     /// The connection has to end.
     pub fn may_read(&mut self) -> io::Result<()> {
-        let ConnectionLimit { port, free, crowded_below, shed, told, .. } = &*self.limit;
+        let ConnectionLimit { port, free, crowded_below, shed, last_logged, .. } = &*self.limit;
         if !self.is_shed && free.available_permits() < *crowded_below && memory_pressure::is_critical() {
             self.is_shed = true;
             shed.increment(1);
-            if is_time(told) {
+            if is_log_due(last_logged) {
                 tracing::warn!(
                     target: "dynamo_node::connections",
                     port,
@@ -100,11 +103,11 @@ impl Drop for ConnectionPermit {
 }
 
 /// Whether enough time has passed to log again.
-pub(super) fn is_time(told: &Mutex<Option<Instant>>) -> bool {
-    let mut told = told.lock();
-    let is_time = told.is_none_or(|last| last.elapsed() >= TOLD);
-    if is_time {
-        *told = Some(Instant::now());
+pub(super) fn is_log_due(last_logged: &Mutex<Option<Instant>>) -> bool {
+    let mut last_logged = last_logged.lock();
+    let is_due = last_logged.is_none_or(|last| last.elapsed() >= LOG_INTERVAL);
+    if is_due {
+        *last_logged = Some(Instant::now());
     }
-    is_time
+    is_due
 }

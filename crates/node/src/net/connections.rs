@@ -26,8 +26,8 @@ use tonic::{
     transport::server::{Connected, TcpIncoming},
 };
 
-use super::connection_limit::{ConnectionLimit, ConnectionPermit, is_time};
-use crate::tls::{Acceptor, NotIn, Socket, TlsPeer};
+use super::connection_limit::{ConnectionLimit, ConnectionPermit, is_log_due};
+use crate::tls::{AcceptError, Acceptor, Socket, TlsPeer};
 
 /// TCP checks an idle connection after this time. HTTP/2 has pings of its own, but only after the client has started
 /// to speak HTTP/2.
@@ -35,10 +35,10 @@ const KEEPALIVE: Duration = Duration::from_secs(60);
 
 /// The pause after the process has run out of file handles or memory. Without it, the listener would fail again at
 /// once.
-const RETRY: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A client that speaks frames has this long to open its session and take the response.
-const OPENING: Duration = Duration::from_secs(5);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A service over frames on a port.
 pub trait Framed: Send + Sync + 'static {
@@ -70,15 +70,15 @@ pub type Incoming = Pin<Box<dyn Stream<Item = io::Result<Connection>> + Send>>;
 /// The connections of one port, at most `limit` at a time. Each further one is accepted and closed at once, so that
 /// its client learns of the limit now. In a full backlog it would wait for a timeout.
 pub fn accepted(listener: TcpListener, port: &'static str, limit: usize) -> impl Stream<Item = Connection> + Send {
-    let places = ConnectionLimit::new(port, limit);
+    let permits = ConnectionLimit::new(port, limit);
     let accepted = TcpIncoming::from(listener).with_nodelay(Some(true)).with_keepalive(Some(KEEPALIVE));
     accepted.filter_map(move |accepted| {
-        let admitted = accepted.map(|stream| admit(stream, &places));
+        let admitted = accepted.map(|stream| admit(stream, &permits));
         async move {
             match admitted {
                 Ok(admitted) => admitted,
                 // A connection that was reset before it was accepted is no failure of the server.
-                Err(error) if is_of_the_connection(&error) => None,
+                Err(error) if concerns_one_connection(&error) => None,
                 Err(error) => {
                     tracing::warn!(
                         target: "dynamo_node::connections",
@@ -86,7 +86,7 @@ pub fn accepted(listener: TcpListener, port: &'static str, limit: usize) -> impl
                         port,
                         "a connection can't be accepted; trying again"
                     );
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(RETRY_PAUSE).await;
                     None
                 }
             }
@@ -103,19 +103,21 @@ pub fn incoming(
     frames: impl Framed,
     http1: Option<Http1>,
 ) -> Incoming {
-    let entrance = Arc::new(Entrance { handshakes: Handshakes::new(port, tls), frames, http1 });
+    let dispatcher = Arc::new(Dispatcher { handshakes: Handshakes::new(port, tls), frames, http1 });
     // Each connection starts in a task of its own, at most `limit` of them. So all cores take part, and a slow client
     // delays no other.
     let begin = (Box::pin(accepted(listener, port, limit)), JoinSet::new());
-    Box::pin(stream::unfold(begin, move |(mut admitted, mut inside)| {
-        let entrance = entrance.clone();
+    Box::pin(stream::unfold(begin, move |(mut admitted, mut tasks)| {
+        let dispatcher = dispatcher.clone();
         async move {
             loop {
                 tokio::select! {
-                    Some(connection) = admitted.next() => drop(inside.spawn(entrance.clone().enter(connection))),
-                    Some(entered) = inside.join_next() => {
-                        if let Ok(Some(connection)) = entered {
-                            return Some((Ok(connection), (admitted, inside)));
+                    Some(connection) = admitted.next() => {
+                        tasks.spawn(dispatcher.clone().dispatch(connection));
+                    }
+                    Some(dispatched) = tasks.join_next() => {
+                        if let Ok(Some(connection)) = dispatched {
+                            return Some((Ok(connection), (admitted, tasks)));
                         }
                     }
                     else => return None,
@@ -125,35 +127,38 @@ pub fn incoming(
     }))
 }
 
-/// Handles the start of each connection of a port.
-struct Entrance<F> {
+/// Finds out which protocol each connection of a port speaks, and passes it to its server.
+struct Dispatcher<F> {
     handshakes: Handshakes,
     frames: F,
     http1: Option<Http1>,
 }
 
-impl<F: Framed> Entrance<F> {
+impl<F: Framed> Dispatcher<F> {
     /// Does the TLS handshake, and serves frames and HTTP/1.1. Returns the other connections.
-    async fn enter(self: Arc<Self>, connection: Connection) -> Option<Connection> {
-        let mut connection = self.handshakes.shake(connection).await?;
-        let (is_framed, ahead) = is_ours(&mut connection).await.ok()?;
-        if !is_framed {
-            connection.ahead = ahead;
-            match &self.http1 {
-                Some(serve) if connection.is_http1().await.ok()? => serve(connection).await,
-                _ => return Some(connection),
+    async fn dispatch(self: Arc<Self>, connection: Connection) -> Option<Connection> {
+        let mut connection = self.handshakes.complete(connection).await?;
+        let (is_framed, peeked) = is_ours(&mut connection).await.ok()?;
+        if is_framed {
+            let port = self.handshakes.port;
+            if let Err(why) = self.serve_frames(connection).await {
+                tracing::debug!(target: "dynamo_node::connections", port, "a connection in frames has ended: {why}");
             }
             return None;
         }
-        let port = self.handshakes.port;
-        if let Err(why) = self.serve(connection).await {
-            tracing::debug!(target: "dynamo_node::connections", port, "a connection in frames has ended: {why}");
+
+        connection.peeked = peeked;
+        if let Some(serve_http1) = &self.http1
+            && connection.is_http1().await.ok()?
+        {
+            serve_http1(connection).await;
+            return None;
         }
-        None
+        Some(connection)
     }
 
-    async fn serve(&self, connection: Connection) -> Result<(), Status> {
-        let opened = tokio::time::timeout(OPENING, self.open(connection)).await;
+    async fn serve_frames(&self, connection: Connection) -> Result<(), Status> {
+        let opened = tokio::time::timeout(OPEN_TIMEOUT, self.open(connection)).await;
         let (caller, opened) = opened.map_err(|_| Status::deadline_exceeded("it was not opened in time"))??;
         self.frames.serve(caller, opened).await
     }
@@ -161,9 +166,10 @@ impl<F: Framed> Entrance<F> {
     async fn open(&self, connection: Connection) -> Result<(F::Caller, Opened<Connection>), Status> {
         let tls_peer = connection.tls_peer.clone();
         let (call, pending) = Pending::read(connection).await?;
-        let admitted = match call.path == F::PATH {
-            true => self.frames.admit(&tls_peer, &call.headers),
-            false => Err(Status::unimplemented(format!("{:?} is not served over frames on this port", call.path))),
+        let admitted = if call.path == F::PATH {
+            self.frames.admit(&tls_peer, &call.headers)
+        } else {
+            Err(Status::unimplemented(format!("{:?} is not served over frames on this port", call.path)))
         };
         match admitted {
             Ok((caller, headers)) => Ok((caller, pending.consent(&headers).await?)),
@@ -180,7 +186,7 @@ pub struct Handshakes {
     port: &'static str,
     tls: Option<Acceptor>,
     failed: Counter,
-    told: Mutex<Option<Instant>>,
+    last_logged: Mutex<Option<Instant>>,
 }
 
 impl Handshakes {
@@ -191,21 +197,27 @@ impl Handshakes {
             "Connections that ended during the TLS handshake, by port"
         );
         let failed = counter!("dynamo_tls_handshakes_failed_total", "port" => port);
-        Self { port, tls, failed, told: Mutex::new(None) }
+        Self { port, tls, failed, last_logged: Mutex::new(None) }
     }
 
     /// The connection after its handshake. `None` if that failed.
-    pub async fn shake(&self, connection: Connection) -> Option<Connection> {
+    pub async fn complete(&self, connection: Connection) -> Option<Connection> {
         let Some(tls) = &self.tls else { return Some(connection) };
         let from = connection.tls_peer.address.map(|address| address.to_string());
-        connection.shake(tls).await.map_err(|why| self.tell(from, why)).ok()
+        match connection.into_tls(tls).await {
+            Ok(connection) => Some(connection),
+            Err(why) => {
+                self.report_failure(from, why);
+                None
+            }
+        }
     }
 
-    fn tell(&self, from: Option<String>, why: NotIn) {
+    fn report_failure(&self, from: Option<String>, why: AcceptError) {
         let port = self.port;
         self.failed.increment(1);
         match why {
-            NotIn::Refused(why) if is_time(&self.told) => {
+            AcceptError::Refused(why) if is_log_due(&self.last_logged) => {
                 tracing::warn!(
                     target: "dynamo_node::connections",
                     port,
@@ -213,10 +225,10 @@ impl Handshakes {
                     "a connection was refused (not each refusal is logged): {why}"
                 );
             }
-            NotIn::Refused(why) => {
+            AcceptError::Refused(why) => {
                 tracing::debug!(target: "dynamo_node::connections", port, from, "a connection was refused: {why}")
             }
-            NotIn::Left(why) => {
+            AcceptError::Left(why) => {
                 tracing::debug!(
                     target: "dynamo_node::connections",
                     port,
@@ -228,7 +240,7 @@ impl Handshakes {
     }
 }
 
-fn is_of_the_connection(error: &io::Error) -> bool {
+fn concerns_one_connection(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
@@ -236,13 +248,13 @@ fn is_of_the_connection(error: &io::Error) -> bool {
 fn admit(stream: TcpStream, limit: &Arc<ConnectionLimit>) -> Option<Connection> {
     let permit = limit.take()?;
     let tls_peer = TlsPeer { names: None, address: stream.peer_addr().ok() };
-    Some(Connection { ahead: Bytes::new(), stream: Socket::Plain(stream), tls_peer, permit })
+    Some(Connection { peeked: Bytes::new(), stream: Socket::Plain(stream), tls_peer, permit })
 }
 
 /// An accepted connection. When it ends, another one can take its permit.
 pub struct Connection {
     /// Bytes that were read to detect the protocol. The next reader gets them first.
-    ahead: Bytes,
+    peeked: Bytes,
     stream: Socket,
     tls_peer: TlsPeer,
     /// Dropped last, after the socket is closed.
@@ -252,10 +264,11 @@ pub struct Connection {
 impl Connection {
     /// Whether it begins like a method, but not like the `PRI` of HTTP/2.
     async fn is_http1(&mut self) -> io::Result<bool> {
-        if self.ahead == "P" {
-            self.ahead = vec![b'P', self.stream.read_u8().await?].into();
+        // POST, PUT and PRI have the same first byte, so the second one has to decide.
+        if self.peeked == "P" {
+            self.peeked = vec![b'P', self.stream.read_u8().await?].into();
         }
-        Ok(self.ahead.first().is_some_and(u8::is_ascii_uppercase) && !self.ahead.starts_with(b"PR"))
+        Ok(self.peeked.first().is_some_and(u8::is_ascii_uppercase) && !self.peeked.starts_with(b"PR"))
     }
 
     /// Whether it has no TLS, and has reached a loopback address.
@@ -265,7 +278,7 @@ impl Connection {
     }
 
     /// The connection inside TLS.
-    async fn shake(self, tls: &Acceptor) -> Result<Self, NotIn> {
+    async fn into_tls(self, tls: &Acceptor) -> Result<Self, AcceptError> {
         let Socket::Plain(stream) = self.stream else { return Ok(self) };
         let (stream, tls_peer) = tls.accept(stream).await?;
         Ok(Self { stream, tls_peer, ..self })
@@ -283,12 +296,12 @@ impl Connected for Connection {
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.permit.may_read()?;
-        if self.ahead.is_empty() {
+        if self.peeked.is_empty() {
             return Pin::new(&mut self.stream).poll_read(cx, buf);
         }
-        let length = self.ahead.len().min(buf.remaining());
-        buf.put_slice(&self.ahead[..length]);
-        self.ahead.advance(length);
+        let length = self.peeked.len().min(buf.remaining());
+        buf.put_slice(&self.peeked[..length]);
+        self.peeked.advance(length);
         Poll::Ready(Ok(()))
     }
 }

@@ -1,7 +1,12 @@
-//! The body of a large answer, which is dropped if its client does not read it in time. A client of HTTP/2 can stall
+//! The body of a large response, which is dropped if its client does not read it in time. A client of HTTP/2 can stall
 //! one response for ever, and the response would keep its memory.
 
-use std::{io, sync::Arc, task::Poll, time::Duration};
+use std::{
+    io,
+    sync::{Arc, Weak},
+    task::Poll,
+    time::Duration,
+};
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -11,58 +16,44 @@ use hyper::body::Frame;
 use parking_lot::Mutex;
 use tokio::{task::JoinSet, time::sleep};
 
-/// The server keeps a piece until it is sent, and no budget counts that.
-pub const PIECE_BYTES: usize = 16 << 10;
+/// The server keeps a chunk until it is sent, and no budget counts that.
+pub const CHUNK_BYTES: usize = 16 << 10;
 
 /// How long a client may take.
 #[derive(Clone, Copy)]
 pub enum ClientTimeout {
     /// For the whole response.
-    InAll(Duration),
-    /// For each piece, or up to twice as long.
-    ForEach(Duration),
+    Total(Duration),
+    /// For each chunk, or up to twice as long.
+    PerChunk(Duration),
 }
 
-/// Copies of the response's pieces. A slice would keep the whole response in memory.
-pub fn pieces_of(response: Bytes) -> impl Iterator<Item = Bytes> + Send {
-    let starts = (0..response.len()).step_by(PIECE_BYTES);
-    starts.map(move |start| Bytes::copy_from_slice(&response[start..response.len().min(start + PIECE_BYTES)]))
+/// Copies of the response's chunks. A slice would keep the whole response in memory.
+pub fn chunks_of(response: Bytes) -> impl Iterator<Item = Bytes> + Send {
+    let starts = (0..response.len()).step_by(CHUNK_BYTES);
+    starts.map(move |start| Bytes::copy_from_slice(&response[start..response.len().min(start + CHUNK_BYTES)]))
 }
 
-/// A body of these pieces. `memory` is dropped with them.
+/// A body of these chunks. `memory` is dropped with them.
 pub fn body(
-    pieces: impl Iterator<Item = Bytes> + Send + 'static,
+    chunks: impl Iterator<Item = Bytes> + Send + 'static,
     memory: impl Send + 'static,
     timeout: ClientTimeout,
 ) -> Body {
-    body_of_frames(stream::iter(pieces.map(|piece| Ok(Frame::data(piece)))), memory, timeout)
+    body_of_frames(stream::iter(chunks.map(|chunk| Ok(Frame::data(chunk)))), memory, timeout)
 }
 
-/// The same with trailers.
+/// As [`body`], for frames, which may include trailers.
 pub fn body_of_frames(
     frames: impl Stream<Item = Result<Frame<Bytes>, axum::Error>> + Send + 'static,
     memory: impl Send + 'static,
     timeout: ClientTimeout,
 ) -> Body {
-    struct Unread<S, M> {
-        frames: S,
-        was_read: bool,
-        _memory: M,
-    }
     let unread = Arc::new(Mutex::new(Some(Unread { frames: frames.boxed(), was_read: false, _memory: memory })));
-    let watched = Arc::downgrade(&unread);
+    // A body that is not polled can't drop anything, so a task does that. The `JoinSet` aborts it with the body.
     let mut timer = JoinSet::new();
-    timer.spawn(async move {
-        let (ClientTimeout::InAll(time) | ClientTimeout::ForEach(time)) = timeout;
-        loop {
-            sleep(time).await;
-            let Some(watched) = watched.upgrade() else { return };
-            let was_read = watched.lock().as_mut().is_some_and(|unread| std::mem::take(&mut unread.was_read));
-            if !was_read || matches!(timeout, ClientTimeout::InAll(_)) {
-                return *watched.lock() = None;
-            }
-        }
-    });
+    timer.spawn(expire(Arc::downgrade(&unread), timeout));
+
     Body::new(StreamBody::new(stream::poll_fn(move |cx| {
         let _ends_with_the_body = &timer;
         let mut unread = unread.lock();
@@ -72,6 +63,29 @@ pub fn body_of_frames(
         unread.was_read = true;
         unread.frames.poll_next_unpin(cx)
     })))
+}
+
+/// What the client has not read yet, and its memory.
+struct Unread<S, M> {
+    frames: S,
+    /// Whether the client has read since the timer last checked.
+    was_read: bool,
+    _memory: M,
+}
+
+/// Drops the rest of a body when its time is over.
+async fn expire<S, M>(unread: Weak<Mutex<Option<Unread<S, M>>>>, timeout: ClientTimeout) {
+    let (ClientTimeout::Total(time) | ClientTimeout::PerChunk(time)) = timeout;
+    loop {
+        sleep(time).await;
+        let Some(unread) = unread.upgrade() else { return };
+        let mut unread = unread.lock();
+        let was_read = unread.as_mut().is_some_and(|unread| std::mem::take(&mut unread.was_read));
+        if !was_read || matches!(timeout, ClientTimeout::Total(_)) {
+            *unread = None;
+            return;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -84,16 +98,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_reader_keeps_an_answer_only_as_long_as_the_timeout_says() {
-        for (timeout, pieces_read) in [(ClientTimeout::InAll(3 * SECOND), 2), (ClientTimeout::ForEach(3 * SECOND), 10)]
+        for (timeout, chunks_read) in [(ClientTimeout::Total(3 * SECOND), 2), (ClientTimeout::PerChunk(3 * SECOND), 10)]
         {
             let memory = Arc::new(());
-            let mut body = body(pieces_of(vec![0; 20 * PIECE_BYTES].into()), memory.clone(), timeout);
+            let mut body = body(chunks_of(vec![0; 20 * CHUNK_BYTES].into()), memory.clone(), timeout);
             let mut read = 0;
             while read < 10 && body.frame().await.unwrap().is_ok() {
                 read += 1;
                 sleep(2 * SECOND).await;
             }
-            assert_eq!(read, pieces_read);
+            assert_eq!(read, chunks_read);
             sleep(7 * SECOND).await;
             assert_eq!(Arc::strong_count(&memory), 1);
             assert!(body.frame().await.unwrap().is_err());

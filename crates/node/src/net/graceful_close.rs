@@ -40,7 +40,7 @@ impl GracefulClose {
 
     /// Takes no more requests on any connection. Each ends once its responses are given. Waits until the other ends
     /// have closed them too, but no longer than `timeout`: a connection that is closed with something unread in it may
-    /// lose the last answers.
+    /// lose the last responses.
     pub async fn end(&self, timeout: Duration) {
         self.ending.send_replace(true);
         let _ = tokio::time::timeout(timeout, self.ending.closed()).await;

@@ -44,7 +44,7 @@ use crate::{
 
 /// The queue for a slow peer. When it is full, [`Link::send`] fails and the request counts as refused. A node that
 /// can't keep up gets no more.
-const QUEUE: usize = 16 * 1024;
+const QUEUE_REQUESTS: usize = 16 * 1024;
 /// The largest message that a peer may send. The largest set of siblings fits in, with room to spare.
 pub const PEER_MESSAGE_BYTES: usize = 256 << 20;
 /// A silent peer is pinged after this time.
@@ -84,7 +84,7 @@ pub struct Link {
     /// Turns true when this node stops talking to the peer.
     retired: watch::Sender<bool>,
     /// Ends the pause before the next attempt to connect.
-    hurry: Notify,
+    end_pause: Notify,
 }
 
 impl Link {
@@ -103,7 +103,7 @@ impl Link {
             is_far: AtomicBool::new(false),
             round_trip_us: AtomicU64::new(u64::MAX),
             retired: watch::Sender::new(false),
-            hurry: Notify::new(),
+            end_pause: Notify::new(),
         }
     }
 
@@ -120,6 +120,7 @@ impl Link {
         }
         sender.try_send(request).map_err(|_| Unsent)?;
         if self.waiting_since_us.load(Ordering::Relaxed) == 0 {
+            // 0 would mean that no request waits.
             self.waiting_since_us.store(self.clock.now_us().max(1), Ordering::Relaxed);
         }
         Ok(())
@@ -152,9 +153,9 @@ impl Link {
 
     /// The peer was just heard from. If the link is not connected, it tries again at once, because requests count on
     /// the peer from now on.
-    pub fn hurry(&self) {
+    pub fn reconnect_now(&self) {
         if !self.is_open() {
-            self.hurry.notify_one();
+            self.end_pause.notify_one();
         }
     }
 
@@ -177,25 +178,27 @@ impl Link {
         mut stop: watch::Receiver<bool>,
     ) {
         let mut pause = RECONNECT_MIN;
-        let mut refused = String::new();
+        let mut last_refusal = String::new();
         let mut retired = self.retired.subscribe();
         while !*stop.borrow() && !*retired.borrow() {
             let outcome = tokio::select! {
-                outcome = self.session(&identity, &*events) => Some(outcome),
+                outcome = self.run_connection(&identity, &*events) => Some(outcome),
                 _ = stop.wait_for(|stop| *stop) => None,
             };
             self.sender.store(None);
             self.waiting_since_us.store(0, Ordering::Relaxed);
             self.heard_us.store(0, Ordering::Relaxed);
+
             if let Some((lost, status)) = outcome {
-                self.note(&status, &mut refused);
+                self.log_failure(&status, &mut last_refusal);
                 events.down(self.peer, self.class, lost);
+                // A peer that was just there probably restarts. One that can't be reached is tried ever less often.
                 let was_open = matches!(lost, Lost::Broke | Lost::Ended);
                 pause = if was_open { RECONNECT_MIN } else { (pause * 2).min(RECONNECT_MAX) };
             }
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
-                () = self.hurry.notified() => {}
+                () = self.end_pause.notified() => {}
                 _ = stop.wait_for(|stop| *stop) => {}
                 _ = retired.wait_for(|retired| *retired) => {}
             }
@@ -203,7 +206,7 @@ impl Link {
     }
 
     /// Logs why a peer refuses the stream, but only when the reason changes.
-    fn note(&self, status: &Status, refused: &mut String) {
+    fn log_failure(&self, status: &Status, last_refusal: &mut String) {
         let peer = self.peer;
         let class = self.class;
         // If the peer has refused this node's own certificate, that shows only when the first response is read.
@@ -212,21 +215,21 @@ impl Link {
             (Code::FailedPrecondition, None) => status.message().to_owned(),
             _ => String::new(),
         };
-        if !why.is_empty() && *refused != why {
+        if !why.is_empty() && *last_refusal != why {
             tracing::warn!(
                 target: "dynamo_node::link",
                 %peer,
                 ?class,
                 "the peer refuses the stream, or is refused: {why}"
             );
-            *refused = why;
+            *last_refusal = why;
         } else {
             tracing::debug!(target: "dynamo_node::link", %peer, ?class, %status, "no stream to the peer");
         }
     }
 
     /// Opens a connection and runs it to its end. Returns why it ended.
-    async fn session(&self, identity: &StreamIdentity, events: &dyn LinkEvents) -> (Lost, Status) {
+    async fn run_connection(&self, identity: &StreamIdentity, events: &dyn LinkEvents) -> (Lost, Status) {
         let mut retired = self.retired.subscribe();
         let opened = tokio::select! {
             opened = self.open(identity) => opened,
@@ -236,23 +239,31 @@ impl Link {
             Ok(opened) => opened,
             Err(status) => return (lost(&status), status),
         };
-        let (sender, queue) = mpsc::channel(QUEUE);
+
+        let (sender, queue) = mpsc::channel(QUEUE_REQUESTS);
         self.sender.store(Some(Arc::new(sender)));
         events.up(self.peer, self.class);
-        let replies = Replies { link: self, events, inflow: Inflow::of_peer(&self.memory), news: false, parted: false };
+        let replies = Replies {
+            link: self,
+            events,
+            inflow: Inflow::of_peer(&self.memory),
+            has_received: false,
+            has_peer_stopped: false,
+        };
         let mut exchange = Exchange::new(opened, LIMITS, replies, Queue::new(queue));
         let status = tokio::select! {
             biased;
             ended = &mut exchange => ended.err().unwrap_or_else(closed),
-            status = self.taken_leave(retired) => status,
+            status = self.wait_until_retired(retired) => status,
         };
-        (if exchange.incoming().parted { Lost::Ended } else { Lost::Broke }, status)
+        let lost = if exchange.incoming().has_peer_stopped { Lost::Ended } else { Lost::Broke };
+        (lost, status)
     }
 
     /// Waits until the peer has left the ring. A foreground link then drops its sender. That closes this half of the
     /// connection, and the peer closes the other half after it has answered everything. A background link ends at
     /// once, and its requests go to other nodes.
-    async fn taken_leave(&self, mut retired: watch::Receiver<bool>) -> Status {
+    async fn wait_until_retired(&self, mut retired: watch::Receiver<bool>) -> Status {
         let _ = retired.wait_for(|retired| *retired).await;
         if self.class == Class::Foreground {
             self.sender.store(None);
@@ -270,13 +281,15 @@ impl Link {
                 socket = Socket::Delayed(super::delay::delayed(socket, identity.zone_delay));
             }
             let began_us = self.clock.now_us();
-            let opened = dynamo_frames::open(socket, &identity.call(self.peer)?).await;
-            opened.inspect(|_| _ = self.round_trip_us.fetch_min(self.clock.now_us() - began_us, Ordering::Relaxed))
+            // The opening takes one round trip, which measures the distance to the peer.
+            let opened = dynamo_frames::open(socket, &identity.call(self.peer)?).await?;
+            self.round_trip_us.fetch_min(self.clock.now_us() - began_us, Ordering::Relaxed);
+            Ok::<_, Status>(opened)
         };
         let (opened, headers) = tokio::time::timeout(identity.connect_timeout, opening)
             .await
             .map_err(|_| Status::deadline_exceeded("the peer did not open the stream in time"))??;
-        let common = Versions::answered(headers.get(PROTOCOL_METADATA).map(HeaderValue::as_bytes))
+        let common = Versions::chosen_by_peer(headers.get(PROTOCOL_METADATA).map(HeaderValue::as_bytes))
             .map_err(Status::failed_precondition)?;
         tracing::debug!(
             target: "dynamo_node::link",
@@ -295,9 +308,9 @@ struct Replies<'a> {
     events: &'a dyn LinkEvents,
     inflow: Inflow,
     /// Something was received, and the time was not noted yet.
-    news: bool,
+    has_received: bool,
     /// The peer has said that it stops. It has not begun any request that has no reply by now.
-    parted: bool,
+    has_peer_stopped: bool,
 }
 
 impl Incoming for Replies<'_> {
@@ -312,19 +325,19 @@ impl Incoming for Replies<'_> {
     }
 
     fn heard(&mut self) {
-        self.news = true;
+        self.has_received = true;
     }
 
     fn take(&mut self, reply: ReplicaReply) {
         // From here on the request that gets the reply counts it, or drops it.
         let _arrived = self.inflow.take();
         // Once for everything that arrived together.
-        if std::mem::take(&mut self.news) {
+        if std::mem::take(&mut self.has_received) {
             self.link.heard_us.store(self.link.clock.now_us(), Ordering::Relaxed);
             self.link.waiting_since_us.store(0, Ordering::Relaxed);
         }
         match reply.reply {
-            Some(Reply::End(_)) => self.parted = true,
+            Some(Reply::End(_)) => self.has_peer_stopped = true,
             _ => self.events.reply(self.link.peer, self.link.class, reply),
         }
     }
@@ -396,7 +409,7 @@ pub struct StreamIdentity {
 impl StreamIdentity {
     /// What opens a stream to this peer.
     pub fn call(&self, to: NodeId) -> Result<Call, Status> {
-        let said = [
+        let values = [
             (CLUSTER_METADATA, self.cluster.clone()),
             (NODE_METADATA, self.node.to_string()),
             (TARGET_METADATA, to.to_string()),
@@ -405,7 +418,7 @@ impl StreamIdentity {
             (RING_METADATA, self.ring.text()),
         ];
         let mut headers = HeaderMap::new();
-        for (name, value) in said {
+        for (name, value) in values {
             let value = HeaderValue::try_from(value)
                 .map_err(|_| Status::invalid_argument("the cluster's name is not a valid header value"))?;
             headers.insert(HeaderName::from_static(name), value);

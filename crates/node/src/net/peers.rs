@@ -50,7 +50,9 @@ impl Network {
     pub fn start(&self, events: Arc<dyn LinkEvents>) {
         let peers = self.peers.lock();
         if self.events.set(events).is_ok() {
-            peers.values().for_each(|peer| self.run(peer));
+            for peer in peers.values() {
+                self.run(peer);
+            }
         }
     }
 
@@ -74,15 +76,14 @@ impl Network {
         let mut peers = self.peers.lock();
         let mut kept = BTreeMap::new();
         for id in ids.into_iter().chain([self.me]) {
-            let peer = peers.remove(&id).or_else(|| kept.get(&id).cloned()).unwrap_or_else(|| {
-                let peer = Arc::new(Peer::new(id, Some(self.links(id, &address(id)))));
-                if self.events.get().is_some() {
-                    self.run(&peer);
-                }
-                peer
-            });
+            if kept.contains_key(&id) {
+                continue;
+            }
+            let peer = peers.remove(&id).unwrap_or_else(|| self.add(id, &address(id)));
             kept.insert(id, peer);
         }
+
+        // The peers that remain here were not named.
         for links in peers.values().filter_map(|peer| peer.links.as_ref()) {
             links.foreground.retire();
             links.background.retire();
@@ -91,11 +92,17 @@ impl Network {
         peers.values().cloned().collect()
     }
 
-    fn links(&self, id: NodeId, address: &str) -> Links {
+    /// A new peer. Its links run at once if the network has started.
+    fn add(&self, id: NodeId, address: &str) -> Arc<Peer> {
+        assert_ne!(id, self.me, "a node has no link to itself");
         let link = |class| Arc::new(Link::new(id, class, address.to_owned(), self.clock, self.memory.clone()));
-        Links { foreground: link(Class::Foreground), background: link(Class::Background) }
+        let links = Links { foreground: link(Class::Foreground), background: link(Class::Background) };
+        let peer = Arc::new(Peer::new(id, Some(links)));
+        self.run(&peer);
+        peer
     }
 
+    /// Starts the tasks of a peer's links. It does nothing before [`Network::start`].
     fn run(&self, peer: &Peer) {
         let (Some(links), Some(events)) = (&peer.links, self.events.get()) else { return };
         for link in [&links.foreground, &links.background] {

@@ -24,6 +24,7 @@ impl<S: Unpin> WriteDeadline<S> {
         Self { socket, timeout, timer: None }
     }
 
+    /// Polls `write`. The first one that blocks starts the timer.
     fn timed<T>(
         &mut self,
         cx: &mut Context<'_>,

@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// The number of replies that a slow peer may leave unread. After that, its requests are no longer read.
-const REPLIES: usize = 16 * 1024;
+const UNREAD_REPLIES_MAX: usize = 16 * 1024;
 /// The peer pings sooner, because its requests wait for this node.
 const LIMITS: Limits = Limits { message_bytes: PEER_MESSAGE_BYTES, silence: Duration::from_secs(20) };
 
@@ -62,9 +62,11 @@ pub fn check_peer(ours: &Cluster, headers: &HeaderMap) -> Result<(NodeId, u32), 
             ours.name
         )));
     }
+
     let version = |key| text(key).parse().unwrap_or_default();
-    let theirs = Versions::said(version(PROTOCOL_LOWEST_METADATA), version(PROTOCOL_METADATA));
+    let theirs = Versions::announced(version(PROTOCOL_LOWEST_METADATA), version(PROTOCOL_METADATA));
     let common = theirs.common().map_err(Status::failed_precondition)?;
+
     // Addresses move between nodes. A request for another node must not be acknowledged in its name.
     if headers.contains_key(TARGET_METADATA) && text(TARGET_METADATA).parse() != Ok(ours.me) {
         return Err(Status::failed_precondition(format!(
@@ -73,6 +75,7 @@ pub fn check_peer(ours: &Cluster, headers: &HeaderMap) -> Result<(NodeId, u32), 
             text(TARGET_METADATA)
         )));
     }
+
     if let Some(epoch) = ours.mark.contradicted_by(text(RING_METADATA)) {
         return Err(Status::failed_precondition(format!(
             "this node and the caller have different rings of epoch {epoch}: nothing was exchanged; their \
@@ -80,28 +83,35 @@ pub fn check_peer(ours: &Cluster, headers: &HeaderMap) -> Result<(NodeId, u32), 
              the name {cluster:?}"
         )));
     }
+
     let from = text(NODE_METADATA).parse();
     let from = from.map_err(|_| Status::invalid_argument("the headers name no node id"))?;
     Ok((from, common))
 }
 
+/// A peer that has opened a stream.
+pub struct PeerStream {
+    from: NodeId,
+    open: Open,
+}
+
 impl Framed for ReplicaService {
     const PATH: &'static str = EXCHANGE_PATH;
-    type Caller = (NodeId, Open);
+    type Caller = PeerStream;
 
     fn admit(&self, tls_peer: &TlsPeer, headers: &HeaderMap) -> Result<(Self::Caller, HeaderMap), Status> {
         let (from, common) = check_peer(&self.node.cluster, headers)?;
         tls_peer.check(&self.node.cluster.name, from)?;
         let open = self.closing.admit()?;
-        let spoken = (HeaderName::from_static(PROTOCOL_METADATA), HeaderValue::from(common));
-        Ok(((from, open), HeaderMap::from_iter([spoken])))
+        let version_header = (HeaderName::from_static(PROTOCOL_METADATA), HeaderValue::from(common));
+        Ok((PeerStream { from, open }, HeaderMap::from_iter([version_header])))
     }
 
-    async fn serve(&self, (from, open): Self::Caller, opened: Opened<Connection>) -> Result<(), Status> {
-        let (replies, queue) = mpsc::channel(REPLIES);
+    async fn serve(&self, PeerStream { from, open }: PeerStream, opened: Opened<Connection>) -> Result<(), Status> {
+        let (replies, queue) = mpsc::channel(UNREAD_REPLIES_MAX);
         let inflow = Inflow::of_peer(&self.node.memory);
         let requests = Requests { node: self.node.clone(), from, inflow, replies: Some(replies) };
-        // The queue ends once each reserved place was used.
+        // The queue ends once each reserved permit was used. So the last message follows all replies.
         let end = ReplicaReply { id: 0, reply: Some(Reply::End(ReplicaEnd {})) };
         open.run(Exchange::new(opened, LIMITS, requests, Queue::new(queue).chain(stream::iter([end])))).await
     }
@@ -120,7 +130,7 @@ struct Requests {
 impl Incoming for Requests {
     type Message = ReplicaRequest;
 
-    /// Only this type reserves places. Each reply that is sent frees one.
+    /// A request is taken only if the queue has room for its reply. Only this type reserves room there.
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<()> {
         match &self.replies {
             Some(replies) if replies.capacity() == 0 => Poll::Pending,
@@ -136,7 +146,7 @@ impl Incoming for Requests {
         // From here on the store's queue counts it.
         let _arrived = self.inflow.take();
         let Some(replies) = self.replies.clone() else { return };
-        let permit = replies.try_reserve_owned().expect("`poll_ready` has seen one");
+        let permit = replies.try_reserve_owned().expect("`poll_ready` has seen room in the queue");
         links::on_request(self.from, request, permit, &mut NodeHost::new(&self.node));
     }
 

@@ -17,27 +17,32 @@ impl NodeRecords {
         let database = self.dynamodb.database();
         let backend = &self.dynamodb.background();
         let unknown = || invalid("this node does not know the archiver's call", "use the same release for both");
+
+        // Only the response to a collection reports the clock.
         let mut clock = Bytes::new();
-        let response = match request.call.ok_or_else(unknown)? {
+        let answer = match request.call.ok_or_else(unknown)? {
             Call::Collect(body) => {
-                let collected = collect(backend, Collect::decode(body).ok_or_else(unknown)?, request.archived_us).await;
-                let collected = collected.inspect(|(_, report)| clock = report.encode());
-                collected.map(|(collected, _)| collected.encode()).map_err(Into::into)
+                let call = Collect::decode(body).ok_or_else(unknown)?;
+                let collected = collect(backend, call, request.archived_us).await;
+                let (collected, clock_report) = collected.map_err(|error| api_refusal(error.into()))?;
+                clock = clock_report.encode();
+                collected.encode()
             }
             Call::Count(table) if TableId(table).is_dynamodb() => {
-                count(backend, TableId(table)).await.map(|count| count.encode()).map_err(Into::into)
+                count(backend, TableId(table)).await.map_err(|error| api_refusal(error.into()))?.encode()
             }
             Call::Count(_) => return Err(unknown()),
             Call::Report(body) => {
-                let orders =
-                    recovery::report(database, backend, serde_json::from_slice(&body).map_err(|_| unknown())?).await;
-                orders.map(|orders| serde_json::to_vec(&orders).expect("orders are JSON").into())
+                let report = serde_json::from_slice(&body).map_err(|_| unknown())?;
+                let orders = recovery::report(database, backend, report).await.map_err(api_refusal)?;
+                serde_json::to_vec(&orders).expect("orders are JSON").into()
             }
             Call::Release(location) => {
                 permit.note_change("release the archive".to_owned());
-                recovery::release(database, backend, &location).await.map(|()| Bytes::new())
+                recovery::release(database, backend, &location).await.map_err(api_refusal)?;
+                Bytes::new()
             }
         };
-        Ok(ArchiveResponse { answer: response.map_err(api_refusal)?, clock })
+        Ok(ArchiveResponse { answer, clock })
     }
 }

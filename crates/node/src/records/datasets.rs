@@ -35,24 +35,31 @@ impl NodeRecords {
         self.check_serving()?;
         let coverage = Coverage::try_from(request.coverage);
         let coverage = coverage.map_err(|_| invalid("this node does not know the coverage", "upgrade the node"))?;
+
+        // A caller that accepts a partial description gets what the nodes that answer know.
+        let is_tolerated =
+            |refused: &Refused| coverage == Coverage::BestEffort && refused.code == ErrorCode::NotEnoughReplicas;
         let mut partial = false;
-        let mut tolerate = |refused: Refused| {
-            partial = coverage == Coverage::BestEffort && refused.code == ErrorCode::NotEnoughReplicas;
-            if partial { Ok(()) } else { Err(refused) }
-        };
-        self.learn_buckets_and_id(coverage).await.or_else(&mut tolerate)?;
+        match self.learn_buckets_and_id(coverage).await {
+            Ok(()) => {}
+            Err(refused) if is_tolerated(&refused) => partial = true,
+            Err(refused) => return Err(refused),
+        }
+
         let mut datasets: Vec<Dataset> =
             self.node.buckets.list().iter().map(|settings| settings.to_wire().into()).collect();
         let mut closed = Vec::new();
         let mut unfilled = Vec::new();
-        match portable::tables(&*self.dynamodb).await {
+        match portable::tables(&*self.dynamodb).await.map_err(api_refusal) {
             Ok(mut tables) => {
                 closed.extend(tables.extract_if(.., |table| table.is_closed).map(dataset_of));
                 unfilled.extend(tables.iter().filter(|table| table.is_unfilled).map(|table| table.name.clone()));
                 datasets.extend(tables.into_iter().map(dataset_of));
             }
-            Err(error) => tolerate(api_refusal(error))?,
+            Err(refused) if is_tolerated(&refused) => partial = true,
+            Err(refused) => return Err(refused),
         }
+
         let view = self.node.cluster.view();
         Ok(DescribeDatasetsResponse {
             cluster: self.node.cluster.name.clone(),
@@ -107,11 +114,13 @@ impl NodeRecords {
         }
     }
 
+    /// Finds a bucket. It asks the peers before it says that there is none.
     pub(super) async fn find_bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
         if let Ok(bucket) = self.node.buckets.get(name) {
             return Ok(bucket);
         }
         let learnt = self.learn_buckets(Coverage::Unspecified).await;
+        // If the peers could not be asked, the bucket may exist. Then that failure is the error.
         self.node.buckets.get(name).map_err(|unknown| learnt.err().unwrap_or(unknown))
     }
 
@@ -145,10 +154,10 @@ impl NodeRecords {
         Ok(())
     }
 
-    /// Names the members that are down. A caller that accepts a partial answer goes on after this code.
+    /// Names the members that are down. A caller that accepts a partial response goes on after this code.
     fn without_majority(&self, refused: Refused) -> Refused {
         let view = self.node.cluster.view();
-        let down = self.membership.with(|gossip| {
+        let down = self.membership.with_gossip(|gossip| {
             features::names(view.ring().members().iter().filter(|member| gossip.state(member.id) != PeerState::Up))
         });
         let why = match down {
@@ -170,8 +179,10 @@ impl NodeRecords {
         let answered = join_all(members.iter().map(|member| self.learn_buckets_from(member.id))).await;
         let silent = members.iter().zip(answered).filter(|(_, answered)| !answered);
         let mut silent: Vec<&str> = silent.map(|(member, _)| member.name.as_str()).collect();
+
         let tolerated = if coverage == Coverage::AllNodes { 0 } else { ring.replicas() / 2 };
-        if silent.is_empty() || silent.len() <= tolerated && self.node.buckets.are_complete() {
+        let is_enough = silent.len() <= tolerated && self.node.buckets.are_complete();
+        if silent.is_empty() || is_enough {
             return Ok(());
         }
         silent.sort_unstable();
@@ -183,6 +194,7 @@ impl NodeRecords {
         Err(Refused::new(ErrorCode::NotEnoughReplicas, why))
     }
 
+    /// Returns whether the member has answered.
     async fn learn_buckets_from(&self, member: NodeId) -> bool {
         if member == self.node.cluster.me {
             return true;
@@ -214,6 +226,7 @@ pub(super) fn unknown_kind() -> Refused {
     invalid("the dataset is no bucket or table that this node knows", "name one, or upgrade the node")
 }
 
+/// An error of the DynamoDB API, as the clients' port reports it.
 pub fn api_refusal(error: ApiError) -> Refused {
     let code = match error.name() {
         "ResourceNotFoundException" => ErrorCode::UnknownBucket,

@@ -3,7 +3,7 @@
 //! It takes the steps of `dynamo bucket delete`. Each of them names the bucket's generation and can be repeated, so it
 //! does no harm if that command is still at work.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use dynamo_admission::Kind;
 use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
@@ -17,8 +17,8 @@ use tokio::{sync::watch, time::sleep};
 use super::NodeRecords;
 use crate::front::Permit;
 
-/// The node looks once in each `timeouts.request_ms`. The client has so many of these for itself.
-const LOOKS_BEFORE: u32 = 6;
+/// The node checks once in each `timeouts.request_ms`. It leaves a deletion to its client for so many checks.
+const CHECKS_BEFORE_TAKEOVER: u32 = 6;
 
 /// How far a deletion is.
 pub(super) struct Deletion {
@@ -30,22 +30,26 @@ pub(super) struct Deletion {
 impl NodeRecords {
     /// Runs until `stop` turns true.
     pub async fn finish_deletions(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
-        let work = async {
-            let mut seen: Vec<(Arc<BucketSettings>, u32)> = Vec::new();
-            loop {
-                sleep(self.pause()).await;
-                let looks = |bucket: &BucketSettings| {
-                    seen.iter().find(|(settings, _)| is_same(settings, bucket)).map_or(0, |its| its.1)
-                };
-                seen = self.to_finish().into_iter().map(|bucket| (bucket.clone(), looks(&bucket) + 1)).collect();
-                for (bucket, _) in seen.iter().filter(|(_, looks)| *looks > LOOKS_BEFORE) {
-                    self.finish(bucket).await;
+        tokio::select! {
+            () = self.watch_deletions() => {}
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+    }
+
+    async fn watch_deletions(&self) {
+        // For how many checks in a row each bucket was being deleted, by its name and its generation.
+        let mut checks: HashMap<(Arc<str>, u64), u32> = HashMap::new();
+        loop {
+            sleep(self.pause()).await;
+            let earlier_checks = std::mem::take(&mut checks);
+            for bucket in self.buckets_to_finish() {
+                let key = (bucket.name.clone(), bucket.generation);
+                let count = earlier_checks.get(&key).copied().unwrap_or(0) + 1;
+                checks.insert(key, count);
+                if count > CHECKS_BEFORE_TAKEOVER {
+                    self.finish(&bucket).await;
                 }
             }
-        };
-        tokio::select! {
-            () = work => {}
-            _ = stop.wait_for(|stop| *stop) => {}
         }
     }
 
@@ -55,30 +59,40 @@ impl NodeRecords {
         let Deletion { name, partitions_done: done, problem } = deletion.as_ref()?;
         let left = self.node.cluster.view().ring().partitions().get() - done;
         let (state, note) = problem.as_ref().map_or(("working", ""), |refused| ("failing", &refused.message));
-        let [kind, table, state, unit, note] = ["delete-bucket", name, state, "partitions", note].map(String::from);
-        Some(Task { kind, table, state, done: (*done).into(), left: left.into(), unit, note, seconds_left: 0 })
+        Some(Task {
+            kind: "delete-bucket".to_owned(),
+            table: name.to_string(),
+            state: state.to_owned(),
+            done: (*done).into(),
+            left: left.into(),
+            unit: "partitions".to_owned(),
+            note: note.to_owned(),
+            seconds_left: 0,
+        })
     }
 
     fn pause(&self) -> Duration {
         Duration::from_micros(self.node.requests.settings.deadline_us)
     }
 
-    fn to_finish(&self) -> Vec<Arc<BucketSettings>> {
-        let is_first =
-            self.node.cluster.view().ring().members().first().is_some_and(|member| member.id == self.node.cluster.me);
-        let mut buckets = self.node.buckets.all();
-        buckets.retain(|bucket| is_first && bucket.deleting);
-        buckets
+    /// The buckets that are being deleted, if this node is the first member.
+    fn buckets_to_finish(&self) -> Vec<Arc<BucketSettings>> {
+        let first_member = self.node.cluster.view().ring().members().first().map(|member| member.id);
+        if first_member != Some(self.node.cluster.me) {
+            return Vec::new();
+        }
+        self.node.buckets.all().into_iter().filter(|bucket| bucket.deleting).collect()
     }
 
     /// Ends early if another deleter is faster.
     async fn finish(&self, bucket: &BucketSettings) {
         let permit = Permit::of_node(&self.node, "Buckets/FinishDeletion", Kind::Change, &bucket.name);
         let mut partitions_done = 0;
+        // The audit log gets a line only if it is this node that finishes the deletion.
         permit.note_unchanged();
-        while self.to_finish().iter().any(|settings| is_same(settings, bucket)) {
+        while self.buckets_to_finish().iter().any(|settings| is_same(settings, bucket)) {
             let Err(problem) = self.delete(&permit, bucket, &mut partitions_done).await else { break };
-            self.show(bucket, partitions_done, Some(problem));
+            self.set_progress(bucket, partitions_done, Some(problem));
             sleep(self.pause()).await;
         }
         *self.deletion.lock() = None;
@@ -91,10 +105,11 @@ impl NodeRecords {
         self.membership
             .change_buckets(permit, BucketChange::BeginDeletion { name: name.to_owned(), generation })
             .await?;
+
         let dataset = Dataset::from(Bucket { name: generation_name(name, generation), ..bucket.to_wire() });
         let scan = rand::random::<u64>().max(1);
         while *partitions_done < self.node.cluster.view().ring().partitions().get() {
-            self.show(bucket, *partitions_done, None);
+            self.set_progress(bucket, *partitions_done, None);
             let request = ScanRequest {
                 scan,
                 partition: *partitions_done,
@@ -103,6 +118,7 @@ impl NodeRecords {
                 coverage: Coverage::AllNodes.into(),
                 ..ScanRequest::default()
             };
+            // A partition is done only when a whole scan of it has found nothing.
             if !self.delete_found(permit, request).await? {
                 *partitions_done += 1;
             }
@@ -138,7 +154,7 @@ impl NodeRecords {
         }
     }
 
-    fn show(&self, bucket: &BucketSettings, partitions_done: u32, problem: Option<Refused>) {
+    fn set_progress(&self, bucket: &BucketSettings, partitions_done: u32, problem: Option<Refused>) {
         *self.deletion.lock() = Some(Deletion { name: bucket.name.clone(), partitions_done, problem });
     }
 }

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use super::{NodeRecords, invalid};
 use crate::front::Permit;
 
+/// A listing that is under way.
 pub struct Listing {
     records: Arc<NodeRecords>,
     /// Asks for the next page.
@@ -27,6 +28,7 @@ impl Listing {
     pub fn new(records: Arc<NodeRecords>, permit: Permit, request: ListKeysRequest) -> Result<Self, Refused> {
         let ListKeysRequest { bucket, prefix, mut cursor } = request;
         let partitions = records.node.cluster.view().ring().partitions().get();
+        // This takes the partition's number off the cursor. The rest is the scan's.
         let partition = if cursor.is_empty() { Some(0) } else { cursor.try_get_u16().ok().map(u32::from) };
         let Some(partition) = partition.filter(|partition| *partition < partitions) else {
             return Err(invalid("the cursor is damaged, or belongs to another cluster", "begin again without one"));
@@ -45,7 +47,11 @@ impl Listing {
 
     pub fn into_stream(self) -> impl Stream<Item = Result<ListKeysResponse, Refused>> + Send {
         stream::try_unfold(self, |mut listing| async move {
-            if listing.has_ended() { Ok(None) } else { listing.next().await.map(|keys| Some((keys, listing))) }
+            if listing.has_ended() {
+                return Ok(None);
+            }
+            let keys = listing.next().await?;
+            Ok(Some((keys, listing)))
         })
     }
 
@@ -54,7 +60,7 @@ impl Listing {
     }
 
     /// Reads the page in a task. The stream is not polled while its client pauses, and a page that stood still would
-    /// keep its places from all other scans.
+    /// keep its permits from all other scans.
     async fn page(&self) -> Result<ScanResponse, Refused> {
         let records = self.records.clone();
         let permit = self.permit.clone();
@@ -65,7 +71,10 @@ impl Listing {
     }
 
     async fn next(&mut self) -> Result<ListKeysResponse, Refused> {
+        assert!(self.request.partition < self.partitions, "a listing that has ended reads no page");
         let page = self.page().await?;
+
+        // A listing may outlive its token.
         let mut principal = self.permit.principal().clone();
         self.records.node.front.renew(&mut principal);
         if !principal.caller.rights.have(Right::List) {
@@ -74,7 +83,10 @@ impl Listing {
                        valid token";
             return Err(Refused::new(ErrorCode::NotReady, why));
         }
-        self.request.partition += u32::from(page.next.is_empty());
+
+        if page.next.is_empty() {
+            self.request.partition += 1;
+        }
         self.request.after = page.next;
         let cursor = [&(self.request.partition as u16).to_be_bytes()[..], &self.request.after].concat();
         Ok(ListKeysResponse {

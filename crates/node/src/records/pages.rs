@@ -18,7 +18,7 @@ use crate::{
     requests::{NodeHost, table_refusal},
 };
 
-/// How long a page waits for one of the node's places.
+/// How long a page waits for one of the node's permits for pages, and for memory.
 const QUEUE_TIME: Duration = Duration::from_secs(30);
 /// The memory of an ordinary page, with its encoded copy.
 const PAGE_BYTES: usize = 3 << 20;
@@ -30,19 +30,22 @@ impl NodeRecords {
     /// Reads one page, once the background rate allows it.
     pub async fn page(&self, permit: &Permit, request: ScanRequest) -> Result<ScanResponse, Refused> {
         permit.note_bulk(&Vec::from_iter(request.datasets.iter().map(Dataset::name)).join(","));
-        let page = self.page_in_turn(request).await;
+        let page = self.throttled_page(request).await;
         let count = if page.is_ok() { &self.metrics.pages } else { &self.metrics.pages_failed };
         count.increment(1);
         page
     }
 
-    async fn page_in_turn(&self, request: ScanRequest) -> Result<ScanResponse, Refused> {
+    async fn throttled_page(&self, request: ScanRequest) -> Result<ScanResponse, Refused> {
         self.check_serving()?;
         let table = self.find_table(&request).await?;
+
         let arrived = Instant::now();
-        let _turn = self.node.scans.turn(|| self.check_serving()).await?;
+        let _throttle = self.node.scans.wait_for_allowance(|| self.check_serving()).await?;
         self.metrics.delay.record(arrived.elapsed());
-        let _place = timeout(QUEUE_TIME, self.pages.acquire()).await.map_err(|_| overloaded())?;
+        let _page_permit = timeout(QUEUE_TIME, self.pages.acquire()).await.map_err(|_| overloaded())?;
+
+        // A page that outgrows its memory gives it back, waits for more, and begins again.
         let mut bytes = PAGE_BYTES;
         loop {
             let timeout = QUEUE_TIME.saturating_sub(arrived.elapsed());
@@ -89,20 +92,24 @@ impl NodeRecords {
     ) -> Result<Result<ScanResponse, Outgrown>, Refused> {
         let mut scan = BucketScan::new(request, Limits::default(), &NodeHost::new(&self.node))?;
         let mut responses = Vec::new();
-        let mut answered_bytes = 0;
+        let mut received_bytes = 0;
         loop {
             let step = scan.step(responses, &mut self.surveys.lock(), &NodeHost::new(&self.node));
             responses = match step {
-                Step::Request(requests) => join_all(requests.into_iter().map(|(to, what)| self.ask(to, what))).await,
+                Step::Request(requests) => {
+                    join_all(requests.into_iter().map(|(to, request)| self.request_from(to, request))).await
+                }
                 Step::Done(page) => {
                     self.count_read(scan.bytes_read());
                     return page.map(Ok);
                 }
             };
-            answered_bytes +=
+
+            received_bytes +=
                 responses.iter().flat_map(|(_, response)| response).map(NodeScanResponse::bytes).sum::<usize>();
-            let needed = when_sent(answered_bytes, 1);
+            let needed = when_sent(received_bytes, 1);
             if needed > reserved_bytes {
+                // First, so that the larger reservation can have this memory too.
                 drop(memory);
                 let Some(more) = self.node.memory.for_request(needed) else { return Ok(Err(Outgrown(needed))) };
                 memory = more;
@@ -111,9 +118,17 @@ impl NodeRecords {
         }
     }
 
-    pub(super) async fn ask(&self, to: NodeId, request: NodeScanRequest) -> (NodeId, Option<NodeScanResponse>) {
-        let is_me = to == self.node.cluster.me;
-        (to, if is_me { Some(self.answer(request).await.0) } else { self.peers.ask(to, request).await })
+    /// Gets the response of a peer, or of this node's own store. `None` if the peer does not answer.
+    pub(super) async fn request_from(
+        &self,
+        to: NodeId,
+        request: NodeScanRequest,
+    ) -> (NodeId, Option<NodeScanResponse>) {
+        if to == self.node.cluster.me {
+            let (response, _reader_permit) = self.serve_locally(request).await;
+            return (to, Some(response));
+        }
+        (to, self.peers.ask(to, request).await)
     }
 
     async fn page_of_table(&self, request: ScanRequest, table: TableId) -> Result<ScanResponse, Refused> {

@@ -31,25 +31,30 @@ pub fn peer_service(records: Arc<NodeRecords>) -> ScanPeerServer<NodeRecords> {
 }
 
 impl NodeRecords {
-    /// Also returns the reading thread's place. Keep it until the response's memory is reserved.
-    pub(super) async fn answer(&self, request: NodeScanRequest) -> (NodeScanResponse, Option<SemaphorePermit<'_>>) {
+    /// Also returns the permit for a reading thread. Keep it until the response's memory is reserved.
+    pub(super) async fn serve_locally(
+        &self,
+        request: NodeScanRequest,
+    ) -> (NodeScanResponse, Option<SemaphorePermit<'_>>) {
         let served = serve(request, &NodeHost::new(&self.node), &*self.node.store);
         let (read, reading) = match served {
             Served::Response(response) => return (response, None),
             Served::Read(read, reading) => (read, reading),
         };
-        let thread = self.reads.acquire().await.ok();
+        let reader_permit = self.reads.acquire().await.ok();
         let result = self.read(read).await;
         let mut host = NodeHost::new(&self.node);
         let (response, damaged) = reading.finish(result, &host, &*self.node.store);
-        damaged.into_iter().for_each(|record| host.notify(Notice::Damaged(record)));
-        (response, thread)
+        for record in damaged {
+            host.notify(Notice::Damaged(record));
+        }
+        (response, reader_permit)
     }
 
     async fn read(&self, read: Read) -> Result<OpOutcome, StoreError> {
         let (done, result) = oneshot::channel();
         if let Err((done, busy)) = self.node.store.read(read, Done::Task(done)) {
-            done.not_taken(busy);
+            done.reject(busy);
         }
         result.await.unwrap_or(Err(StoreError::Closed))
     }
@@ -60,7 +65,7 @@ impl ScanPeer for NodeRecords {
     async fn ask(&self, request: Request<ScanMessage>) -> Result<Response<ScanMessage>, Status> {
         let peer_request = NodeScanRequest::decode(admit_peer(&self.node, request)?.body);
         let request = peer_request.ok_or_else(|| Status::invalid_argument("the question can't be read"))?;
-        let (response, _thread) = self.answer(request).await;
+        let (response, _reader_permit) = self.serve_locally(request).await;
         let _memory =
             self.node.memory.wait_for_reply(when_sent(response.bytes(), 1), RESPONSE_TIME).await.map_err(status)?;
         Ok(Response::new(ScanMessage { body: response.encode() }))
@@ -71,7 +76,7 @@ impl ScanPeer for NodeRecords {
         if !self.node.buckets.are_complete() {
             return Err(Status::unavailable("the node has not heard yet which buckets there are"));
         }
-        let buckets = self.membership.with(|gossip| gossip.buckets().entries().cloned().collect());
+        let buckets = self.membership.with_gossip(|gossip| gossip.buckets().entries().cloned().collect());
         Ok(Response::new(gossip_wire::to_wire(Message::Buckets(buckets))))
     }
 }

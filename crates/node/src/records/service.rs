@@ -21,8 +21,8 @@ use tonic::{Request, Response, Status, service::Routes};
 use super::{NodeRecords, listing::Listing, overloaded};
 use crate::{front::grpc::admitted, net::link::PEER_MESSAGE_BYTES, requests::reply::status};
 
-/// The most open calls of each kind. Further ones are refused. If they waited,
-/// their unread messages would block the connection for the calls that they wait for.
+/// The most open calls of each kind. Further ones are refused. If they waited, their unread messages would block the
+/// connection for the calls that they wait for.
 const CALLS: usize = 32;
 /// Room for a batch of the client library, or for a scan with the most fingerprints.
 const BATCH_BYTES: usize = 2 << 20;
@@ -42,20 +42,21 @@ pub fn routes(records: Arc<NodeRecords>) -> Routes {
     let record_bytes = limits.value_bytes.saturating_mul(limits.siblings_max).min(PEER_MESSAGE_BYTES);
     let message_bytes = limits.message_bytes.max(record_bytes + BATCH_BYTES);
     let service = RecordsServer::new(RecordsService(records)).max_decoding_message_size(message_bytes);
-    let permits = || Arc::new(Semaphore::new(CALLS));
-    let places = Arc::new(Permits { listings: permits(), stores: permits(), archive: permits(), others: permits() });
-    Routes::new(service).into_axum_router().route_layer(from_fn_with_state(places, limit)).into()
+    let semaphore = || Arc::new(Semaphore::new(CALLS));
+    let permits = Permits { listings: semaphore(), stores: semaphore(), archive: semaphore(), others: semaphore() };
+    Routes::new(service).into_axum_router().route_layer(from_fn_with_state(Arc::new(permits), limit)).into()
 }
 
 /// A call has its permit from before its message is read until its response is sent.
 async fn limit(State(permits): State<Arc<Permits>>, call: http::Request<Body>, next: Next) -> http::Response<Body> {
-    let places = match call.uri().path() {
+    let semaphore = match call.uri().path() {
         "/dynamo.v1.Records/ListKeys" => &permits.listings,
         "/dynamo.v1.Records/Store" => &permits.stores,
         "/dynamo.v1.Records/Archive" => &permits.archive,
         _ => &permits.others,
     };
-    let Ok(permit) = places.clone().try_acquire_owned() else { return status(overloaded()).into_http() };
+    let Ok(permit) = semaphore.clone().try_acquire_owned() else { return status(overloaded()).into_http() };
+    // The closure owns the permit, and the response's body owns the closure.
     let holding = move |frame| {
         let _held = &permit;
         frame

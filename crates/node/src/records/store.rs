@@ -41,69 +41,82 @@ pub(super) const RECORDS_MAX: usize = 1000;
 const CALL_TIME: Duration = Duration::from_secs(30);
 /// A bucket's group with fewer records is not worth a request to each replica.
 const SHARED_READ_MIN: usize = 8;
-/// Clients may write meanwhile, so an older answer is not used.
+/// Clients may write meanwhile, so an older response is not used.
 const SHARED_READ_TIME: Duration = Duration::from_millis(500);
 
 type StoreResult = Result<Stored, Refused>;
 
 /// Limits the records that all calls together have in flight. Further ones wait.
 pub(super) struct Window {
-    places: Semaphore,
+    permits: Semaphore,
     size: usize,
 }
 
 impl Window {
     /// More would be faster still, but a client's write waits behind them.
-    const PLACES: usize = 1024;
-    /// A larger record takes several places.
-    const PLACE_BYTES: usize = 4 << 10;
+    const PERMITS_MAX: usize = 1024;
+    /// A larger record takes several permits.
+    const PERMIT_BYTES: usize = 4 << 10;
 
     /// Leaves most of the node's requests to its other clients.
     pub fn new(limits: &LimitsConfig) -> Self {
-        let size = (limits.inflight / 4).clamp(1, Self::PLACES);
-        Self { places: Semaphore::new(size), size }
+        let size = (limits.inflight / 4).clamp(1, Self::PERMITS_MAX);
+        Self { permits: Semaphore::new(size), size }
     }
 
-    fn places_for(&self, record: &Record) -> usize {
-        record.bytes().div_ceil(Self::PLACE_BYTES).clamp(1, self.size)
+    fn permits_for(&self, record: &Record) -> usize {
+        record.bytes().div_ceil(Self::PERMIT_BYTES).clamp(1, self.size)
     }
 
-    /// Divides sorted records into groups. Each takes a quarter of the places at most, or is one record.
-    fn groups(&self, placed: Vec<Placed>) -> Vec<Group> {
+    /// Divides sorted records into groups. Each takes a quarter of the permits at most, or is one record.
+    fn groups(&self, located: Vec<Located>) -> Vec<Group> {
         let mut groups: Vec<Group> = Vec::new();
-        for one in placed {
-            let places = self.places_for(&one.record);
+        for located_record in located {
+            let permits = self.permits_for(&located_record.record);
             match groups.last_mut() {
-                Some(last) if last.partition == one.partition && last.places + places <= self.size / 4 => {
-                    last.places += places;
-                    last.records.push(one);
+                Some(last) if last.partition == located_record.partition && last.permits + permits <= self.size / 4 => {
+                    last.permits += permits;
+                    last.records.push(located_record);
                 }
-                _ => groups.push(Group { partition: one.partition, places, records: vec![one] }),
+                _ => groups.push(Group { partition: located_record.partition, permits, records: vec![located_record] }),
             }
         }
         groups
     }
 }
 
-struct Placed {
-    /// Its place in the call.
-    number: usize,
+/// A record, and where it goes.
+struct Located {
+    /// Its index in the call.
+    index: usize,
     partition: u16,
     /// Where the replicas of a bucket store it.
     stored_as: Option<RecordKey>,
     record: Record,
 }
 
+/// Records of one partition that are stored together.
 struct Group {
     partition: u16,
-    places: usize,
-    records: Vec<Placed>,
+    permits: usize,
+    records: Vec<Located>,
+}
+
+/// What all groups of one call share.
+struct StoreCall<'a> {
+    permit: &'a Permit,
+    dataset: &'a str,
+    target: Target,
+    keep_existing: bool,
+    /// No group begins after this time.
+    deadline: Instant,
 }
 
 /// Where the records of a call go.
 enum Target {
-    Bucket(Permit, Arc<str>),
-    Table(Permit, Arc<str>),
+    Bucket(Arc<str>),
+    /// A bucket of the mode `table`.
+    Table(Arc<str>),
     DynamoDb(TableId, ItemFormat),
 }
 
@@ -116,78 +129,90 @@ impl NodeRecords {
         self.check_serving()?;
         check_batch(&records)?;
         let target = match dataset.and_then(|dataset| dataset.kind).ok_or_else(unknown_kind)? {
-            Kind::Bucket(bucket) => match self.find_bucket(&bucket.name).await?.table {
-                true => Target::Table(permit.clone(), bucket.name.into()),
-                false => Target::Bucket(permit.clone(), bucket.name.into()),
-            },
+            Kind::Bucket(bucket) => {
+                let is_table = self.find_bucket(&bucket.name).await?.table;
+                let name = bucket.name.into();
+                if is_table { Target::Table(name) } else { Target::Bucket(name) }
+            }
             Kind::DynamodbTable(table) => {
                 Target::DynamoDb(TableId(table.id), self.open_table(&table, Access::Write).await?)
             }
         };
-        let until = Instant::now() + CALL_TIME;
-        let groups = self.window.groups(self.in_order(&target, records)?);
-        let stored = join_all(
-            groups.into_iter().map(|group| self.store_group((permit, &name), &target, group, keep_existing, until)),
-        );
-        let mut results: Vec<_> = stored.await.into_iter().flatten().collect();
-        results.sort_unstable_by_key(|(number, _)| *number);
+
+        let call = StoreCall { permit, dataset: &name, target, keep_existing, deadline: Instant::now() + CALL_TIME };
+        let groups = self.window.groups(self.locate_and_sort(&call.target, records)?);
+        let results_by_group = join_all(groups.into_iter().map(|group| self.store_group(&call, group))).await;
+
+        // The caller gets the results in the order of its records.
+        let mut results: Vec<_> = results_by_group.into_iter().flatten().collect();
+        results.sort_unstable_by_key(|(index, _)| *index);
         let written = results.iter().filter(|(_, result)| *result == Ok(Stored::Written));
         self.metrics.stored.increment(written.count() as u64);
         Ok(StoreResponse { results: results.into_iter().map(|(_, result)| result_to_wire(result)).collect() })
     }
 
-    fn in_order(&self, to: &Target, records: Vec<Record>) -> Result<Vec<Placed>, Refused> {
+    fn locate_and_sort(&self, to: &Target, records: Vec<Record>) -> Result<Vec<Located>, Refused> {
         let node = NodeHost::new(&self.node);
         let partitions = self.node.cluster.view().ring().partitions();
-        let bucket = if let Target::Bucket(_, name) = to { Some(self.node.buckets.get(name)?) } else { None };
-        let place = |(number, record): (usize, Record)| {
+        let bucket = if let Target::Bucket(name) = to { Some(self.node.buckets.get(name)?) } else { None };
+        let locate = |(index, record): (usize, Record)| {
             let stored_as = bucket.as_ref().and_then(|bucket| place_of(bucket, &record.key, &node));
-            Placed { number, partition: partition_of(partitions, &record.key), stored_as, record }
+            Located { index, partition: partition_of(partitions, &record.key), stored_as, record }
         };
-        let mut placed: Vec<_> = records.into_iter().enumerate().map(place).collect();
-        placed.sort_by(|one, other| (one.partition, &one.stored_as).cmp(&(other.partition, &other.stored_as)));
-        Ok(placed)
+        let mut located: Vec<_> = records.into_iter().enumerate().map(locate).collect();
+        located.sort_by(|one, other| (one.partition, &one.stored_as).cmp(&(other.partition, &other.stored_as)));
+        Ok(located)
     }
 
-    /// Each group takes a turn, as a batch of the same caller would.
-    async fn store_group(
-        &self,
-        (permit, name): (&Permit, &str),
-        to: &Target,
-        group: Group,
-        keep: bool,
-        until: Instant,
-    ) -> Vec<(usize, StoreResult)> {
-        let _places = self.window.places.acquire_many(group.places as u32).await;
-        let numbers: Vec<_> = group.records.iter().map(|placed| placed.number).collect();
-        let cost = Cost::of(group.records.len(), 0, group.records.iter().map(|placed| placed.record.bytes()).sum());
-        let turn =
-            front::admit(&self.node, permit.principal(), Intent { cost, ..Intent::new("store", Work::Bulk, name) });
-        let turn = turn.await.map_err(Refused::from);
-        let shared = match (turn.as_ref().map_err(Refused::clone).and(self.check_serving()), to) {
-            (Err(refused), _) => Err(refused),
-            _ if Instant::now() > until => Err(overloaded()),
-            (_, Target::Bucket(..)) => Ok(self.find_vacant(&group).await),
-            (_, Target::DynamoDb(table, format)) => self.store_items(*table, format, &group, keep).await,
-            (_, Target::Table(..)) => Ok(Vec::new()),
+    /// Returns the result of each record, with its index in the call.
+    async fn store_group(&self, call: &StoreCall<'_>, group: Group) -> Vec<(usize, StoreResult)> {
+        let _permits = self.window.permits.acquire_many(group.permits as u32).await;
+        let indexes: Vec<_> = group.records.iter().map(|located| located.index).collect();
+
+        // Each group takes a turn, as a batch of the same caller would. It keeps that until all its records are done.
+        let bytes = group.records.iter().map(|located| located.record.bytes()).sum();
+        let cost = Cost::of(group.records.len(), 0, bytes);
+        let intent = Intent { cost, ..Intent::new("store", Work::Bulk, call.dataset) };
+        let admitted = front::admit(&self.node, call.permit.principal(), intent).await.map_err(Refused::from);
+        let shared_step = match &admitted {
+            Ok(_) => self.run_shared_step(call, &group).await,
+            Err(refused) => Err(refused.clone()),
         };
-        let store = |(at, Placed { record, .. })| {
-            let shared = shared.as_ref().map(|shared| shared.get(at) == Some(&true)).map_err(Refused::clone);
-            async move { self.store_record(to, record, keep, shared?).await }
+
+        let results = match shared_step {
+            Ok(succeeded) => {
+                let records = group.records.into_iter().map(|located| located.record).enumerate();
+                let store = |(at, record)| self.store_record(call, record, succeeded.get(at) == Some(&true));
+                join_all(records.map(store)).await
+            }
+            Err(refused) => vec![Err(refused); indexes.len()],
         };
-        let results = join_all(group.records.into_iter().enumerate().map(store)).await;
+        assert_eq!(results.len(), indexes.len(), "each record has one result");
         self.node.scans.note_store();
-        numbers.into_iter().zip(results).collect()
+        indexes.into_iter().zip(results).collect()
+    }
+
+    /// Does what the records of a group can share. Returns for each whether that has succeeded, or nothing.
+    async fn run_shared_step(&self, call: &StoreCall<'_>, group: &Group) -> Result<Vec<bool>, Refused> {
+        self.check_serving()?;
+        if Instant::now() > call.deadline {
+            return Err(overloaded());
+        }
+        match &call.target {
+            Target::Bucket(_) => Ok(self.find_vacant(group).await),
+            Target::Table(_) => Ok(Vec::new()),
+            Target::DynamoDb(table, format) => self.store_items(*table, format, group, call.keep_existing).await,
+        }
     }
 
     /// For each record, whether its key is vacant. Empty if the replicas were not asked.
     async fn find_vacant(&self, group: &Group) -> Vec<bool> {
-        let keys: Option<Vec<_>> = group.records.iter().map(|placed| placed.stored_as.clone()).collect();
+        let keys: Option<Vec<_>> = group.records.iter().map(|located| located.stored_as.clone()).collect();
         let keys = keys.filter(|keys| keys.len() >= SHARED_READ_MIN);
         let Some((vacancy, requests)) = keys.and_then(|keys| Vacancy::new(&keys, &NodeHost::new(&self.node))) else {
             return Vec::new();
         };
-        let responses = join_all(requests.into_iter().map(|(to, request)| self.ask(to, request)));
+        let responses = join_all(requests.into_iter().map(|(to, request)| self.request_from(to, request)));
         timeout(SHARED_READ_TIME, responses).await.map_or(Vec::new(), |responses| vacancy.vacant(&responses))
     }
 
@@ -197,9 +222,9 @@ impl NodeRecords {
         table: TableId,
         format: &ItemFormat,
         group: &Group,
-        keep: bool,
+        keep_existing: bool,
     ) -> Result<Vec<bool>, Refused> {
-        let writes = group.records.iter().map(|placed| item_write(format, &placed.record, keep).ok());
+        let writes = group.records.iter().map(|located| item_write(format, &located.record, keep_existing).ok());
         let writes: Option<Vec<_>> = writes.collect();
         let Some(writes) = writes.filter(|writes| writes.len() > 1) else {
             return Ok(Vec::new());
@@ -214,13 +239,16 @@ impl NodeRecords {
         }
     }
 
-    /// `shared` tells whether the step of the record's group has succeeded for it.
-    async fn store_record(&self, to: &Target, record: Record, keep: bool, shared: bool) -> StoreResult {
-        match to {
-            Target::Bucket(permit, bucket) => self.store_in_bucket(permit, bucket, record, keep, shared).await,
-            Target::Table(permit, bucket) => self.store_in_table(permit, bucket, record, keep).await,
-            Target::DynamoDb(..) if shared => Ok(Stored::Written),
-            Target::DynamoDb(table, format) => self.store_item(*table, format, record, keep).await,
+    /// `shared_succeeded` tells whether the shared step of the record's group has succeeded for it.
+    async fn store_record(&self, call: &StoreCall<'_>, record: Record, shared_succeeded: bool) -> StoreResult {
+        let StoreCall { permit, keep_existing, .. } = *call;
+        match &call.target {
+            Target::Bucket(bucket) => {
+                self.store_in_bucket(permit, bucket, record, keep_existing, shared_succeeded).await
+            }
+            Target::Table(bucket) => self.store_in_table(permit, bucket, record, keep_existing).await,
+            Target::DynamoDb(..) if shared_succeeded => Ok(Stored::Written),
+            Target::DynamoDb(table, format) => self.store_item(*table, format, record, keep_existing).await,
         }
     }
 
@@ -229,10 +257,11 @@ impl NodeRecords {
         permit: &Permit,
         bucket: &str,
         record: Record,
-        keep: bool,
+        keep_existing: bool,
         is_vacant: bool,
     ) -> StoreResult {
-        let mut restore = Restore::new(bucket, record, keep, &NodeHost::new(&self.node))?;
+        let mut restore = Restore::new(bucket, record, keep_existing, &NodeHost::new(&self.node))?;
+        // The group's read has found nothing, so the record needs no read of its own.
         let mut response = is_vacant.then(Restore::nothing_found);
         loop {
             response = match restore.step(response) {
@@ -242,25 +271,27 @@ impl NodeRecords {
         }
     }
 
-    async fn store_in_table(&self, permit: &Permit, bucket: &str, record: Record, keep: bool) -> StoreResult {
+    async fn store_in_table(&self, permit: &Permit, bucket: &str, record: Record, keep_existing: bool) -> StoreResult {
         check_one_value(&record)?;
         let Record { key, sort_key, values, .. } = record;
         if !sort_key.is_empty() {
             return Err(invalid("the record has a sort key, and a bucket has none", "store it in a DynamoDB table"));
         }
-        if values.is_empty() && !keep {
+        if values.is_empty() && !keep_existing {
             // A bucket that is being deleted takes only plain deletes.
             let delete = DeleteRequest { bucket: bucket.to_owned(), key, ..DeleteRequest::default() };
-            return requests::call(&self.node, permit.clone(), ClientRequest::Delete(delete))
-                .await
-                .map(|_| Stored::Written);
+            requests::call(&self.node, permit.clone(), ClientRequest::Delete(delete)).await?;
+            return Ok(Stored::Written);
         }
+
         let change = Some(values.first().cloned().map_or(Change::Delete(true), Change::Put));
-        let condition = keep.then_some(write_request::Condition::IfAbsent(true));
+        let condition = keep_existing.then_some(write_request::Condition::IfAbsent(true));
         let write = WriteRequest { bucket: bucket.to_owned(), key: key.clone(), change, condition };
         if requests::write(&self.node, permit.clone(), write).await?.applied {
             return Ok(Stored::Written);
         }
+
+        // The key exists. If it has this very value, the record does not count as kept.
         let get = ClientRequest::Get(GetRequest { bucket: bucket.to_owned(), key, r: 0 });
         Ok(match requests::call(&self.node, permit.clone(), get).await? {
             ClientResponse::Get(found) if found.values == values => Stored::Equal,
@@ -268,8 +299,14 @@ impl NodeRecords {
         })
     }
 
-    async fn store_item(&self, table: TableId, format: &ItemFormat, record: Record, keep: bool) -> StoreResult {
-        let (key, mutation) = item_write(format, &record, keep)?;
+    async fn store_item(
+        &self,
+        table: TableId,
+        format: &ItemFormat,
+        record: Record,
+        keep_existing: bool,
+    ) -> StoreResult {
+        let (key, mutation) = item_write(format, &record, keep_existing)?;
         let partition = partition_of(self.node.cluster.view().ring().partitions(), &key.partition_key);
         let request = Request { partition, table, consistent: true, action: Action::Write { key, mutation } };
         let response = request_past_locks(&*self.dynamodb, request).await.map_err(table_refusal)?;
@@ -289,12 +326,12 @@ fn check_one_value(record: &Record) -> Result<(), Refused> {
     Err(invalid(&what, "store it in a bucket that keeps siblings"))
 }
 
-fn item_write(format: &ItemFormat, record: &Record, keep: bool) -> Result<(Key, Mutation), Refused> {
+fn item_write(format: &ItemFormat, record: &Record, keep_existing: bool) -> Result<(Key, Mutation), Refused> {
     check_one_value(record)?;
     let key = Key { partition_key: record.key.clone(), sort_key: record.sort_key.clone() };
     let mutation = match record.values.first() {
-        Some(value) => format.put(&key, value.clone(), keep).map_err(api_refusal)?,
-        None => Mutation::Delete(if keep { Condition::Absent } else { Condition::Always }),
+        Some(value) => format.put(&key, value.clone(), keep_existing).map_err(api_refusal)?,
+        None => Mutation::Delete(if keep_existing { Condition::Absent } else { Condition::Always }),
     };
     Ok((key, mutation))
 }
@@ -313,9 +350,9 @@ fn check_batch(records: &[Record]) -> Result<(), Refused> {
 fn result_to_wire(result: StoreResult) -> store_response::Result {
     // The dataset existed when the call began. A replica may not have heard of it yet, so the caller should try again.
     // If it was deleted, that call fails as a whole.
-    let passing = |refused: Refused| match refused.code {
+    let as_retryable = |refused: Refused| match refused.code {
         ErrorCode::UnknownBucket => Refused::new(ErrorCode::NotReady, refused.message),
         _ => refused,
     };
-    store_response::Result { kept: result == Ok(Stored::Kept), failure: result.err().map(passing).map(failure) }
+    store_response::Result { kept: result == Ok(Stored::Kept), failure: result.err().map(as_retryable).map(failure) }
 }

@@ -27,8 +27,8 @@ impl NodeRecords {
             Ok(response) => Ok(ReadStreamResponse { answer: response, ..ReadStreamResponse::default() }),
             Err(error) if error.may_pass() => Err(api_refusal(error)),
             Err(error) => {
-                let (error, message) = (error.name().to_owned(), error.message().to_owned());
-                Ok(ReadStreamResponse { error, message, ..ReadStreamResponse::default() })
+                let message = error.message().to_owned();
+                Ok(ReadStreamResponse { error: error.name().to_owned(), message, ..ReadStreamResponse::default() })
             }
         }
     }

@@ -33,18 +33,26 @@ pub struct Throttle {
     queue: Queue<()>,
 }
 
+/// A token bucket of bytes.
 struct Allowance {
+    /// Negative while pages have overdrawn it.
     bytes: f64,
+    /// The most that `bytes` grows to.
     reserve: f64,
     refilled: Instant,
-    /// In bytes per second: the rate while the node has clients, and while it has none.
+    /// The rate in bytes per second while the node has clients.
     share: u64,
+    /// The rate while it has none.
     highest: u64,
     /// Bytes that were taken from the share since maintenance last asked.
-    moved: u64,
-    /// The node's count of requests, and when it last rose.
-    requests: (u64, Instant),
+    taken_from_share: u64,
+    /// The node's count of requests.
+    requests: u64,
+    /// When that count last rose.
+    last_request: Instant,
+    /// The node counts as one with clients until this time.
     clients_until: Instant,
+    /// Until this time its requests count as those of a restore or a bulk delete.
     stores_until: Instant,
 }
 
@@ -59,8 +67,9 @@ impl Throttle {
             refilled: now,
             share: config.rate_min_bytes_per_s,
             highest: config.rate_max_bytes_per_s,
-            moved: 0,
-            requests: (0, now),
+            taken_from_share: 0,
+            requests: 0,
+            last_request: now,
             clients_until: now,
             stores_until: now,
         };
@@ -72,20 +81,23 @@ impl Throttle {
     pub fn update(&self, requests: u64, share: impl FnOnce(u64) -> u64) {
         let mut allowance = self.allowance.lock();
         let now = allowance.refill();
-        let (before, rose) = allowance.requests;
-        if requests > before {
-            let last_but_one = if requests > before + 1 { now } else { rose };
-            allowance.requests = (requests, now);
+        if requests > allowance.requests {
+            // One request alone may be a page's own. So the quiet time counts from the last request but one.
+            let last_but_one = if requests > allowance.requests + 1 { now } else { allowance.last_request };
             allowance.clients_until = last_but_one + QUIET;
+            allowance.requests = requests;
+            allowance.last_request = now;
         }
-        if allowance.moved > 0 || allowance.yields(now) && allowance.bytes <= 0.0 {
-            allowance.share = share(take(&mut allowance.moved));
+
+        let is_exhausted = allowance.yields(now) && allowance.bytes <= 0.0;
+        if allowance.taken_from_share > 0 || is_exhausted {
+            allowance.share = share(take(&mut allowance.taken_from_share));
         }
     }
 
     /// Waits until a page may be read, or until `check` fails. While scans yield, the result keeps the next page
     /// waiting: the size of a page is known only afterwards, so all of them would otherwise begin at once.
-    pub(crate) async fn turn(
+    pub(crate) async fn wait_for_allowance(
         &self,
         check: impl Fn() -> Result<(), Refused>,
     ) -> Result<Option<MutexGuard<'_, ()>>, Refused> {
@@ -93,7 +105,7 @@ impl Throttle {
             let first = self.queue.lock().await;
             loop {
                 check()?;
-                match self.allows() {
+                match self.yields_if_allowed() {
                     Some(yields) => return Ok(yields.then_some(first)),
                     None => sleep(POLL_INTERVAL).await,
                 }
@@ -102,11 +114,17 @@ impl Throttle {
         timeout(DELAY_MAX, wait).await.unwrap_or(Ok(None))
     }
 
-    /// If something is left: whether scans yield at present.
-    fn allows(&self) -> Option<bool> {
+    /// Waits until a step of background work may run. It keeps no other step waiting meanwhile.
+    pub(crate) async fn wait(&self) {
+        // Only the check can fail.
+        let _ = self.wait_for_allowance(|| Ok(())).await;
+    }
+
+    /// Whether scans yield at present. `None` while the allowance is used up.
+    fn yields_if_allowed(&self) -> Option<bool> {
         let mut allowance = self.allowance.lock();
         let now = allowance.refill();
-        (allowance.bytes > 0.0).then(|| allowance.yields(now))
+        if allowance.bytes > 0.0 { Some(allowance.yields(now)) } else { None }
     }
 
     /// The present rate.
@@ -121,7 +139,7 @@ impl Throttle {
         let taken = (bytes as f64).min(allowance.bytes + DEBT_MAX);
         allowance.bytes -= taken;
         if allowance.yields(now) {
-            allowance.moved += taken as u64;
+            allowance.taken_from_share += taken as u64;
         }
     }
 
@@ -134,6 +152,7 @@ impl Throttle {
 }
 
 impl Allowance {
+    /// Whether scans have to keep to their share: the node has clients, and stores no records.
     fn yields(&self, now: Instant) -> bool {
         (self.stores_until..self.clients_until).contains(&now)
     }

@@ -38,7 +38,7 @@ pub struct NodeHost<'a> {
     view: OnceCell<Guard<Arc<View>>>,
     /// The bucket of the request that begins, which saves its first step a second lookup.
     bucket: Cell<Option<Arc<BucketSettings>>>,
-    /// Of the request that this step has answered. The step reports after its response that it was slow.
+    /// The permit of the request that this step has answered. The step reports only afterwards that it was slow.
     answered: Option<Permit>,
 }
 
@@ -72,10 +72,12 @@ impl Surroundings for NodeHost<'_> {
 
     fn phase(&self) -> Phase {
         let requests = &self.node.requests;
-        match (requests.starting.load(Ordering::Relaxed), requests.stopping.load(Ordering::Relaxed)) {
-            (_, true) => Phase::Stopping,
-            (true, false) => Phase::Starting,
-            (false, false) => Phase::Serving,
+        if requests.stopping.load(Ordering::Relaxed) {
+            Phase::Stopping
+        } else if requests.starting.load(Ordering::Relaxed) {
+            Phase::Starting
+        } else {
+            Phase::Serving
         }
     }
 
@@ -105,7 +107,7 @@ impl Surroundings for NodeHost<'_> {
     }
 
     fn last_break_us(&self) -> Option<u64> {
-        Some(self.node.requests.broke_us.load(Ordering::Relaxed)).filter(|us| *us != 0)
+        Some(self.node.requests.last_break_us.load(Ordering::Relaxed)).filter(|us| *us != 0)
     }
 
     fn get_p95_us(&self) -> Option<u64> {
@@ -113,7 +115,10 @@ impl Surroundings for NodeHost<'_> {
     }
 
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
-        self.bucket.take().map_or_else(|| self.node.buckets.get(name), Ok)
+        match self.bucket.take() {
+            Some(bucket) => Ok(bucket),
+            None => self.node.buckets.get(name),
+        }
     }
 
     fn is_complete(&self, partition: Partition) -> bool {
@@ -121,7 +126,7 @@ impl Surroundings for NodeHost<'_> {
     }
 
     fn is_quarantined(&self) -> bool {
-        self.node.cluster.is_in_doubt()
+        self.node.cluster.is_quarantined()
     }
 }
 
@@ -164,7 +169,7 @@ impl Host for NodeHost<'_> {
 
     fn explain(&mut self, caller: ReplyTo, response: ClientResult, timeline: Vec<TimelineEvent>) {
         if let Err(refused) = &response {
-            self.node.metrics.refused(refused.code);
+            self.node.metrics.record_refusal(refused.code);
         }
         self.answered = caller.give(response, || timeline);
     }
@@ -174,6 +179,7 @@ impl Host for NodeHost<'_> {
     }
 
     fn reply(&mut self, permit: Self::ReplyPermit, mut reply: ReplicaReply) {
+        // A reply with a record holds memory until it is sent. Without that memory, the peer gets a refusal instead.
         if let Some(Reply::State(state)) = &mut reply.reply
             && !self.node.memory.hold_reply(&mut state.set)
         {
@@ -195,13 +201,13 @@ impl Host for NodeHost<'_> {
             self.note_size(key, set.len());
         }
         if let Err((done, busy)) = self.node.store.submit(op, Done::Request(self.node.clone(), waiter)) {
-            done.not_taken(busy);
+            done.reject(busy);
         }
     }
 
     fn read(&mut self, read: Read, waiter: Waiter<Self::ReplyPermit>) {
         if let Err((done, busy)) = self.node.store.read(read, Done::Request(self.node.clone(), waiter)) {
-            done.not_taken(busy);
+            done.reject(busy);
         }
     }
 
@@ -238,7 +244,7 @@ impl Host for NodeHost<'_> {
             Notice::ReadOnly => self.view().me().set_standing(Standing::ReadOnly),
             Notice::Latency(peer, us) => {
                 if let Some(peer) = self.view().peer(peer) {
-                    peer.answered_in(us);
+                    peer.record_latency(us);
                 }
             }
             Notice::Handoff(event) => self.node.handoff.send(event),

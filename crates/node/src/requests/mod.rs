@@ -47,7 +47,7 @@ pub struct Requests {
     /// Wakes the ticker when the first request arrives.
     arrived: Notify,
     /// When a stream to a peer last broke. 0: never.
-    broke_us: AtomicU64,
+    last_break_us: AtomicU64,
     /// The 95th percentile of recent gets. 0: not known yet.
     get_p95_us: AtomicU64,
     starting: AtomicBool,
@@ -61,7 +61,7 @@ impl Requests {
             settings,
             table: Table::new(),
             arrived: Notify::new(),
-            broke_us: AtomicU64::new(0),
+            last_break_us: AtomicU64::new(0),
             get_p95_us: AtomicU64::new(0),
             starting: AtomicBool::new(true),
             stopping: AtomicBool::new(false),
@@ -96,33 +96,34 @@ pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
         }
         Ok(bucket) => {
             if node.sampler.is_on() && node.requests.settings.check_key(request.key()).is_ok() {
-                node.sampler.count_in_bucket(
-                    &bucket,
-                    request.key(),
-                    request.written_bytes().map_or(Usage::Read, Usage::Write),
-                );
+                let usage = request.written_bytes().map_or(Usage::Read, Usage::Write);
+                node.sampler.count_in_bucket(&bucket, request.key(), usage);
             }
             coordinator::begin(request, reply, &mut NodeHost::with_bucket(node, Some(bucket)));
         }
-        Err(unknown) => refuse(node, coordinator::admit(&NodeHost::new(node)).err().unwrap_or(unknown), reply),
+        Err(unknown_bucket) => {
+            // A node that takes no requests says that instead, so that the client asks another one.
+            let refused = coordinator::admit(&NodeHost::new(node)).err().unwrap_or(unknown_bucket);
+            refuse(node, refused, reply);
+        }
     }
 }
 
-/// The same for a caller that waits.
+/// Begins a client's request, and waits for its response.
 pub async fn call(node: &Arc<LocalNode>, permit: Permit, request: ClientRequest) -> ClientResult {
     let (caller, response) = oneshot::channel();
     begin(node, request, ReplyTo::Client(permit, Destination::Call(caller)));
     response.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
-/// The same for a get whose caller holds the responses of other gets.
+/// As [`call`], for a get whose caller holds the responses of other gets.
 pub async fn call_in_batch(node: &Arc<LocalNode>, permit: Permit, get: ClientRequest) -> ClientResult {
     let (caller, response) = oneshot::channel();
     begin(node, get, ReplyTo::Client(permit, Destination::InBatch(caller)));
     response.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
-/// The same for a conditional write or an add.
+/// As [`call`], for a conditional write or an add.
 pub async fn write(node: &Arc<LocalNode>, permit: Permit, write: WriteRequest) -> Result<WriteResponse, Refused> {
     let (caller, response) = oneshot::channel();
     begin_write(node, permit, write, |response| drop(caller.send(response)));
@@ -130,8 +131,8 @@ pub async fn write(node: &Arc<LocalNode>, permit: Permit, write: WriteRequest) -
 }
 
 /// Counts the error of a request that was not begun.
-pub fn counted(node: &LocalNode, refused: Refused) -> Refused {
-    node.metrics.refused(refused.code);
+pub fn count_refusal(node: &LocalNode, refused: Refused) -> Refused {
+    node.metrics.record_refusal(refused.code);
     refused
 }
 
@@ -143,7 +144,7 @@ fn refuse(node: &Arc<LocalNode>, refused: Refused, reply: ReplyTo) {
 /// Tells all requests that the foreground stream to `peer` has ended.
 pub fn peer_lost(node: &Arc<LocalNode>, peer: NodeId, lost: Lost) {
     if lost == Lost::Broke {
-        node.requests.broke_us.store(node.clock.now_us(), Ordering::Relaxed);
+        node.requests.last_break_us.store(node.clock.now_us(), Ordering::Relaxed);
     }
     node.requests.table.sweep(|request| request.step(News::peer_lost(peer, lost), &mut NodeHost::new(node)));
 }
@@ -169,9 +170,11 @@ pub async fn run_ticker(node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
         }
         tokio::time::sleep(TICK).await;
         let now = node.clock.now_us();
-        requests.table.sweep(|request| match request.next_time() <= now {
-            true => request.step(News::time(), &mut NodeHost::new(&node)),
-            false => Progress::Pending,
+        requests.table.sweep(|request| {
+            if request.next_time() > now {
+                return Progress::Pending;
+            }
+            request.step(News::time(), &mut NodeHost::new(&node))
         });
         if *stop.borrow() && requests.in_flight() == 0 {
             return;

@@ -16,21 +16,21 @@ pub fn observe(observation: Observation<'_>, node: &Arc<LocalNode>, permit: Opti
     let metrics = &node.metrics;
     match observation {
         Observation::Got { took_us, diverged } => {
-            metrics.got(took_us);
+            metrics.record_get(took_us);
             if diverged {
                 metrics.diverged.increment(1);
             }
         }
         Observation::Slow { operation, bucket, partition, took_us, late } => {
-            let forwarded = || {
-                Permit::of_node(
-                    node,
-                    operation,
-                    Kind::Write,
-                    if bucket.is_empty() { dynamo_wire::DEFAULT_BUCKET } else { bucket },
-                )
-            };
-            permit.cloned().unwrap_or_else(forwarded).note_slow(SlowPart { partition, took_us, late: late.to_vec() });
+            let part = SlowPart { partition, took_us, late: late.to_vec() };
+            match permit {
+                Some(permit) => permit.note_slow(part),
+                None => {
+                    // A peer has forwarded the write. This permit ends at once, and so writes the slow log's line.
+                    let bucket = if bucket.is_empty() { dynamo_wire::DEFAULT_BUCKET } else { bucket };
+                    Permit::of_node(node, operation, Kind::Write, bucket).note_slow(part);
+                }
+            }
         }
         Observation::Found { bucket, key, set, values, context_bytes } => {
             if node.sampler.is_on() {
@@ -38,13 +38,13 @@ pub fn observe(observation: Observation<'_>, node: &Arc<LocalNode>, permit: Opti
                 let bytes = set.values().iter().map(|value| value.len()).chain(entries).sum();
                 node.sampler.count_in_bucket(bucket, key, Usage::Found(bytes));
             }
-            metrics.version(context_bytes, if bucket.data_type.is_some() { 1 } else { set.siblings().len() });
+            metrics.record_context(context_bytes, if bucket.data_type.is_some() { 1 } else { set.siblings().len() });
             if values > 1 {
                 metrics.siblings_read.increment(1);
             }
         }
-        Observation::Minted { siblings, context_bytes } => metrics.version(context_bytes, siblings),
-        Observation::Acknowledged { took_us, .. } => metrics.put(took_us),
+        Observation::Minted { siblings, context_bytes } => metrics.record_context(context_bytes, siblings),
+        Observation::Acknowledged { took_us, .. } => metrics.record_put(took_us),
         Observation::Hedged => metrics.hedged.increment(1),
         Observation::Repair { .. } => metrics.repairs.increment(1),
         Observation::Forwarded => metrics.forwarded.increment(1),

@@ -49,7 +49,7 @@ pub struct ReplyPermit {
     _memory: Option<Reservation>,
 }
 
-/// Each write has its own type of answer in a session.
+/// Each write has its own type of response in a session.
 #[derive(Clone, Copy)]
 pub enum WriteKind {
     Put,
@@ -82,9 +82,8 @@ impl ReplyPermit {
     }
 
     fn send(&mut self, response: session_response::Response) {
-        if let Some(permit) = self.permit.take() {
-            permit.send(SessionResponse { id: self.id, response: Some(response) });
-        }
+        let permit = self.permit.take().expect("a request is answered once");
+        permit.send(SessionResponse { id: self.id, response: Some(response) });
     }
 }
 
@@ -161,11 +160,11 @@ pub fn status(refused: Refused) -> Status {
         ErrorCode::NotAllowed => Code::PermissionDenied,
         ErrorCode::Internal | ErrorCode::Unspecified => Code::Internal,
     };
-    named(code, refused)
+    status_with_code(code, refused)
 }
 
-/// The same with another gRPC status.
-pub fn named(code: Code, refused: Refused) -> Status {
+/// As [`status`], with a gRPC code that the caller chooses.
+pub fn status_with_code(code: Code, refused: Refused) -> Status {
     let mut status = Status::new(code, refused.message);
     if let Ok(name) = refused.code.as_str_name().parse() {
         status.metadata_mut().insert(dynamo_wire::CODE_METADATA, name);

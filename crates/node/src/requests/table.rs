@@ -1,7 +1,7 @@
 //! The table of requests in flight. It finds a request by its number. It is divided into shards, so that replies on
 //! different threads do not wait for each other.
 //!
-//! Each slot counts how often it was used, and the count is a part of the number. So a late reply finds no request,
+//! Each entry gets the next generation of its shard, which is a part of its number. So a late reply finds no request,
 //! instead of a later one in the same slot.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,7 +13,8 @@ use slab::Slab;
 const SHARDS: usize = 16;
 /// An id has the generation in its upper bits, then 4 bits for the shard, then the slot.
 const SLOT_BITS: u32 = 28;
-const GENERATION_BITS: u32 = RequestId::BITS - 32;
+const GENERATION_SHIFT: u32 = SLOT_BITS + SHARDS.ilog2();
+const GENERATION_BITS: u32 = RequestId::BITS - GENERATION_SHIFT;
 
 struct Slot<T> {
     generation: u32,
@@ -28,14 +29,18 @@ struct Shard<T> {
 /// The table. A step holds the lock of the entry's shard, so it must not wait.
 pub struct Table<T> {
     shards: Vec<Mutex<Shard<T>>>,
-    next: AtomicUsize,
+    next_shard: AtomicUsize,
     len: AtomicUsize,
 }
 
 impl<T> Table<T> {
     pub fn new() -> Self {
         let shard = || Mutex::new(Shard { slots: Slab::new(), generation: 0 });
-        Self { shards: (0..SHARDS).map(|_| shard()).collect(), next: AtomicUsize::new(0), len: AtomicUsize::new(0) }
+        Self {
+            shards: (0..SHARDS).map(|_| shard()).collect(),
+            next_shard: AtomicUsize::new(0),
+            len: AtomicUsize::new(0),
+        }
     }
 
     /// The number of requests in flight.
@@ -44,15 +49,17 @@ impl<T> Table<T> {
     }
 
     /// Adds an entry, and runs its first step before any other thread can see it.
-    pub fn insert(&self, entry: T, first: impl FnOnce(RequestId, &mut T) -> Progress) {
-        let index = self.next.fetch_add(1, Ordering::Relaxed) % SHARDS;
+    pub fn insert(&self, entry: T, first_step: impl FnOnce(RequestId, &mut T) -> Progress) {
+        let index = self.next_shard.fetch_add(1, Ordering::Relaxed) % SHARDS;
         self.len.fetch_add(1, Ordering::Relaxed);
+
         let mut shard = self.shards[index].lock();
         shard.generation = (shard.generation + 1) & ((1 << GENERATION_BITS) - 1);
         let generation = shard.generation;
         let slot = shard.slots.insert(Slot { generation, entry });
-        let id = RequestId(u64::from(generation) << 32 | (index as u64) << SLOT_BITS | slot as u64);
-        if first(id, &mut shard.slots[slot].entry) == Progress::Ended {
+        debug_assert!(slot < 1 << SLOT_BITS, "the limit of requests in flight keeps the slot within its bits");
+        let id = RequestId(u64::from(generation) << GENERATION_SHIFT | (index as u64) << SLOT_BITS | slot as u64);
+        if first_step(id, &mut shard.slots[slot].entry) == Progress::Ended {
             self.remove(shard, slot);
         }
     }
@@ -62,7 +69,7 @@ impl<T> Table<T> {
         let mut shard = self.shards[(id >> SLOT_BITS) as usize % SHARDS].lock();
         let slot = id as usize & ((1 << SLOT_BITS) - 1);
         let Some(found) = shard.slots.get_mut(slot) else { return };
-        if u64::from(found.generation) == id >> 32 && step(&mut found.entry) == Progress::Ended {
+        if u64::from(found.generation) == id >> GENERATION_SHIFT && step(&mut found.entry) == Progress::Ended {
             self.remove(shard, slot);
         }
     }

@@ -18,7 +18,7 @@ pub struct Machine {
     /// The limit of processors, rounded up, if it is below their number.
     pub processors: Option<usize>,
     /// The number of processors on which it may run. 0: not known.
-    pub there: usize,
+    pub processors_total: usize,
 }
 
 impl Machine {
@@ -26,27 +26,27 @@ impl Machine {
     pub fn here() -> Machine {
         // `available_parallelism` rounds quotas down, so it is only for systems without these files.
         let read = |file| fs::read_to_string(file).unwrap_or_default();
-        let there = allowed_processors(&read("/proc/cpuinfo"), &read("/proc/self/status"));
-        let there = there.max(std::thread::available_parallelism().map_or(0, usize::from));
-        Machine::read(Path::new("/proc"), Path::new("/sys/fs/cgroup"), there)
+        let processors_total = allowed_processors(&read("/proc/cpuinfo"), &read("/proc/self/status"));
+        let processors_total = processors_total.max(std::thread::available_parallelism().map_or(0, usize::from));
+        Machine::read(Path::new("/proc"), Path::new("/sys/fs/cgroup"), processors_total)
     }
 
     /// The number of runtime threads for each of `nodes` nodes that share the machine. With more threads they keep
     /// waking each other. With three nodes on two processors, that costs a fifth of the runtime's time.
     pub fn threads_each(&self, nodes: usize) -> usize {
-        (self.processors.unwrap_or(self.there) / nodes.max(1)).max(1)
+        (self.processors.unwrap_or(self.processors_total) / nodes.max(1)).max(1)
     }
 
-    /// Reads the limits from these folders. `there` is the number of processors.
-    pub fn read(proc: &Path, groups: &Path, there: usize) -> Machine {
-        let own = fs::read_to_string(proc.join("self/cgroup")).unwrap_or_default();
+    /// Reads the limits from these folders. `processors_total` is the number of processors.
+    pub fn read(proc: &Path, groups: &Path, processors_total: usize) -> Machine {
+        let own_groups = fs::read_to_string(proc.join("self/cgroup")).unwrap_or_default();
         let total = fs::read_to_string(proc.join("meminfo")).ok().and_then(|text| total_memory(&text));
-        let memory = own.lines().filter_map(|line| memory_limit(line, groups)).min();
-        let processors = own.lines().filter_map(|line| processor_limit(line, groups)).min();
+        let memory = own_groups.lines().filter_map(|line| memory_limit(line, groups)).min();
+        let processors = own_groups.lines().filter_map(|line| processor_limit(line, groups)).min();
         Machine {
             memory: memory.filter(|limit| total.is_none_or(|total| *limit < total)),
-            processors: processors.filter(|limit| there == 0 || *limit < there),
-            there,
+            processors: processors.filter(|limit| processors_total == 0 || *limit < processors_total),
+            processors_total,
         }
     }
 }
@@ -55,7 +55,8 @@ impl Machine {
 fn allowed_processors(cpuinfo: &str, status: &str) -> usize {
     let online = cpuinfo.lines().filter(|line| line.starts_with("processor")).count();
     let mask = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed:")).unwrap_or_default();
-    online.min(mask.chars().filter_map(|digit| digit.to_digit(16)).map(|digit| digit.count_ones() as usize).sum())
+    let allowed = mask.chars().filter_map(|digit| digit.to_digit(16)).map(|digit| digit.count_ones() as usize).sum();
+    online.min(allowed)
 }
 
 fn total_memory(meminfo: &str) -> Option<u64> {
@@ -67,27 +68,32 @@ fn total_memory(meminfo: &str) -> Option<u64> {
 fn memory_limit(line: &str, groups: &Path) -> Option<u64> {
     let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
     let limits: Vec<u64> = if controllers.is_empty() {
-        each(&v2(groups), path).filter_map(|group| number(&group.join("memory.max"))).collect()
+        group_and_ancestors(&v2_mount(groups), path).filter_map(|group| read_limit(&group.join("memory.max"))).collect()
     } else if controllers.split(',').any(|controller| controller == "memory") {
-        each(&groups.join("memory"), path).filter_map(|group| number(&group.join("memory.limit_in_bytes"))).collect()
+        group_and_ancestors(&groups.join("memory"), path)
+            .filter_map(|group| read_limit(&group.join("memory.limit_in_bytes")))
+            .collect()
     } else {
         Vec::new()
     };
     limits.into_iter().min()
 }
 
+/// As [`memory_limit`], for the number of processors.
 fn processor_limit(line: &str, groups: &Path) -> Option<usize> {
     let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
     let limits: Vec<usize> = if controllers.is_empty() {
-        each(&v2(groups), path).filter_map(|group| quota(&fs::read_to_string(group.join("cpu.max")).ok()?)).collect()
+        group_and_ancestors(&v2_mount(groups), path)
+            .filter_map(|group| parse_quota(&fs::read_to_string(group.join("cpu.max")).ok()?))
+            .collect()
     } else if controllers.split(',').any(|controller| controller == "cpu") {
         let mount = [groups.join(controllers), groups.join("cpu")].into_iter().find(|mount| mount.is_dir())?;
-        let of = |group: PathBuf| {
+        let limit_of = |group: PathBuf| {
             let quota = group.join("cpu.cfs_quota_us");
             let period = group.join("cpu.cfs_period_us");
-            self::quota(&format!("{} {}", fs::read_to_string(quota).ok()?.trim(), fs::read_to_string(period).ok()?))
+            parse_quota(&format!("{} {}", fs::read_to_string(quota).ok()?.trim(), fs::read_to_string(period).ok()?))
         };
-        each(&mount, path).filter_map(of).collect()
+        group_and_ancestors(&mount, path).filter_map(limit_of).collect()
     } else {
         Vec::new()
     };
@@ -95,30 +101,34 @@ fn processor_limit(line: &str, groups: &Path) -> Option<usize> {
 }
 
 /// The folder where v2 is mounted. It may be mounted alone, or beside v1.
-fn v2(groups: &Path) -> PathBuf {
+fn v2_mount(groups: &Path) -> PathBuf {
     let beside = groups.join("unified");
     if beside.is_dir() { beside } else { groups.to_owned() }
 }
 
 /// A group and all groups above it, up to the mounted one.
-fn each(mount: &Path, path: &str) -> impl Iterator<Item = PathBuf> {
+fn group_and_ancestors(mount: &Path, path: &str) -> impl Iterator<Item = PathBuf> {
     // A path outside the mounted hierarchy begins with `..`. Then only the mounted group is visible.
     let inside = if path.split('/').any(|part| part == "..") { "" } else { path.trim_start_matches('/') };
-    let (mount, group) = (mount.to_owned(), mount.join(inside));
-    let above: Vec<PathBuf> = group.ancestors().take_while(|at| at.starts_with(&mount)).map(Path::to_owned).collect();
-    above.into_iter()
+    let group = mount.join(inside);
+    let groups: Vec<PathBuf> = group.ancestors().take_while(|dir| dir.starts_with(mount)).map(Path::to_owned).collect();
+    groups.into_iter()
 }
 
 /// Reads a limit. `None` if the file does not exist or names no limit.
-fn number(file: &Path) -> Option<u64> {
+fn read_limit(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
 /// Parses `quota period`, both in microseconds, as a number of processors, rounded up. `None` without a limit.
-fn quota(text: &str) -> Option<usize> {
+fn parse_quota(text: &str) -> Option<usize> {
     let (quota, period) = text.trim().split_once(' ')?;
-    let (quota, period): (u64, u64) = (quota.parse().ok()?, period.trim().parse().ok()?);
-    (quota > 0 && period > 0).then(|| quota.div_ceil(period) as usize)
+    let quota: u64 = quota.parse().ok()?;
+    let period: u64 = period.trim().parse().ok()?;
+    if quota == 0 || period == 0 {
+        return None;
+    }
+    Some(quota.div_ceil(period) as usize)
 }
 
 #[cfg(test)]
@@ -126,12 +136,12 @@ mod tests {
     use super::*;
 
     /// A machine with 8 processors and 16 GiB, and these files in `sys`.
-    fn machine(own: &str, files: &[(&str, &str)]) -> Machine {
+    fn machine(own_groups: &str, files: &[(&str, &str)]) -> Machine {
         let dir = tempfile::tempdir().unwrap();
         let proc = dir.path().join("proc");
         let groups = dir.path().join("sys");
         let mut all = vec![
-            (proc.join("self/cgroup"), own),
+            (proc.join("self/cgroup"), own_groups),
             (proc.join("meminfo"), "MemTotal:       16777216 kB\nMemFree: 1 kB\n"),
         ];
         all.extend(files.iter().map(|(path, text)| (groups.join(path), *text)));
@@ -143,10 +153,10 @@ mod tests {
     }
 
     fn limited(memory_mib: u64, processors: usize) -> Machine {
-        Machine { memory: Some(memory_mib << 20), processors: Some(processors), there: 8 }
+        Machine { memory: Some(memory_mib << 20), processors: Some(processors), processors_total: 8 }
     }
 
-    const FREE: Machine = Machine { memory: None, processors: None, there: 8 };
+    const FREE: Machine = Machine { memory: None, processors: None, processors_total: 8 };
 
     #[test]
     fn a_container_sees_its_own_group_on_top() {
@@ -197,8 +207,8 @@ mod tests {
     #[test]
     fn what_makes_no_sense_is_no_limit() {
         let files = [("memory.max", "many\n"), ("cpu.max", "100000\n"), ("x/cpu.max", "0 0\n")];
-        for own in ["", "\n", "0::/x\n", "nonsense\n", "0:memory\n", "0::/../../etc\n", "5:memory:\n"] {
-            assert_eq!(machine(own, &files), FREE, "{own:?}");
+        for own_groups in ["", "\n", "0::/x\n", "nonsense\n", "0:memory\n", "0::/../../etc\n", "5:memory:\n"] {
+            assert_eq!(machine(own_groups, &files), FREE, "{own_groups:?}");
         }
         let nowhere = Path::new("/nowhere");
         assert_eq!(Machine::read(nowhere, nowhere, 0), Machine::default());
@@ -214,7 +224,7 @@ mod tests {
 
     #[test]
     fn nodes_that_share_a_machine_share_its_processors() {
-        let machine = Machine { there: 8, ..Machine::default() };
+        let machine = Machine { processors_total: 8, ..Machine::default() };
         assert_eq!([1, 3, 8, 20].map(|nodes| machine.threads_each(nodes)), [8, 2, 1, 1]);
         let limited = Machine { processors: Some(4), ..machine };
         assert_eq!((limited.threads_each(2), Machine::default().threads_each(0)), (2, 1));

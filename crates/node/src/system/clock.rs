@@ -11,6 +11,11 @@ const UPTIME: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
 const UPTIME: ClockId = ClockId::Monotonic;
 
+/// Where [`Clock::now_us`] begins, so that 0 can mean "never".
+const START_US: u64 = 1_000_000;
+/// The clocks of one reading are read within this time.
+const READING_US_MAX: u64 = 1000;
+
 /// A monotonic clock that counts from the node's start, and the wall clock.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
@@ -18,14 +23,14 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Starts at 1 second, so that 0 can mean "never".
+    /// Starts the monotonic clock.
     pub fn new() -> Self {
         Self { start: Instant::now() }
     }
 
     /// Microseconds of the monotonic clock.
     pub fn now_us(&self) -> u64 {
-        1_000_000 + self.start.elapsed().as_micros() as u64
+        START_US + self.start.elapsed().as_micros() as u64
     }
 
     /// Milliseconds since the Unix epoch, by this machine alone. May jump, so no data of a table may depend on it.
@@ -41,7 +46,8 @@ impl Clock {
             let uptime = clock_gettime(UPTIME);
             let uptime_us = uptime.tv_sec as u64 * 1_000_000 + uptime.tv_nsec as u64 / 1000;
             let reading = ClockReading { wall_us: wall_us(), uptime_us };
-            if self.now_us().saturating_sub(now) < 1000 {
+            // If the thread was interrupted, the values are not of one moment.
+            if self.now_us().saturating_sub(now) < READING_US_MAX {
                 return (reading, now);
             }
         }

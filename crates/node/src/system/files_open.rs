@@ -6,15 +6,15 @@
 use rustix::process::{Resource, getrlimit};
 
 /// The most table files and journals that the engine holds open. Half of them cover the sorted files of any store.
-const ENGINE_MOST: usize = 2048;
-/// What it gets before a sixteenth of the limit is more.
+const ENGINE_MAX: usize = 2048;
+/// Up to this many, the engine gets a quarter of the handles. Beyond it, it gets a sixteenth.
 const ENGINE_COMMON: usize = 512;
 /// Enough for eight peers.
-const PEERS_LEAST: usize = 32;
+const PEERS_MIN: usize = 32;
 /// Up to this many, peers get an eighth of the handles. Beyond it they get a sixteenth, and clients the rest.
 const PEERS_COMMON: usize = 512;
 /// A peer holds at most four connections. No ring has more than a thousand peers.
-const PEERS_MOST: usize = 4096;
+const PEERS_MAX: usize = 4096;
 /// Listeners, the log, certificates, the HTTP port, and what the runtime needs.
 const OTHERS: usize = 32;
 
@@ -37,8 +37,8 @@ impl FilesOpen {
     }
 
     fn of(limit: usize) -> Self {
-        let engine = (limit / 4).min(ENGINE_COMMON).max(limit / 16).min(ENGINE_MOST);
-        let from_peers = (limit / 8).min(PEERS_COMMON).max(limit / 16).clamp(PEERS_LEAST, PEERS_MOST);
+        let engine = (limit / 4).min(ENGINE_COMMON).max(limit / 16).min(ENGINE_MAX);
+        let from_peers = (limit / 8).min(PEERS_COMMON).max(limit / 16).clamp(PEERS_MIN, PEERS_MAX);
         let clients = limit.saturating_sub(engine + 2 * from_peers + OTHERS).max(1);
         Self { engine, from_peers, clients }
     }

@@ -17,6 +17,9 @@ use super::cgroup_limits::Machine;
 /// A reading is used for this long.
 const READING_MS: u64 = 10;
 
+/// With this share of its limit, the process is about to be killed.
+const CRITICAL_PERCENT: u64 = 90;
+
 /// What a task may need when it runs. Each call of HTTP/2 is a task, and a burst queues them faster than they start.
 const TASK_BYTES: u64 = 16 << 10;
 
@@ -39,26 +42,28 @@ pub fn factor() -> usize {
 
 /// Whether the process is about to be killed.
 pub fn is_critical() -> bool {
-    percent() >= 90
+    percent() >= CRITICAL_PERCENT
 }
 
 /// How much of its limit the process uses, or its tasks may need. 0 without a limit.
 fn percent() -> u64 {
-    let Some(here) = &*HERE else { return 0 };
-    let now_ms = here.began.elapsed().as_millis() as u64;
-    if here.next_reading_ms.fetch_update(Relaxed, Relaxed, |due| (due <= now_ms).then_some(now_ms + READING_MS)).is_ok()
-    {
+    let Some(pressure) = &*HERE else { return 0 };
+    let now_ms = pressure.began.elapsed().as_millis() as u64;
+    // Only the thread that moves the time on takes the next reading. All others use the last one.
+    let move_on = |due_ms| (due_ms <= now_ms).then_some(now_ms + READING_MS);
+    if pressure.next_reading_ms.fetch_update(Relaxed, Relaxed, move_on).is_ok() {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let tasks = Handle::try_current().map_or(0, |runtime| runtime.metrics().num_alive_tasks() as u64);
-        here.percent.store(percent_in(&status, tasks, here.limit_bytes), Relaxed);
+        pressure.percent.store(percent_in(&status, tasks, pressure.limit_bytes), Relaxed);
     }
-    here.percent.load(Relaxed)
+    pressure.percent.load(Relaxed)
 }
 
 /// Pages of files do not count, because the kernel takes them back.
 fn percent_in(status: &str, tasks: u64, limit_bytes: u64) -> u64 {
     let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.strip_suffix("kB")?.trim().parse().ok());
-    (kib.unwrap_or(0u64) << 10).max(tasks * TASK_BYTES) * 100 / limit_bytes.max(1)
+    let used_bytes = kib.unwrap_or(0u64) << 10;
+    used_bytes.max(tasks * TASK_BYTES) * 100 / limit_bytes.max(1)
 }
 
 fn factor_at(percent: u64) -> usize {

@@ -31,11 +31,12 @@ pub async fn activate(node: &Arc<LocalNode>, membership: &Membership, feature: F
     if feature.is_on(&node.cluster.view().config) {
         return Ok(());
     }
-    feature.switch_on_patiently(node, membership).await?;
+    feature.switch_on_with_retries(node, membership).await?;
     // The first elections need all replicas. The caller waits for them, because it may stop a node next.
     let partitions = node.cluster.view().ring().partitions();
     let until = Instant::now() + TIMEOUT;
     for partition in partitions.iter() {
+        // Any consistent read will do: it succeeds once the partition has a leader.
         let count =
             Request { partition: partition.0, table: TableId::CATALOG, consistent: true, action: Action::Count };
         while Instant::now() < until && super::request(node, count.clone()).await.is_err() {

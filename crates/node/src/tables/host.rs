@@ -19,7 +19,7 @@ use dynamo_wire::v1::ReplicaReply;
 use smallvec::SmallVec;
 use tokio::sync::mpsc::OwnedPermit;
 
-use super::{Trip, replies::counted_reply};
+use super::{RequestTrace, replies::counted_reply};
 use crate::{
     local_node::LocalNode,
     store::{Done, error_of},
@@ -27,7 +27,7 @@ use crate::{
 
 pub(super) type TablesDriver = Driver<Caller, ReplyPermit>;
 pub(super) type ReplyPermit = OwnedPermit<ReplicaReply>;
-pub(super) type Reply = Box<dyn FnOnce(Result<Response, Error>, Trip) + Send>;
+pub(super) type Reply = Box<dyn FnOnce(Result<Response, Error>, RequestTrace) + Send>;
 
 /// A client or a background task that waits for the result of its request.
 pub(super) struct Caller {
@@ -81,15 +81,15 @@ impl Caller {
         let is_about_items = !matches!(result, Ok(Response::Counts(_) | Response::Empty(_)) | Err(_));
         if self.is_measured && is_about_items {
             if self.is_write {
-                node.metrics.put(took_us);
+                node.metrics.record_put(took_us);
             } else {
-                node.metrics.got(took_us);
+                node.metrics.record_get(took_us);
             }
         }
         if let (Some(key), Ok(response)) = (&self.sampled, &result) {
             node.sampler.count_response(key, response);
         }
-        (self.reply)(result, Trip { partition: self.partition, took_us, attempts });
+        (self.reply)(result, RequestTrace { partition: self.partition, took_us, attempts });
     }
 }
 

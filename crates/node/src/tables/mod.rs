@@ -7,7 +7,7 @@ mod activation;
 mod host;
 mod observe;
 mod replies;
-mod trip;
+mod trace;
 
 use std::{
     sync::{
@@ -38,7 +38,7 @@ use tokio::{
 pub use self::{
     activation::{activate, are_active},
     replies::counted_item,
-    trip::Trip,
+    trace::RequestTrace,
 };
 use self::{
     host::{Caller, Reply, ReplyPermit, TablesDriver, drive},
@@ -97,7 +97,7 @@ impl NodeTables {
 
     /// This node's part in the tables.
     pub fn summary(&self) -> Summary {
-        self.look(Tables::summary)
+        self.with_machine(Tables::summary)
     }
 
     /// See [`Summary::clock_skew_ms`]. It takes no lock.
@@ -106,7 +106,7 @@ impl NodeTables {
     }
 
     /// Reads from the machine. That holds up all requests, so it has to be quick.
-    pub fn look<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
+    pub fn with_machine<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
         read(self.driver.lock().machine())
     }
 }
@@ -115,14 +115,14 @@ impl NodeTables {
 pub fn begin(
     node: &Arc<LocalNode>,
     request: Request,
-    reply: impl FnOnce(Result<Response, Error>, Trip) + Send + 'static,
+    reply: impl FnOnce(Result<Response, Error>, RequestTrace) + Send + 'static,
 ) {
-    start(node, request, Sender::Client, Box::new(reply));
+    start(node, request, Requester::Client, Box::new(reply));
 }
 
 /// Makes a client's request, and waits for its result.
 pub async fn request(node: &Arc<LocalNode>, request: Request) -> Result<Response, Error> {
-    result_of(node, request, Sender::Client).await
+    result_of(node, request, Requester::Client).await
 }
 
 /// The same for background work. It does not count in the latencies, which that work would yield to. With a ballot,
@@ -132,31 +132,34 @@ pub async fn request_for_task(
     request: Request,
     leader: Option<Ballot>,
 ) -> Result<Response, Error> {
-    result_of(node, request, Sender::Task(leader)).await
+    result_of(node, request, Requester::Task(leader)).await
 }
 
+/// The origin of a request.
 #[derive(Clone, Copy)]
-enum Sender {
+enum Requester {
     Client,
+    /// A background task. With a ballot, only that leader may serve it.
     Task(Option<Ballot>),
 }
 
-async fn result_of(node: &Arc<LocalNode>, request: Request, sender: Sender) -> Result<Response, Error> {
-    let lost = if request.is_write() { Error::MayBeWritten } else { Error::NotReady };
+async fn result_of(node: &Arc<LocalNode>, request: Request, requester: Requester) -> Result<Response, Error> {
+    // If no result ever comes, a write may have happened all the same.
+    let error_if_dropped = if request.is_write() { Error::MayBeWritten } else { Error::NotReady };
     let (reply, result) = oneshot::channel();
-    start(node, request, sender, Box::new(|result, trip| drop(reply.send((result, trip)))));
-    let (result, trip) = result.await.map_err(|_| lost)?;
-    trip.report();
+    start(node, request, requester, Box::new(|result, trace| drop(reply.send((result, trace)))));
+    let (result, trace) = result.await.map_err(|_| error_if_dropped)?;
+    trace.report();
     result
 }
 
-fn start(node: &Arc<LocalNode>, request: Request, sender: Sender, reply: Reply) {
+fn start(node: &Arc<LocalNode>, request: Request, requester: Requester, reply: Reply) {
     let is_write = request.is_write();
     let partition = request.partition;
-    let is_measured = matches!(sender, Sender::Client);
-    let leader = match sender {
-        Sender::Client => None,
-        Sender::Task(leader) => leader,
+    let is_measured = matches!(requester, Requester::Client);
+    let leader = match requester {
+        Requester::Client => None,
+        Requester::Task(leader) => leader,
     };
     let sampled = if is_measured && node.sampler.is_on() { node.sampler.count_request(&request) } else { None };
     drive(node, |driver, host| {

@@ -27,7 +27,8 @@ pub(super) fn counted_reply(node: &LocalNode, call: u64, response: ReplicationRe
     );
     let mut reply = response.to_wire(call);
     drop(response);
-    if let (true, Some(Reply::Table(message))) = (is_read, &mut reply.reply)
+    if is_read
+        && let Some(Reply::Table(message)) = &mut reply.reply
         && !node.memory.hold_reply(&mut message.body)
     {
         return ReplicationResponse::Served(Served::Retry { leader: None, why: Error::Overloaded }).to_wire(call);

@@ -11,11 +11,13 @@ use std::{
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusRecorder};
 use parking_lot::Mutex;
 
+/// The buckets of all histograms of times.
 const SECONDS: [f64; 14] =
     [0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 /// The series of a deleted table stay this long, so that Prometheus gets their last values.
 const LINGER: Duration = Duration::from_secs(120);
 
+/// The recorders of the removable groups.
 static GROUPS: Mutex<Vec<Weak<PrometheusRecorder>>> = Mutex::new(Vec::new());
 
 /// All series of the process.
@@ -27,11 +29,12 @@ impl Metrics {
     pub fn install() -> Self {
         static INSTALLED: OnceLock<Metrics> = OnceLock::new();
         let install = || {
-            let of = |builder: PrometheusBuilder, name: &str, buckets: &[f64]| {
+            let with_buckets = |builder: PrometheusBuilder, name: &str, buckets: &[f64]| {
                 builder.set_buckets_for_metric(Matcher::Full(name.to_owned()), buckets).expect("there are buckets")
             };
-            let builder = of(builder(), "dynamo_siblings", &[1.0, 2.0, 3.0, 5.0, 10.0, 30.0, 100.0]);
-            let builder = of(builder, "dynamo_context_bytes", &[64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0, 65_536.0]);
+            let builder = with_buckets(builder(), "dynamo_siblings", &[1.0, 2.0, 3.0, 5.0, 10.0, 30.0, 100.0]);
+            let builder =
+                with_buckets(builder, "dynamo_context_bytes", &[64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0, 65_536.0]);
             Self(dynamo_process::metrics::Metrics::new(
                 builder.install_recorder().expect("the only recorder of the process"),
             ))
@@ -46,7 +49,9 @@ impl Metrics {
     /// Sorts the samples of histograms into their buckets, which frees their memory.
     pub fn run_upkeep(&self) {
         self.0.run_upkeep();
-        groups().iter().for_each(|group| group.handle().run_upkeep());
+        for group in groups() {
+            group.handle().run_upkeep();
+        }
     }
 }
 
@@ -74,7 +79,7 @@ impl SeriesGroup {
     }
 
     /// Whether to keep the group of a table. A deleted one does not linger if others need the room.
-    pub fn stays(&self, exists: bool, is_crowded: bool) -> bool {
+    pub fn should_keep(&self, exists: bool, is_crowded: bool) -> bool {
         let mut gone_since = self.gone_since.lock();
         if exists {
             *gone_since = None;
@@ -96,11 +101,22 @@ fn groups() -> Vec<Arc<PrometheusRecorder>> {
 
 /// Adds the samples of the removable groups to a page. Each of their metrics has a series in the default group too.
 pub fn with_groups(page: &str) -> String {
-    let others = String::from_iter(groups().iter().map(|group| group.handle().render()));
-    let mut samples = BTreeMap::<&str, Vec<&str>>::new();
-    for (heading, lines) in others.split("\n\n").filter_map(|family| family.split_once('\n')) {
-        samples.entry(heading).or_default().push(lines);
+    // A page has one paragraph for each metric. It begins with a heading, and its samples follow.
+    let group_pages: String = groups().iter().map(|group| group.handle().render()).collect();
+    let mut samples_by_heading = BTreeMap::<&str, Vec<&str>>::new();
+    for (heading, samples) in group_pages.split("\n\n").filter_map(|paragraph| paragraph.split_once('\n')) {
+        samples_by_heading.entry(heading).or_default().push(samples);
     }
-    let lines = page.lines().flat_map(|line| std::iter::once(line).chain(samples.remove(line).unwrap_or_default()));
-    lines.flat_map(|line| [line, "\n"]).collect()
+
+    // Prometheus wants all samples of a metric together, so those of the groups go right behind the same heading.
+    let mut merged = String::new();
+    for line in page.lines() {
+        merged.push_str(line);
+        merged.push('\n');
+        for samples in samples_by_heading.remove(line).unwrap_or_default() {
+            merged.push_str(samples);
+            merged.push('\n');
+        }
+    }
+    merged
 }

@@ -10,7 +10,8 @@ use dynamo_wire::v1;
 /// The reads and writes of the node's own clients since its start, for the console's charts.
 #[derive(Default)]
 pub struct Traffic {
-    latencies: Counts,
+    latencies: Histogram,
+    /// By [`CallErrorKind`].
     errors: [AtomicU64; 3],
 }
 
@@ -40,21 +41,21 @@ impl Traffic {
     pub fn report(&self) -> v1::Traffic {
         let [failed, rejected, throttled] = self.errors.each_ref().map(|count| count.load(Ordering::Relaxed));
         let counts = self.latencies.0.iter().map(|bucket| bucket.load(Ordering::Relaxed)).enumerate();
-        let used = counts.filter(|(_, count)| *count > 0).map(|(bucket, count)| (Counts::upper(bucket), count));
+        let used = counts.filter(|(_, count)| *count > 0).map(|(bucket, count)| (Histogram::upper(bucket), count));
         v1::Traffic { calls_by_latency: used.collect(), failed, rejected, throttled }
     }
 }
 
 /// A histogram of latencies. Each power of two has sixteen buckets, so a quantile is exact to a sixteenth.
-struct Counts([AtomicU64; Counts::BUCKETS]);
+struct Histogram([AtomicU64; Histogram::BUCKETS]);
 
-impl Default for Counts {
+impl Default for Histogram {
     fn default() -> Self {
         Self(std::array::from_fn(|_| AtomicU64::new(0)))
     }
 }
 
-impl Counts {
+impl Histogram {
     const BUCKETS: usize = 512;
 
     fn record(&self, us: u64) {
@@ -62,10 +63,11 @@ impl Counts {
     }
 
     fn bucket(us: u64) -> usize {
+        // The highest bit gives the power of two, and the four bits below it the sixteenth.
         let us = us.max(16);
-        let octave = us.ilog2() as usize;
-        let part = (us >> (octave - 4)) as usize & 15;
-        ((octave - 4) * 16 + part).min(Self::BUCKETS - 1)
+        let octave = us.ilog2() as usize - 4;
+        let sixteenth = (us >> octave) as usize & 15;
+        (octave * 16 + sixteenth).min(Self::BUCKETS - 1)
     }
 
     /// The upper end of a bucket.
@@ -93,7 +95,7 @@ impl Counts {
     }
 
     /// Keeps one of every `keep` requests and forgets the others. With 0 it forgets all.
-    fn forget(&self, keep: u64) {
+    fn thin_out(&self, keep: u64) {
         for bucket in &self.0 {
             let count = bucket.load(Ordering::Relaxed);
             bucket.fetch_sub(count - count.checked_div(keep).unwrap_or(0), Ordering::Relaxed);
@@ -103,7 +105,7 @@ impl Counts {
 
 /// Quantiles of recent latencies. Each reading halves the older counts.
 #[derive(Default)]
-pub struct Quantiles(Counts);
+pub struct Quantiles(Histogram);
 
 impl Quantiles {
     const ENOUGH: u64 = 100;
@@ -118,7 +120,7 @@ impl Quantiles {
         let total = self.0.total();
         let slower = total - (total as f64 * quantile) as u64;
         let us = self.0.exceeded_by(slower.saturating_sub(1));
-        self.0.forget(2);
+        self.0.thin_out(2);
         (total >= Self::ENOUGH).then_some(us)
     }
 }
@@ -127,7 +129,7 @@ impl Quantiles {
 /// percentile of a hundred requests is the slowest one, and depends more on chance than on the node.
 #[derive(Default)]
 pub struct Foreground {
-    counts: Counts,
+    counts: Histogram,
     began_us: AtomicU64,
     /// The requests of all earlier intervals.
     earlier: AtomicU64,
@@ -138,8 +140,8 @@ impl Foreground {
     /// between intervals.
     const ENOUGH: u64 = 500;
     /// The longest interval, in microseconds.
-    const STRETCH_US: u64 = 10_000_000;
-    /// With fewer requests in the longest interval, background work is in nobody's way.
+    const INTERVAL_MAX_US: u64 = 10_000_000;
+    /// With fewer requests in the longest interval, background work delays no client.
     const FEW: u64 = 20;
     /// After this time without a request there is no foreground, in microseconds.
     const SILENCE_US: u64 = 2_000_000;
@@ -161,23 +163,31 @@ impl Foreground {
     }
 
     /// Reports the foreground, if there is enough data for what the caller waits for. A report starts a new interval.
-    pub fn look(&self, watch: Watch, now_us: u64) -> ForegroundLatency {
-        let lasted = now_us.saturating_sub(self.began_us.load(Ordering::Relaxed));
+    pub fn report(&self, watch: Watch, now_us: u64) -> ForegroundLatency {
+        let lasted_us = now_us.saturating_sub(self.began_us.load(Ordering::Relaxed));
         let total = self.counts.total();
-        let long = lasted >= Self::STRETCH_US;
+        let is_overdue = lasted_us >= Self::INTERVAL_MAX_US;
         // In a full interval, this many requests may be slower than the percentile. If there are more already, the
         // percentile is certain to be above the limit.
-        let harmed = |us| self.counts.above(us) > Self::ENOUGH / 100;
+        let is_harmed = |us| self.counts.above(us) > Self::ENOUGH / 100;
         let latency = match (total, watch) {
-            (0, _) if lasted >= Self::SILENCE_US => ForegroundLatency::Idle,
+            (0, _) if lasted_us >= Self::SILENCE_US => ForegroundLatency::Idle,
+            // A full interval.
             (Self::ENOUGH.., _) => ForegroundLatency::P99(self.counts.exceeded_by(total / 100)),
-            (_, Watch::Harm(us)) if harmed(us) => ForegroundLatency::P99(self.counts.exceeded_by(Self::ENOUGH / 100)),
+            // The caller waits for harm, or for the first traffic after a silence. Both are reported early.
+            (_, Watch::Harm(us)) if is_harmed(us) => {
+                ForegroundLatency::P99(self.counts.exceeded_by(Self::ENOUGH / 100))
+            }
             (Self::FEW.., Watch::Traffic) => ForegroundLatency::P99(self.counts.exceeded_by(0)),
-            (Self::FEW.., _) if long => ForegroundLatency::P99(self.counts.exceeded_by(Self::slowest_of_few(total))),
-            _ if long => ForegroundLatency::Idle,
+            // The interval has lasted too long to wait for more requests.
+            (Self::FEW.., _) if is_overdue => {
+                ForegroundLatency::P99(self.counts.exceeded_by(Self::slowest_of_few(total)))
+            }
+            _ if is_overdue => ForegroundLatency::Idle,
             _ => return ForegroundLatency::Undecided,
         };
-        self.counts.forget(0);
+
+        self.counts.thin_out(0);
         self.earlier.fetch_add(total, Ordering::Relaxed);
         self.began_us.store(now_us, Ordering::Relaxed);
         latency
@@ -229,11 +239,11 @@ mod tests {
     fn second(foreground: &Foreground, now: &mut u64, requests: u64, slow: u64) -> ForegroundLatency {
         (0..requests).for_each(|number| foreground.record(if number % 50 == 49 { slow } else { 1_000 }));
         *now += SECOND;
-        foreground.look(Watch::Quiet, *now)
+        foreground.report(Watch::Quiet, *now)
     }
 
     #[test]
-    fn many_requests_are_told_each_second_and_few_once_there_are_enough() {
+    fn many_requests_are_reported_each_second_and_few_once_there_are_enough() {
         let foreground = Foreground::default();
         let mut now = 0;
         let slow =
@@ -251,30 +261,30 @@ mod tests {
     fn few_requests_still_count_and_next_to_none_do_not() {
         let foreground = Foreground::default();
         let mut now = 0;
-        let told: Vec<ForegroundLatency> = (0..20).map(|_| second(&foreground, &mut now, 3, 0)).collect();
-        let known = told.iter().filter(|latency| matches!(latency, ForegroundLatency::P99(_))).count();
-        assert_eq!((known, told.contains(&ForegroundLatency::Idle)), (2, false), "{told:?}");
-        let told: Vec<ForegroundLatency> = (0..10).map(|_| second(&foreground, &mut now, 1, 0)).collect();
-        assert_eq!(told.last(), Some(&ForegroundLatency::Idle));
+        let reported: Vec<ForegroundLatency> = (0..20).map(|_| second(&foreground, &mut now, 3, 0)).collect();
+        let known = reported.iter().filter(|latency| matches!(latency, ForegroundLatency::P99(_))).count();
+        assert_eq!((known, reported.contains(&ForegroundLatency::Idle)), (2, false), "{reported:?}");
+        let reported: Vec<ForegroundLatency> = (0..10).map(|_| second(&foreground, &mut now, 1, 0)).collect();
+        assert_eq!(reported.last(), Some(&ForegroundLatency::Idle));
     }
 
     #[test]
     fn of_few_requests_no_more_are_left_out_than_of_many() {
-        let told = |requests: u64, slow: u64| {
+        let reported = |requests: u64, slow: u64| {
             let foreground = Foreground::default();
             (0..requests).for_each(|number| foreground.record(if number < slow { 9_000 } else { 1_000 }));
-            match foreground.look(Watch::Quiet, 10 * SECOND) {
+            match foreground.report(Watch::Quiet, 10 * SECOND) {
                 ForegroundLatency::P99(us) => us >= 9_000,
                 latency => panic!("{latency:?}"),
             }
         };
         for (requests, most) in [(20, 2), (40, 4), (300, 5), (499, 5), (500, 5)] {
-            assert_eq!((told(requests, most), told(requests, most + 1)), (false, true), "{requests}");
+            assert_eq!((reported(requests, most), reported(requests, most + 1)), (false, true), "{requests}");
         }
     }
 
     #[test]
-    fn silence_is_told_soon() {
+    fn silence_is_reported_soon() {
         let foreground = Foreground::default();
         let mut now = 0;
         assert!(matches!(second(&foreground, &mut now, 600, 0), ForegroundLatency::P99(_)));
@@ -283,32 +293,32 @@ mod tests {
     }
 
     #[test]
-    fn harm_is_told_as_soon_as_it_is_certain() {
+    fn harm_is_reported_as_soon_as_it_is_certain() {
         let foreground = Foreground::default();
         let mut now = 0;
         let mut tenth = |slow: u64| {
             (0..10).for_each(|number| foreground.record(if number < slow { 9_000 } else { 1_000 }));
             now += SECOND / 10;
-            foreground.look(Watch::Harm(5_000), now)
+            foreground.report(Watch::Harm(5_000), now)
         };
         // Five of five hundred requests may be slow.
         assert_eq!((tenth(1), tenth(4)), (ForegroundLatency::Undecided, ForegroundLatency::Undecided));
         assert!(matches!(tenth(1), ForegroundLatency::P99(9_000..10_000)));
         assert_eq!(tenth(0), ForegroundLatency::Undecided, "it begins anew");
-        let told: Vec<ForegroundLatency> =
+        let reported: Vec<ForegroundLatency> =
             (0..100).map(|_| tenth(0)).filter(|latency| *latency != ForegroundLatency::Undecided).collect();
         assert!(
-            matches!(told[..], [ForegroundLatency::P99(1_000..1_100), ForegroundLatency::P99(1_000..1_100)]),
-            "{told:?}"
+            matches!(reported[..], [ForegroundLatency::P99(1_000..1_100), ForegroundLatency::P99(1_000..1_100)]),
+            "{reported:?}"
         );
     }
 
     #[test]
-    fn after_a_silence_the_first_requests_are_told() {
+    fn after_a_silence_the_first_requests_are_reported() {
         let foreground = Foreground::default();
         (0..19).for_each(|_| foreground.record(700));
-        assert_eq!(foreground.look(Watch::Traffic, SECOND), ForegroundLatency::Undecided);
+        assert_eq!(foreground.report(Watch::Traffic, SECOND), ForegroundLatency::Undecided);
         foreground.record(8_000);
-        assert!(matches!(foreground.look(Watch::Traffic, SECOND), ForegroundLatency::P99(8_000..9_000)));
+        assert!(matches!(foreground.report(Watch::Traffic, SECOND), ForegroundLatency::P99(8_000..9_000)));
     }
 }

@@ -32,6 +32,6 @@ pub fn init(config: &LogConfig) -> Result<(), String> {
 }
 
 /// Logs why the process ends, even if the filter hides errors.
-pub fn last_words(error: &dyn Display) {
+pub fn log_fatal(error: &dyn Display) {
     log::last_words(|| tracing::error!(target: "dynamo_node::telemetry", "{error}"));
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use dynamo_maintenance::Maintenance;
 use dynamo_node_drivers::maintenance::ForegroundLatency;
 use dynamo_store::{CompactionPhase, CompactionStatus};
 use dynamo_transfer::{Class, Watch};
@@ -113,12 +114,11 @@ impl CompactionMetrics {
     }
 
     fn sample(&self, status: &CompactionStatus) {
-        self.phases.iter().for_each(|(phase, gauge)| gauge.set(u8::from(*phase == status.phase)));
-        self.progress.set(if status.phase == CompactionPhase::Running {
-            f64::from(status.percent) / 100.0
-        } else {
-            0.0
-        });
+        for (phase, gauge) in &self.phases {
+            gauge.set(u8::from(*phase == status.phase));
+        }
+        let percent = if status.phase == CompactionPhase::Running { status.percent } else { 0 };
+        self.progress.set(f64::from(percent) / 100.0);
         self.reclaimable.set(status.reclaimable_bytes as f64);
         self.needs.set(if status.phase == CompactionPhase::Idle { 0.0 } else { status.needs_bytes as f64 });
         self.reclaimed.absolute(status.reclaimed_bytes);
@@ -214,8 +214,12 @@ const GAUGES: &[(&str, &str)] = &[
 ];
 
 fn describe() {
-    COUNTERS.iter().for_each(|(name, meaning)| describe_counter!(*name, *meaning));
-    GAUGES.iter().for_each(|(name, meaning)| describe_gauge!(*name, *meaning));
+    for (name, meaning) in COUNTERS {
+        describe_counter!(*name, *meaning);
+    }
+    for (name, meaning) in GAUGES {
+        describe_gauge!(*name, *meaning);
+    }
     describe_histogram!(
         "dynamo_request_seconds",
         "Time from a request's arrival to its answer, as the coordinator sees it"
@@ -229,7 +233,7 @@ fn codes() -> impl Iterator<Item = ErrorCode> {
     (0..).map_while(|code| ErrorCode::try_from(code).ok())
 }
 
-fn class(class: Class) -> &'static str {
+fn class_label(class: Class) -> &'static str {
     match class {
         Class::Hints => "hints",
         Class::Transfers => "transfers",
@@ -284,7 +288,8 @@ impl NodeMetrics {
             background_rate: gauge!("dynamo_background_rate_bytes_per_second"),
             background_p99: gauge!("dynamo_background_foreground_p99_seconds"),
             background_target: gauge!("dynamo_background_target_p99_seconds"),
-            background_bytes: Class::ALL.map(|of| counter!("dynamo_background_bytes_total", "class" => class(of))),
+            background_bytes: Class::ALL
+                .map(|class| counter!("dynamo_background_bytes_total", "class" => class_label(class))),
             stalest: gauge!("dynamo_anti_entropy_stalest_seconds"),
             scrub_damaged: counter!("dynamo_scrub_damaged_records_total"),
             scrub_passes: counter!("dynamo_scrub_passes_total"),
@@ -319,7 +324,7 @@ impl NodeMetrics {
     }
 
     /// Updates the metrics of the ring and of tombstone collection.
-    pub fn maintenance(&self, status: &crate::maintenance::MaintenanceStatus) {
+    pub fn sample_maintenance(&self, status: &crate::maintenance::MaintenanceStatus) {
         self.ring_epoch.set(status.ring_config.ring().epoch() as f64);
         self.ring_changing.set(if status.ring_config.change().is_some() { 1.0 } else { 0.0 });
         self.ring_votes.set(if status.votes { 1.0 } else { 0.0 });
@@ -334,7 +339,8 @@ impl NodeMetrics {
     }
 
     /// Updates the metrics of background work.
-    pub fn background(&self, state: &dynamo_transfer::SliceState, stalest_us: u64, (damaged, passes): (u64, u64)) {
+    pub fn sample_background(&self, maintenance: &Maintenance, now_us: u64) {
+        let state = maintenance.slices(now_us);
         let seconds = |us: u64| Duration::from_micros(us).as_secs_f64();
         self.background_rate.set(state.rate_bytes_per_s as f64);
         self.background_p99.set(state.p99_us.map_or(0.0, seconds));
@@ -342,14 +348,15 @@ impl NodeMetrics {
         for (bytes, class) in self.background_bytes.iter().zip(&state.classes) {
             bytes.absolute(class.taken_bytes);
         }
-        self.stalest.set(seconds(stalest_us));
+        self.stalest.set(seconds(maintenance.stalest_us(now_us)));
+        let (damaged, passes) = maintenance.scrubbing();
         self.scrub_damaged.absolute(damaged);
         self.scrub_passes.absolute(passes);
     }
 
     /// The latency of requests since the last report, if there is enough data for one.
     pub fn foreground(&self, watch: Watch, now_us: u64) -> ForegroundLatency {
-        self.foreground.look(watch, now_us)
+        self.foreground.report(watch, now_us)
     }
 
     /// How many requests were answered since the start.
@@ -358,26 +365,26 @@ impl NodeMetrics {
     }
 
     /// A get was answered.
-    pub fn got(&self, us: u64) {
+    pub fn record_get(&self, us: u64) {
         self.get_seconds.record(Duration::from_micros(us));
         self.latency.record(us);
         self.foreground.record(us);
     }
 
     /// A client got a context of this size, for a key with this many versions.
-    pub fn version(&self, context_bytes: usize, siblings: usize) {
+    pub fn record_context(&self, context_bytes: usize, siblings: usize) {
         self.context_bytes.record(context_bytes as f64);
         self.siblings.record(siblings as f64);
     }
 
     /// A put or delete was answered.
-    pub fn put(&self, us: u64) {
+    pub fn record_put(&self, us: u64) {
         self.put_seconds.record(Duration::from_micros(us));
         self.foreground.record(us);
     }
 
     /// A request was answered with an error.
-    pub fn refused(&self, code: ErrorCode) {
+    pub fn record_refusal(&self, code: ErrorCode) {
         self.refused[code as usize].increment(1);
         self.traffic.note(match code {
             ErrorCode::Overloaded => CallErrorKind::Throttled,
@@ -417,7 +424,7 @@ mod tests {
         let recorder = PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, || {
             let metrics = NodeMetrics::new();
-            codes().for_each(|code| metrics.refused(code));
+            codes().for_each(|code| metrics.record_refusal(code));
         });
         let text = recorder.handle().render();
         for name in names {

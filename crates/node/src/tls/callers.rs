@@ -59,7 +59,7 @@ impl NodeTls {
     }
 
     /// A number that rises each time the tokens change.
-    pub fn tokens_number(&self) -> u64 {
+    pub fn tokens_generation(&self) -> u64 {
         self.tokens.load().generation
     }
 }

@@ -25,7 +25,7 @@ use dynamo_tls::{ClientConfig, Connector, Dial, Files, Material, Name, Role, Ser
 use parking_lot::Mutex;
 pub use signer::Signer;
 pub use stream::Socket;
-pub use tls_peer::{Acceptor, NotIn, TlsPeer};
+pub use tls_peer::{AcceptError, Acceptor, TlsPeer};
 use tokio::sync::watch::Receiver;
 pub use watch::watch;
 
@@ -167,8 +167,8 @@ impl NodeTls {
             return Ok(false);
         }
         // A valid certificate is not replaced by one that no peer would accept.
-        let is_loaded_valid = wrong_at(&loaded.material, now_s()).is_none();
-        if is_loaded_valid && let Some(why) = wrong_at(&newer, now_s()) {
+        let is_loaded_valid = validity_problem(&loaded.material, now_s()).is_none();
+        if is_loaded_valid && let Some(why) = validity_problem(&newer, now_s()) {
             return Err(format!("{}: {why}", self.files.certificate.display()));
         }
         self.loaded.store(Arc::new(build_configs(newer, &self.settings, &self.cluster, &self.node_name)?));
@@ -208,7 +208,7 @@ impl NodeTls {
             until_s: u64::try_from(loaded.material.not_after_s).unwrap_or_default(),
             signed_by: loaded.material.signed_by.clone(),
             trusted: loaded.material.trust.fingerprints.clone(),
-            problem: self.problem(wrong_at(&loaded.material, now_s())),
+            problem: self.problem(validity_problem(&loaded.material, now_s())),
         }
     }
 
@@ -275,7 +275,7 @@ fn build_configs(material: Material, settings: &TlsConfig, cluster: &str, node_n
 }
 
 /// Why a certificate would be refused at that time.
-pub fn wrong_at(material: &Material, now_s: i64) -> Option<&'static str> {
+pub fn validity_problem(material: &Material, now_s: i64) -> Option<&'static str> {
     if now_s > material.not_after_s {
         Some("the certificate has expired, and nobody takes it: replace it")
     } else if now_s < material.not_before_s {

@@ -31,7 +31,7 @@ use metrics::{counter, describe_counter};
 use rcgen::{CertificateParams, DnType, KeyPair, SanType, string::Ia5String};
 use tokio::sync::watch;
 
-use super::{NodeTls, TlsError, now_s, wrong_at};
+use super::{NodeTls, TlsError, now_s, validity_problem};
 use crate::config::Config;
 
 /// A folder beside the store. Key and certificate are in one file, which is replaced as a whole. So a crash never
@@ -267,7 +267,7 @@ impl Signer {
         if !self.names_this_node(&material) {
             return Err(anyhow!("the signer gave a certificate for {:?}, not for {}", material.names, self.name));
         }
-        if let Some(why) = wrong_at(&material, now_s()) {
+        if let Some(why) = validity_problem(&material, now_s()) {
             return Err(anyhow!(
                 "the certificate from the signer can't be used now: {why}; a signer dates certificates back by some \
                  minutes, for clocks that differ"

@@ -45,7 +45,7 @@ impl TlsPeer {
 
 /// Why a connection was not accepted.
 #[derive(Debug)]
-pub enum NotIn {
+pub enum AcceptError {
     /// One side refused the other's credentials.
     Refused(String),
     /// The caller closed the connection, as a port probe does, or sent nothing.
@@ -96,25 +96,29 @@ impl Acceptor {
     ///
     /// # Errors
     /// Why the connection was not accepted.
-    pub async fn accept(&self, stream: TcpStream) -> Result<(Socket, TlsPeer), NotIn> {
+    pub async fn accept(&self, stream: TcpStream) -> Result<(Socket, TlsPeer), AcceptError> {
         let address = stream.peer_addr().ok();
         let accepted = self.handshake(stream, address).await;
-        if let (Err(NotIn::Refused(_)), Some(callback)) = (&accepted, &self.on_refusal) {
+        if let (Err(AcceptError::Refused(_)), Some(callback)) = (&accepted, &self.on_refusal) {
             callback(address);
         }
         accepted
     }
 
-    async fn handshake(&self, stream: TcpStream, address: Option<SocketAddr>) -> Result<(Socket, TlsPeer), NotIn> {
+    async fn handshake(
+        &self,
+        stream: TcpStream,
+        address: Option<SocketAddr>,
+    ) -> Result<(Socket, TlsPeer), AcceptError> {
         let accepting = TlsAcceptor::from((self.config)()).accept(stream).into_fallible();
         let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, accepting).await;
-        let accepted = accepted.map_err(|_| NotIn::Left("no handshake in time".to_owned()))?;
+        let accepted = accepted.map_err(|_| AcceptError::Left("no handshake in time".to_owned()))?;
         let stream = match accepted {
             Ok(stream) => stream,
             Err((error, stream)) => {
                 close_gracefully(stream).await;
-                let gone = || NotIn::Left(error.to_string());
-                return Err(dynamo_tls::refusal(&error).map_or_else(gone, NotIn::Refused));
+                let gone = || AcceptError::Left(error.to_string());
+                return Err(dynamo_tls::refusal(&error).map_or_else(gone, AcceptError::Refused));
             }
         };
 
@@ -126,7 +130,7 @@ impl Acceptor {
         {
             let names: Vec<String> = names.iter().map(Name::to_string).collect();
             let why = format!("a certificate for {names:?} does not belong to a node of cluster {cluster:?}");
-            return Err(NotIn::Refused(why));
+            return Err(AcceptError::Refused(why));
         }
         Ok((Socket::Tls(Box::new(stream.into())), TlsPeer { names: Some(names), address }))
     }

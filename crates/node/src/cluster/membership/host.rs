@@ -106,8 +106,8 @@ impl Host for MembershipHost<'_> {
         }
         peer.set_standing(standing);
         if standing != Standing::Down {
-            links.foreground.hurry();
-            links.background.hurry();
+            links.foreground.reconnect_now();
+            links.background.reconnect_now();
         }
     }
 

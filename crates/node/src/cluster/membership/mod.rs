@@ -37,6 +37,9 @@ use crate::{
 
 /// The number of gossip messages that may be under way. Further ones are dropped, because the next round repeats them.
 const MESSAGES_MAX: usize = 128;
+/// With more connections than this, the node forgets them all.
+const CHANNELS_MAX: usize = 4 * MESSAGES_MAX;
+/// The key under which the store keeps the table of buckets.
 const BUCKETS_KEY: &[u8] = b"buckets";
 
 /// This node's gossip.
@@ -99,12 +102,12 @@ impl Membership {
     }
 
     /// A peer has answered.
-    pub fn heard_from(self: &Arc<Self>, id: NodeId) {
+    pub fn on_heard(self: &Arc<Self>, id: NodeId) {
         self.drive(|driver, host| driver.on_heard(id, host));
     }
 
     /// A peer could not be reached.
-    pub fn failed(self: &Arc<Self>, id: NodeId, lost: Lost) {
+    pub fn on_failure(self: &Arc<Self>, id: NodeId, lost: Lost) {
         self.drive(|driver, host| driver.on_failure(id, lost, host));
     }
 
@@ -122,7 +125,7 @@ impl Membership {
 
     /// Whether the next change of the ring configuration founds a new cluster.
     pub fn founding(&self) -> Founding {
-        self.with(|machine| machine.founding(self.node.cluster.view().ring()))
+        self.with_gossip(|gossip| gossip.founding(self.node.cluster.view().ring()))
     }
 
     pub(super) fn merge_buckets(self: &Arc<Self>, entries: Vec<Bucket>) {
@@ -132,7 +135,7 @@ impl Membership {
     /// Merges a peer's table. Returns this node's once requests follow it and it is on the disk.
     pub async fn confirm_buckets(self: &Arc<Self>, entries: Vec<Bucket>) -> Result<GossipBuckets, StoreError> {
         self.merge_buckets(entries);
-        self.with(|gossip| self.store_buckets(gossip.buckets())).await
+        self.with_gossip(|gossip| self.store_buckets(gossip.buckets())).await
     }
 
     /// The node has adopted another ring configuration.
@@ -158,7 +161,12 @@ impl Membership {
 
     /// The address of a node for its peers. Empty if it is not known.
     pub fn address(&self, id: NodeId) -> String {
-        self.with(|machine| machine.info(id).map(|info| info.peer_addr.clone())).unwrap_or_default()
+        self.with_gossip(|gossip| gossip.info(id).map(|info| info.peer_addr.clone())).unwrap_or_default()
+    }
+
+    /// The name that a node has published. Empty if it is not known.
+    pub fn name_of(&self, id: NodeId) -> String {
+        self.with_gossip(|gossip| gossip.info(id).map(|info| info.name.clone())).unwrap_or_default()
     }
 
     /// This node.
@@ -171,13 +179,13 @@ impl Membership {
         &self.my_address
     }
 
-    /// The members of the ring that are not among [`Gossip::members`]. Call it inside [`Membership::with`].
-    pub fn unheard(&self, machine: &Gossip) -> Vec<Known> {
-        self.unheard.lock().members(self.node.cluster.view().ring(), machine, self.node.clock.now_us())
+    /// The members of the ring that are not among [`Gossip::members`]. Call it inside [`Membership::with_gossip`].
+    pub fn unheard(&self, gossip: &Gossip) -> Vec<Known> {
+        self.unheard.lock().members(self.node.cluster.view().ring(), gossip, self.node.clock.now_us())
     }
 
     /// Reads from the state machine.
-    pub fn with<T>(&self, read: impl FnOnce(&Gossip) -> T) -> T {
+    pub fn with_gossip<T>(&self, read: impl FnOnce(&Gossip) -> T) -> T {
         read(self.driver.lock().machine())
     }
 
@@ -195,39 +203,40 @@ impl Membership {
         let op = Op::PutMeta { key: Bytes::from_static(BUCKETS_KEY), value: Some(table.encode_to_vec().into()) };
         let (done, stored) = oneshot::channel();
         if let Err((done, busy)) = self.node.store.submit(op, Done::Task(done)) {
-            done.not_taken(busy);
+            done.reject(busy);
         }
         async move { stored.await.unwrap_or(Err(StoreError::Closed)).map(|_| table) }
     }
 
     /// Sends a message, and tells the driver whether the receiver has answered.
     async fn deliver(self: &Arc<Self>, address: &str, id: Option<NodeId>, message: Message) {
-        let receipt = self.hand_over((address, id), &self.my_address, message).await;
+        let receipt = self.send_envelope(address, id, &self.my_address, message).await;
         let receiver = receipt.and_then(|receipt| {
             gossip_wire::id_from_wire(&receipt.from).ok_or_else(|| Status::internal("the receipt names no node"))
         });
         match (receiver, id) {
-            (Ok(receiver), _) => self.heard_from(receiver),
-            (Err(status), Some(id)) => self.failed(id, lost(&status)),
+            (Ok(receiver), _) => self.on_heard(receiver),
+            (Err(status), Some(id)) => self.on_failure(id, lost(&status)),
             (Err(status), None) => {
                 tracing::debug!(target: "dynamo_node::membership", address, %status, "a seed does not answer");
             }
         }
     }
 
-    /// Sends a message to the node at an address, and returns its receipt. With an id, only that node may take the
+    /// Sends a message to the node at an address, and returns its receipt. Only the `expected` node may take the
     /// message, as far as its certificate can show that.
     ///
     /// # Errors
     /// The node refuses the message, or does not answer.
-    pub async fn hand_over(
+    pub async fn send_envelope(
         &self,
-        to: (&str, Option<NodeId>),
+        address: &str,
+        expected: Option<NodeId>,
         from: &str,
         message: Message,
     ) -> Result<GossipReceipt, Status> {
         let envelope = self.envelope(from, message);
-        let mut client = GossipClient::new(self.channel(to)?);
+        let mut client = GossipClient::new(self.channel(address, expected)?);
         let receipt = tokio::time::timeout(self.connect_timeout, client.tell(envelope))
             .await
             .map_err(|_| Status::deadline_exceeded("no receipt in time"))??;
@@ -245,19 +254,20 @@ impl Membership {
         }
     }
 
-    pub(super) fn channel(&self, (address, whom): (&str, Option<NodeId>)) -> Result<Channel, Status> {
+    /// The connection to an address. It connects with its first call.
+    pub(super) fn channel(&self, address: &str, expected: Option<NodeId>) -> Result<Channel, Status> {
         let mut channels = self.channels.lock();
-        let to = (address.to_owned(), whom);
+        let to = (address.to_owned(), expected);
         if let Some(channel) = channels.get(&to) {
             return Ok(channel.clone());
         }
         let endpoint = endpoint(address, self.connect_timeout)?;
         let channel = match &self.tls {
             None => endpoint.connect_lazy(),
-            Some(tls) => endpoint.connect_with_connector_lazy(tls.connector(whom)),
+            Some(tls) => endpoint.connect_with_connector_lazy(tls.connector(expected)),
         };
         // Addresses change with restarts. This drops the old ones.
-        if channels.len() > 4 * MESSAGES_MAX {
+        if channels.len() > CHANNELS_MAX {
             channels.clear();
         }
         channels.insert(to, channel.clone());

@@ -37,12 +37,25 @@ impl AccessKeys {
     /// Reads the folder again. A file that can't be used keeps the keys that it had, and holds up no other file.
     pub fn reread(&self, dir: &Path, problems: &mut Vec<String>) -> Self {
         let mut note = |path: &Path, why| problems.push(format!("dynamodb.keys_dir: {}: {why}", path.display()));
-        let Ok(paths) = list(dir).map_err(|error| note(dir, error.to_string())) else { return self.clone() };
+        let paths = match list(dir) {
+            Ok(paths) => paths,
+            Err(error) => {
+                note(dir, error.to_string());
+                return self.clone();
+            }
+        };
+
         let mut newer = Self::default();
         for path in paths {
             let before = self.files.get(&path);
-            let file = read(&path).map_err(|why| note(&path, why)).ok();
-            let Some(file) = file.or_else(|| before.cloned()) else { continue };
+            let file = match read(&path) {
+                Ok(file) => file,
+                Err(why) => {
+                    note(&path, why);
+                    let Some(before) = before else { continue };
+                    before.clone()
+                }
+            };
             if before.is_none_or(|before| before.text != file.text) {
                 let keys = file.keys.len();
                 tracing::info!(target: "dynamo_node::dynamodb", file = %path.display(), keys, "loaded access keys");
@@ -52,6 +65,7 @@ impl AccessKeys {
             }
             newer.files.insert(path, file);
         }
+
         for path in self.files.keys().filter(|path| !newer.files.contains_key(*path)) {
             tracing::info!(target: "dynamo_node::dynamodb", file = %path.display(), "removed a file's access keys");
         }
@@ -65,7 +79,8 @@ fn list(dir: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        if !(name.starts_with(['.', '#']) || name.ends_with('~') || name.ends_with(".bak")) {
+        let is_hidden_or_backup = name.starts_with(['.', '#']) || name.ends_with('~') || name.ends_with(".bak");
+        if !is_hidden_or_backup {
             paths.push(entry.path());
         }
     }

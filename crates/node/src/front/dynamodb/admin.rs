@@ -18,7 +18,7 @@ use crate::{
     front::{self, Principal, grpc::admitted},
 };
 
-/// They need no share of the port's memory. `GetItem` reads only the state of a trigger.
+/// The operations that this service runs. They need no share of the port's memory.
 const OPERATIONS: [Operation; 12] = [
     Operation::CreateTable,
     Operation::DescribeTable,
@@ -55,11 +55,18 @@ impl DynamoDbAdminService {
         let (kind, dataset) = operation.preview(json.as_bytes());
         let intent = Intent::new(operation.name(), kind, dataset);
         let permit = front::admit(&self.api.node, principal, intent).await?;
+
         let site = dynamo_dynamodb_server::regions::site(&self.api.background()).await?;
         let setting = Setting::of_region(site.as_ref().map_or("us-east-1", |site| &site.region));
         let outcome = self.api.call(&permit, operation, json.into(), &setting).await;
         outcome.result.map(|json| String::from_utf8_lossy(&json).into_owned())
     }
+}
+
+/// Whether a call is about the table in which a trigger keeps its state.
+fn names_table_of_triggers(json: &str) -> bool {
+    let Ok(call) = serde_json::from_str::<serde_json::Value>(json) else { return false };
+    call["TableName"].as_str().is_some_and(|name| name.ends_with(dynamo_wire::TRIGGERS_SUFFIX))
 }
 
 #[tonic::async_trait]
@@ -70,9 +77,7 @@ impl DynamoDbAdmin for DynamoDbAdminService {
             let known = OPERATIONS.map(Operation::name).join(", ");
             return Err(Status::invalid_argument(format!("nothing was done: the operation must be one of {known}")));
         };
-        let table = || serde_json::from_str::<serde_json::Value>(&json).ok()?["TableName"].as_str().map(str::to_owned);
-        if operation == Operation::GetItem && !table().is_some_and(|name| name.ends_with(dynamo_wire::TRIGGERS_SUFFIX))
-        {
+        if operation == Operation::GetItem && !names_table_of_triggers(&json) {
             return Err(Status::invalid_argument("nothing was done: GetItem reads only the tables of triggers here"));
         }
         let result = match self.run(permit.principal(), operation, json).await {

@@ -11,6 +11,8 @@ use crate::net::budget::{Pool, Reservation};
 
 /// The memory of a decoder's window and tables.
 const DECODER_BYTES: usize = 64 << 10;
+/// The first size of the buffer for the result. It doubles from there.
+const BUFFER_BYTES_MIN: usize = 4096;
 
 #[derive(Clone, Copy)]
 pub(super) enum Compression {
@@ -24,9 +26,11 @@ impl Compression {
     pub fn of(content_encoding: &str, body: &[u8]) -> Option<Self> {
         let names = [("gzip", Self::Gzip), ("x-gzip", Self::Gzip), ("deflate", Self::Deflate)];
         let is_named = |name| content_encoding.split(',').any(|coding| coding.trim().eq_ignore_ascii_case(name));
+        let (_, compression) = names.into_iter().find(|(name, _)| is_named(name))?;
+
         // A deflate stream may also begin with white space and a brace, so the body must be text too.
-        let is_plain = || body.trim_ascii_start().starts_with(b"{") && std::str::from_utf8(body).is_ok();
-        names.into_iter().find(|(name, _)| is_named(name) && !is_plain()).map(|(_, found)| found)
+        let is_plain = body.trim_ascii_start().starts_with(b"{") && std::str::from_utf8(body).is_ok();
+        if is_plain { None } else { Some(compression) }
     }
 
     /// Enlarges the body's reservation as the result grows. It runs on another thread, because it may take long.
@@ -46,12 +50,13 @@ impl Compression {
         let mut decoder = self.decoder(packed);
         let mut bytes = Vec::new();
         let mut capacity = 0;
+        // A buffer that was not filled shows the end of the body.
         while bytes.len() == capacity {
             if capacity > BYTES_MAX {
                 return Err(ApiError::too_large());
             }
             // The byte beyond the limit shows that the body goes on.
-            capacity = (2 * capacity).clamp(4096, BYTES_MAX + 1);
+            capacity = (2 * capacity).clamp(BUFFER_BYTES_MIN, BYTES_MAX + 1);
             pool.grow(reservation, packed.len() + DECODER_BYTES + capacity)?;
             let room = capacity - bytes.len();
             bytes.reserve_exact(room);
@@ -65,17 +70,19 @@ impl Compression {
     }
 
     fn decoder(self, packed: &[u8]) -> Box<dyn Read + '_> {
-        match (self, packed) {
-            (Self::Gzip, _) => Box::new(MultiGzDecoder::new(packed)),
+        match self {
+            Self::Gzip => Box::new(MultiGzDecoder::new(packed)),
             // HTTP's `deflate` has the header of zlib, but some clients leave it out.
-            (Self::Deflate, &[method, flags, ..])
-                if method & 15 == 8 && u16::from_be_bytes([method, flags]) % 31 == 0 =>
-            {
-                Box::new(ZlibDecoder::new(packed))
-            }
-            (Self::Deflate, _) => Box::new(DeflateDecoder::new(packed)),
+            Self::Deflate if has_zlib_header(packed) => Box::new(ZlibDecoder::new(packed)),
+            Self::Deflate => Box::new(DeflateDecoder::new(packed)),
         }
     }
+}
+
+/// By RFC 1950, the low four bits of the first byte are 8, and the first two bytes are a multiple of 31.
+fn has_zlib_header(packed: &[u8]) -> bool {
+    let &[method, flags, ..] = packed else { return false };
+    method & 0x0f == 8 && u16::from_be_bytes([method, flags]) % 31 == 0
 }
 
 #[cfg(test)]

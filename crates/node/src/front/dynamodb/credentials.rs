@@ -19,7 +19,7 @@ use crate::{
     config::DynamoDbConfig,
     front::Permit,
     local_node::LocalNode,
-    tls::{Acceptor, now_s, wrong_at},
+    tls::{Acceptor, now_s, validity_problem},
 };
 
 pub(super) struct Credentials {
@@ -80,15 +80,22 @@ impl Credentials {
                 }))
             }
         };
-        let files = config.certificate_file.clone().zip(config.key_file.clone());
-        let certificate = files.map(|(certificate, key)| Certificate::load(certificate, key)).transpose();
-        let certificate = certificate.map_err(|why| anyhow!("dynamodb.certificate_file: {why}"))?;
+
+        let certificate = match (&config.certificate_file, &config.key_file) {
+            (Some(certificate), Some(key)) => {
+                let loaded = Certificate::load(certificate.clone(), key.clone());
+                Some(loaded.map_err(|why| anyhow!("dynamodb.certificate_file: {why}"))?)
+            }
+            _ => None,
+        };
+
         let credentials = Self { access, certificate };
         let problems = credentials.reload_keys();
         ensure!(problems.is_empty(), "{}", problems.join("; "));
         Ok(Arc::new(credentials))
     }
 
+    /// Looks up a key id. The signature is checked later, by [`Claim::prove`], because that needs the body.
     pub fn claim(&self, key_id: &str) -> Result<Claim, ApiError> {
         match &self.access {
             Access::Open(rights) => Ok(Claim::Open(caller_of(key_id, rights.clone()))),
@@ -126,6 +133,7 @@ impl Credentials {
         loop {
             gauge!("dynamo_dynamodb_unusable_files").set(logged.len() as f64);
             tokio::time::sleep(every).await;
+
             let before = self.keys();
             let credentials = self.clone();
             let Ok(problems) = tokio::task::spawn_blocking(move || credentials.reload()).await else { continue };
@@ -137,7 +145,7 @@ impl Credentials {
         }
     }
 
-    /// Returns the problems.
+    /// Loads the keys and the certificate again. Returns a message for each file that can't be used.
     fn reload(&self) -> Vec<String> {
         let mut problems = self.reload_keys();
         if let Some(Err(why)) = self.certificate.as_deref().map(Certificate::reload) {
@@ -186,7 +194,7 @@ impl Certificate {
 
     fn reload(&self) -> Result<(), String> {
         let newer = Material::load(&self.files).map_err(|error| error.to_string())?;
-        if let Some(why) = wrong_at(&newer, now_s()) {
+        if let Some(why) = validity_problem(&newer, now_s()) {
             return Err(format!("{}: {why}", self.files.certificate.display()));
         }
         if !newer.is_same_as(&self.loaded.load().material) {

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
-use dynamo_admission::Caller;
+use dynamo_admission::{Caller, Intent, Kind};
 use dynamo_dynamodb_server::{
     ApiError, CallOutcome, Operation, Setting, attempt::CallAttempt, is_whole_json, regions::NO_RELAY_HEADER,
     signature::Signed,
@@ -22,7 +22,7 @@ use crate::{
     front::{self, ListenerKind, Permit, Principal, RequestIds},
     net::{
         body::{Body, SMALL_BYTES},
-        budget::{Overrun, Reservation},
+        budget::Reservation,
     },
     system::clock::Clock,
     telemetry::latency::CallErrorKind,
@@ -58,6 +58,7 @@ impl Port {
         let mut body = Body { incoming, bytes_max: BYTES_MAX, deadline: Instant::now() + self.transfer };
         let origin = self.origins.check(&head);
         let id = request_id();
+
         let mut response = match (&origin, &head.method, head.uri.path()) {
             (Err(error), ..) => {
                 self.note_denial(&head, from, None, error);
@@ -65,19 +66,23 @@ impl Port {
             }
             (_, &Method::POST, _) => self.post(&head, &mut body, from, &id).await,
             (_, &Method::GET | &Method::HEAD, "/") => self.health(from),
-            (Ok(Some(_)), &Method::OPTIONS, _) => answer(200, TEXT, Bytes::new()),
-            _ => answer(404, TEXT, "<UnknownOperationException/>\n".into()),
+            // The preflight of an allowed web page. `origins::allow` adds its headers below.
+            (Ok(Some(_)), &Method::OPTIONS, _) => http_response(200, TEXT, Bytes::new()),
+            _ => http_response(404, TEXT, "<UnknownOperationException/>\n".into()),
         };
         response.headers_mut().insert(const { HeaderName::from_static(REQUEST_ID) }, id);
         if let Ok(Some(origin)) = origin {
             origins::allow(origin, &head, response.headers_mut());
         }
+
         let is_too_large = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
         // A response is the only way to end a connection at which no request can be on its way. The client's next
         // connection may go to another node.
         if is_too_large || !self.api.is_serving() || Instant::now() >= body.deadline.min(expires) {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
+        // The client may read the response only after it has sent its whole body. A body that is too large must not
+        // hold up its refusal.
         if is_too_large {
             tokio::spawn(body.discard());
         } else {
@@ -87,35 +92,37 @@ impl Port {
     }
 
     fn refuse(&self, error: &ApiError) -> HttpResponse {
-        self.api.metrics.answered(None, &CallOutcome::refused(error.clone()), Duration::ZERO);
-        answer(error.status(), JSON, error.to_json())
+        self.api.metrics.record_call(None, &CallOutcome::refused(error.clone()), Duration::ZERO);
+        http_response(error.status(), JSON, error.to_json())
     }
 
     fn health(&self, from: Option<SocketAddr>) -> HttpResponse {
-        let mut response = match self.api.is_serving() {
-            true => answer(200, TEXT, "healthy: dynamodb\n".into()),
-            false => answer(503, TEXT, "the node is starting or stopping\n".into()),
+        let mut response = if self.api.is_serving() {
+            http_response(200, TEXT, "healthy: dynamodb\n".into())
+        } else {
+            http_response(503, TEXT, "the node is starting or stopping\n".into())
         };
         // So the command `dynamo` finds a sandbox or a local cluster by the only port that its user knows.
-        let is_near = from.is_some_and(|from| from.ip().to_canonical().is_loopback());
-        if let Some(address) = self.client_port_on_loopback.filter(|_| is_near) {
+        let is_local = from.is_some_and(|from| from.ip().to_canonical().is_loopback());
+        if is_local && let Some(address) = self.client_port_on_loopback {
             let address = address.to_string().try_into().expect("an address is ASCII");
             response.headers_mut().insert(dynamo_wire::ENDPOINT_HEADER, address);
         }
         response
     }
 
+    /// Receives, admits and runs a call, and counts it in the metrics.
     async fn post(&self, head: &Parts, body: &mut Body, from: Option<SocketAddr>, id: &HeaderValue) -> HttpResponse {
         let began = Instant::now();
         let began_us = self.api.node.clock.now_us();
         self.note_call(began);
-        let operation = Operation::from_target(header(head, "x-amz-target"));
+        let operation = Operation::from_target(header_text(head, "x-amz-target"));
         let name = operation.as_ref().ok().map(|operation| operation.name());
         let (outcome, reservation) = match self.receive(head, operation, body).await {
             Ok(received) => match self.admit(&received, from).await {
                 Ok(permit) => {
                     permit.note_arrival(began_us, RequestIds::new(id.clone(), &head.headers));
-                    self.run(&permit, received, header(head, "host"), began_us).await
+                    self.run(&permit, received, header_text(head, "host"), began_us).await
                 }
                 Err(error) => (self.not_begun(received.operation, &received.body, error), Reservation::default()),
             },
@@ -124,29 +131,33 @@ impl Port {
                 (CallOutcome::refused(error), Reservation::default())
             }
         };
-        self.api.metrics.answered(name, &outcome, began.elapsed());
+
+        self.api.metrics.record_call(name, &outcome, began.elapsed());
         if let Some(error_kind) = outcome.result.as_ref().err().and_then(error_kind_of) {
             self.api.node.metrics.traffic.note(error_kind);
         }
         match outcome.result {
-            Ok(json) => self.counted(200, json, reservation),
-            Err(error) => self.counted(error.status(), error.to_json(), reservation),
+            Ok(json) => self.reserved_response(200, json, reservation),
+            Err(error) => self.reserved_response(error.status(), error.to_json(), reservation),
         }
     }
 
     /// A response that keeps its memory reserved until it is sent.
-    fn counted(&self, status: u16, json: Bytes, mut reservation: Reservation) -> HttpResponse {
+    fn reserved_response(&self, status: u16, json: Bytes, mut reservation: Reservation) -> HttpResponse {
         let calls = &self.budget.calls;
         if json.len() <= SMALL_BYTES || (is_whole_json(&json) && calls.grow(&mut reservation, json.len()).is_ok()) {
-            return answer(status, JSON, reservation.attach(json));
+            return http_response(status, JSON, reservation.attach(json));
         }
+
+        // The text is not written out yet, or the pool lacks the memory for it. So it waits in compressed form.
         let packed = Packed::new(json);
-        let mut response = answer(status, JSON, Bytes::new());
+        let mut response = http_response(status, JSON, Bytes::new());
         response.headers_mut().insert(CONTENT_LENGTH, packed.length.into());
         response.headers_mut().insert(CHECKSUM, packed.checksum.clone().finalize().into());
         response.map(|_| Either::Right(packed.into_body(reservation, calls, self.transfer)))
     }
 
+    /// Reads the request and checks its signature. All checks that need no body come before it is read.
     async fn receive(
         &self,
         head: &Parts,
@@ -160,7 +171,8 @@ impl Port {
         let claim = self.credentials.claim(signed.key_id())?;
         let (body, reservation) = body.read(&self.budget.bodies).await?;
         let caller = claim.prove(|secret| signed.verify(head, &body, secret, Clock::wall_ms()))?;
-        let (body, reservation) = match Compression::of(header(head, "content-encoding"), &body) {
+        // Only now: the signature covers the compressed body, and unpacking is work that no unknown caller may cause.
+        let (body, reservation) = match Compression::of(header_text(head, "content-encoding"), &body) {
             Some(compression) => compression.unpack(body, reservation, self.budget.bodies.clone()).await?,
             None => (body, reservation),
         };
@@ -182,56 +194,65 @@ impl Port {
         host: &str,
         arrived_us: u64,
     ) -> (CallOutcome, Reservation) {
-        let Received { operation, region, attempt, may_relay, body, reservation: for_body, .. } = received;
-        let node = &self.api.node;
-        let bytes = operation.memory_bytes(&body);
-        let mut reserved = self.budget.calls.try_reserve(bytes).ok_or(Overrun::Memory);
-        if reserved.is_err() {
-            let began_us = node.clock.now_us();
-            reserved = self.budget.calls.reserve(bytes).await;
-            node.front.queue.note_memory_wait(node.clock.now_us() - began_us);
-        }
-        let error = match reserved {
-            // Only here, because the upload and the waits for a turn and for memory may take long.
-            Ok(_) if self.is_suspended() => {
-                ApiError::unavailable("the cluster is about to hibernate: nothing was changed")
+        let Received { operation, region, attempt, may_relay, body, reservation: body_reservation, .. } = received;
+        let reservation = match self.reserve_for_call(operation.memory_bytes(&body)).await {
+            Ok(reservation) => reservation,
+            Err(error) => {
+                permit.note_result(error.name());
+                return (self.not_begun(operation, &body, error), Reservation::default());
             }
-            Ok(reservation) => {
-                drop(for_body);
-                let setting = Setting {
-                    region: &region,
-                    may_relay,
-                    host,
-                    allow_unused_attributes: self.allow_unused_attributes,
-                    attempt,
-                    arrived_ms: Some(arrived_us / 1000),
-                };
-                return (self.api.call(permit, operation, body, &setting).await, reservation);
-            }
-            Err(overrun) => overrun.into(),
         };
-        permit.note_result(error.name());
-        (self.not_begun(operation, &body, error), Reservation::default())
+        // From here on, the call's reservation covers its body.
+        drop(body_reservation);
+
+        let setting = Setting {
+            region: &region,
+            may_relay,
+            host,
+            allow_unused_attributes: self.allow_unused_attributes,
+            attempt,
+            arrived_ms: Some(arrived_us / 1000),
+        };
+        (self.api.call(permit, operation, body, &setting).await, reservation)
     }
 
+    /// Reserves the memory of an admitted call. This is the last step that can refuse the call before it runs.
+    async fn reserve_for_call(&self, bytes: usize) -> Result<Reservation, ApiError> {
+        let node = &self.api.node;
+        let reservation = match self.budget.calls.try_reserve(bytes) {
+            Some(reservation) => reservation,
+            None => {
+                let began_us = node.clock.now_us();
+                let reserved = self.budget.calls.reserve(bytes).await;
+                node.front.queue.note_memory_wait(node.clock.now_us() - began_us);
+                reserved?
+            }
+        };
+        // Only here, because the upload and the waits for a turn and for memory may take long.
+        if self.is_suspended() {
+            return Err(ApiError::unavailable("the cluster is about to hibernate: nothing was changed"));
+        }
+        Ok(reservation)
+    }
+
+    /// The outcome of a call that was refused before it ran. It names the table, so that the metrics count it there.
     fn not_begun(&self, operation: Operation, body: &[u8], error: ApiError) -> CallOutcome {
         CallOutcome { tables: self.api.metrics.known(operation.preview(body).1), ..CallOutcome::refused(error) }
     }
 
+    /// Puts the error into the audit log, if it turns the caller away for its credentials.
     fn note_denial(&self, head: &Parts, from: Option<SocketAddr>, operation: Option<&'static str>, error: &ApiError) {
-        if error.is_denial() {
-            let node = &self.api.node;
-            let signed = Signed::parse(head).ok();
-            let name =
-                signed.map_or(Caller::ANONYMOUS.to_owned(), |signed| self.credentials.name_for_audit(signed.key_id()));
-            node.front.note_unauthenticated_caller(
-                node.clock.now_us(),
-                &name,
-                from,
-                ListenerKind::DynamoDb,
-                (operation.unwrap_or_default(), error.name()),
-            );
+        if !error.is_denial() {
+            return;
         }
+        let name = match Signed::parse(head) {
+            Ok(signed) => self.credentials.name_for_audit(signed.key_id()),
+            Err(_) => Caller::ANONYMOUS.to_owned(),
+        };
+        let principal = Principal::unauthenticated(&name, from, ListenerKind::DynamoDb);
+        let intent = Intent::new(operation.unwrap_or_default(), Kind::Look, "");
+        let node = &self.api.node;
+        node.front.audit.denied(node.clock.now_us(), &principal, &intent, error.name());
     }
 }
 
@@ -245,11 +266,11 @@ fn error_kind_of(error: &ApiError) -> Option<CallErrorKind> {
     }
 }
 
-fn header<'a>(head: &'a Parts, name: &str) -> &'a str {
+fn header_text<'a>(head: &'a Parts, name: &str) -> &'a str {
     head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-fn answer(status: u16, content_type: &'static str, body: Bytes) -> HttpResponse {
+fn http_response(status: u16, content_type: &'static str, body: Bytes) -> HttpResponse {
     Response::builder()
         .status(status)
         .header(CONTENT_TYPE, HeaderValue::from_static(content_type))

@@ -25,6 +25,8 @@ const SECRET: &str = "aws_secret_access_key";
 const ID_BYTES_MAX: usize = 128;
 /// That of a Kubernetes resource.
 const NAME_BYTES_MAX: usize = 253;
+/// The settings that may stand behind `#! `.
+const COMMENTED_SETTINGS: [&str; 5] = ["name", "read_units", "write_units", "export_to", "import_from"];
 
 /// One access key. It has no `Debug`, so its secret can't get into a log.
 #[derive(Clone)]
@@ -49,13 +51,18 @@ impl AccessKey {
             ("export_to", export_to),
             ("import_from", import_from),
         ];
-        let rights =
-            lists.iter().filter(|(_, list)| !list.is_empty()).map(|(name, list)| format!(" {name}={}", list.join(",")));
-        let limits = ["read_units", "write_units"]
-            .iter()
-            .zip(self.caller.units)
-            .filter_map(|(name, units)| Some(format!(" {name}={}", units?)));
-        format!("{} id={}{}", self.caller.name(), self.id, String::from_iter(rights.chain(limits)))
+        let mut summary = format!("{} id={}", self.caller.name(), self.id);
+        for (name, list) in lists {
+            if !list.is_empty() {
+                summary += &format!(" {name}={}", list.join(","));
+            }
+        }
+        for (name, units) in ["read_units", "write_units"].into_iter().zip(self.caller.units) {
+            if let Some(units) = units {
+                summary += &format!(" {name}={units}");
+            }
+        }
+        summary
     }
 }
 
@@ -66,22 +73,27 @@ pub(super) fn caller_of(id: &str, rights: Arc<Rights>) -> Caller {
 
 /// The keys of a file. It may have none.
 pub(super) fn parse(text: &str) -> Result<Vec<AccessKey>, String> {
+    let mut text = text.to_owned();
+    for name in COMMENTED_SETTINGS {
+        text = text.replace(&format!("\n#! {name} = "), &format!("\n{name} = "));
+    }
+
     let mut sections: Vec<Section> = Vec::new();
-    let uncover = |text: String, name| text.replace(&format!("\n#! {name} = "), &format!("\n{name} = "));
-    let text =
-        ["name", "read_units", "write_units", "export_to", "import_from"].into_iter().fold(text.to_owned(), uncover);
     for (number, line) in ini::lines(&text, LeadingSign::Comment) {
         let is_heading = matches!(line, Line::Section(_));
+        // The first key needs no heading.
         if is_heading || sections.is_empty() {
             sections.push(Section { line: number, ..Section::default() });
         }
-        if let Some(section) = sections.last_mut().filter(|_| !is_heading) {
+        if !is_heading {
+            let section = sections.last_mut().expect("the first line begins a section");
             section.set(line).map_err(|why| format!("line {number}: {why}"))?;
         }
     }
     sections.into_iter().map(Section::into_key).collect()
 }
 
+/// The settings of one key, while they are read.
 #[derive(Default)]
 struct Section {
     line: usize,
@@ -94,24 +106,25 @@ struct Section {
     manage: Vec<String>,
     export_to: Vec<String>,
     import_from: Vec<String>,
-    units: [Option<u64>; 2],
+    read_units: Option<u64>,
+    write_units: Option<u64>,
 }
 
 impl Section {
     fn set(&mut self, line: Line<'_>) -> Result<(), String> {
         let Line::Setting(name, value) = line else { return Err("expected `name = value` or `[section]`".into()) };
         match name.to_ascii_lowercase().as_str() {
-            ID if self.id.is_none() => self.id = Some(id(unquoted(value))?),
-            SECRET if self.secret.is_none() => self.secret = Some(secret(unquoted(value))?),
+            ID if self.id.is_none() => self.id = Some(parse_id(unquoted(value))?),
+            SECRET if self.secret.is_none() => self.secret = Some(parse_secret(unquoted(value))?),
             ID | SECRET => return Err("a section has one key: begin another `[section]` for the next one".into()),
-            "name" => self.name = Some(caller_name(unquoted(value))?),
-            "read" => self.read.extend(tables(value)?),
-            "write" => self.write.extend(tables(value)?),
-            "manage" => self.manage.extend(tables(value)?),
-            "export_to" => self.export_to.extend(folders(value)?),
-            "import_from" => self.import_from.extend(folders(value)?),
-            "read_units" => self.units[0] = Some(units(unquoted(value))?),
-            "write_units" => self.units[1] = Some(units(unquoted(value))?),
+            "name" => self.name = Some(parse_caller_name(unquoted(value))?),
+            "read" => self.read.extend(parse_tables(value)?),
+            "write" => self.write.extend(parse_tables(value)?),
+            "manage" => self.manage.extend(parse_tables(value)?),
+            "export_to" => self.export_to.extend(parse_folders(value)?),
+            "import_from" => self.import_from.extend(parse_folders(value)?),
+            "read_units" => self.read_units = Some(parse_units(unquoted(value))?),
+            "write_units" => self.write_units = Some(parse_units(unquoted(value))?),
             _ => {
                 return Err(format!(
                     "unknown setting: expected {ID}, {SECRET}, name, read, write, manage, export_to, import_from, \
@@ -123,13 +136,14 @@ impl Section {
     }
 
     fn into_key(self) -> Result<AccessKey, String> {
-        let Self { line, id, secret, name, read, write, manage, export_to, import_from, units } = self;
+        let Self { line, id, secret, name, read, write, manage, export_to, import_from, read_units, write_units } =
+            self;
         let lacks = |name| format!("line {line}: the section that begins here has no {name}");
         let id = id.ok_or_else(|| lacks(ID))?;
         let secret = secret.ok_or_else(|| lacks(SECRET))?;
         let rights = Arc::new(Rights { read, write, manage, export_to, import_from, cluster: Vec::new() });
         let mut caller = Caller::new(["key:", name.as_ref().unwrap_or(&id)].concat(), rights);
-        caller.units = units;
+        caller.units = [read_units, write_units];
         Ok(AccessKey { id, secret: Arc::new(Secret::new(secret)), caller })
     }
 }
@@ -138,51 +152,55 @@ fn is_name(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
 }
 
-fn id(value: &str) -> Result<String, String> {
-    match (1..=ID_BYTES_MAX).contains(&value.len()) && is_name(value) {
-        true => Ok(value.to_owned()),
-        false => Err("a key's id has 1 to 128 ASCII letters, digits, `_`, `.` and `-`".into()),
+fn parse_id(value: &str) -> Result<String, String> {
+    if !(1..=ID_BYTES_MAX).contains(&value.len()) || !is_name(value) {
+        return Err("a key's id has 1 to 128 ASCII letters, digits, `_`, `.` and `-`".into());
     }
+    Ok(value.to_owned())
 }
 
-fn caller_name(value: &str) -> Result<String, String> {
-    match (1..=NAME_BYTES_MAX).contains(&value.len()) && is_name(value) {
-        true => Ok(value.to_owned()),
-        false => Err("a key's name has 1 to 253 ASCII letters, digits, `_`, `.` and `-`".into()),
+fn parse_caller_name(value: &str) -> Result<String, String> {
+    if !(1..=NAME_BYTES_MAX).contains(&value.len()) || !is_name(value) {
+        return Err("a key's name has 1 to 253 ASCII letters, digits, `_`, `.` and `-`".into());
     }
+    Ok(value.to_owned())
 }
 
-fn secret(value: &str) -> Result<String, String> {
-    match value.len() >= TOKEN_BYTES_MIN && value.bytes().all(|byte| byte.is_ascii_graphic()) {
-        true => Ok(value.to_owned()),
-        false => Err(format!(
+fn parse_secret(value: &str) -> Result<String, String> {
+    if value.len() < TOKEN_BYTES_MIN || !value.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(format!(
             "a secret has at least {TOKEN_BYTES_MIN} ASCII characters and no blanks: make one with `openssl rand \
              -base64 30`"
-        )),
+        ));
     }
+    Ok(value.to_owned())
 }
 
-fn units(value: &str) -> Result<u64, String> {
+fn parse_units(value: &str) -> Result<u64, String> {
     let why = "a limit is a whole number of units a second, from 1 to 1000000000. Leave the line out for no limit";
     value.parse().ok().filter(|units| (1..=1_000_000_000).contains(units)).ok_or_else(|| why.into())
 }
 
-fn listed(value: &str) -> impl Iterator<Item = &str> {
+fn split_list(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(|name| name.trim().trim_matches(['"', '\''])).filter(|name| !name.is_empty())
 }
 
-fn folders(value: &str) -> Result<Vec<String>, String> {
-    let folders: Option<_> = listed(value).map(|folder| is_s3_folder(folder).then(|| folder.to_owned())).collect();
-    folders.ok_or_else(|| "expected folders such as s3://BUCKET/FOLDER, with commas between them".into())
+fn parse_folders(value: &str) -> Result<Vec<String>, String> {
+    if !split_list(value).all(is_s3_folder) {
+        return Err("expected folders such as s3://BUCKET/FOLDER, with commas between them".into());
+    }
+    Ok(split_list(value).map(str::to_owned).collect())
 }
 
 /// Blanks do not separate names: the slip `catalog- *` would give a right to all tables.
-fn tables(value: &str) -> Result<Vec<String>, String> {
-    let checked = |name: &str| is_name(name.strip_suffix('*').unwrap_or(name)).then(|| name.to_owned());
-    let names: Option<Vec<String>> = listed(value).map(checked).collect();
-    let why = "expected table names with commas between them. A name has ASCII letters, digits, `_`, `.` and `-`, and \
-        may end with `*`";
-    names.ok_or_else(|| why.into())
+fn parse_tables(value: &str) -> Result<Vec<String>, String> {
+    let is_pattern = |name: &str| is_name(name.strip_suffix('*').unwrap_or(name));
+    if !split_list(value).all(is_pattern) {
+        let why = "expected table names with commas between them. A name has ASCII letters, digits, `_`, `.` and `-`, \
+                   and may end with `*`";
+        return Err(why.into());
+    }
+    Ok(split_list(value).map(str::to_owned).collect())
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Decides which web pages may call the API, and answers CORS for them.
 //!
-//! Without access keys, any page could use its principal's browser to reach the port. It need not even cross origins,
+//! Without access keys, any page could use its visitor's browser to reach the port. It need not even cross origins,
 //! because it can point its own host name at the node (DNS rebinding). But every call is a POST, and a browser sends an
 //! `Origin` with every POST. So the port checks that header, and serves any `Host`.
 

@@ -1,6 +1,6 @@
-//! Keeps a long answer compressed while its client reads it. Escapes and exponents make JSON many times as long as its
-//! items, and longer than its call has reserved. A write has happened by then, so the response can't be refused. Text
-//! that has grown that way shrinks again.
+//! Keeps a long response compressed while its client reads it. Escapes and exponents make JSON many times as long as
+//! its items, and longer than its call has reserved. A write has happened by then, so the response can't be refused.
+//! Text that has grown that way shrinks again.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::net::{
 
 const BLOCK_BYTES: usize = 64 << 10;
 
-/// A compressed answer, and what the headers say about its text.
+/// A compressed response, and what the headers say about its text.
 #[derive(Default)]
 pub(super) struct Packed {
     blocks: Vec<Box<[u8]>>,
@@ -26,23 +26,24 @@ pub(super) struct Packed {
 impl Packed {
     pub fn new(response: Bytes) -> Self {
         let mut packed = Self::default();
-        for piece in whole_json(response) {
-            packed.length += piece.len();
-            packed.checksum.update(&piece);
-            // The compressor's vector has room for the worst case.
-            packed
-                .blocks
-                .extend(piece.chunks(BLOCK_BYTES).map(|block| lz4_flex::compress_prepend_size(block)[..].into()));
+        for chunk in whole_json(response) {
+            packed.length += chunk.len();
+            packed.checksum.update(&chunk);
+            for block in chunk.chunks(BLOCK_BYTES) {
+                // A copy, because the compressor's vector has room for the worst case.
+                let compressed = lz4_flex::compress_prepend_size(block);
+                packed.blocks.push(compressed[..].into());
+            }
         }
         packed
     }
 
-    /// The blocks count, even if the pool lacks the memory.
+    /// A body that unpacks one block at a time. The blocks count in `pool`, even if it lacks the memory.
     pub fn into_body(self, reservation: Reservation, pool: &Pool, transfer: Duration) -> Body {
         drop(reservation);
         let debt = pool.owe(2 * BLOCK_BYTES + self.blocks.iter().map(|block| block.len()).sum::<usize>());
         let unpack = |block: Box<[u8]>| lz4_flex::decompress_size_prepended(&block).expect("it was packed here").into();
-        expiring::body(self.blocks.into_iter().map(unpack), debt, ClientTimeout::InAll(transfer))
+        expiring::body(self.blocks.into_iter().map(unpack), debt, ClientTimeout::Total(transfer))
     }
 }
 

@@ -74,6 +74,7 @@ impl Listener {
         mut end: watch::Receiver<bool>,
     ) -> Arc<Port> {
         let Self { socket, credentials, connections } = self;
+        let client_address: Option<SocketAddr> = config.node.client_listen.parse().ok();
         let port = Arc::new(Port {
             api,
             budget: Budget::new((config.dynamodb.memory_mib as usize) << 20),
@@ -83,12 +84,7 @@ impl Listener {
             transfer: Duration::from_millis(config.dynamodb.transfer_ms),
             origins: Origins::new(&config.dynamodb),
             allow_unused_attributes: config.dynamodb.allow_unused_attributes,
-            client_port_on_loopback: config
-                .node
-                .client_listen
-                .parse()
-                .ok()
-                .filter(|at: &SocketAddr| at.ip().is_loopback()),
+            client_port_on_loopback: client_address.filter(|address| address.ip().is_loopback()),
             max_age: Duration::from_millis(config.dynamodb.max_age_ms),
             quiet: Duration::from_millis(config.dynamodb.quiet_ms),
             grace: Duration::from_millis(config.timeouts.drain_ms) / 5,
@@ -97,6 +93,7 @@ impl Listener {
             suspended_until_us: AtomicU64::new(0),
             closing: watch::Sender::new(false),
         });
+
         let served = port.clone();
         let reload = Duration::from_millis(config.tls.reload_ms);
         tasks.spawn(async move {
@@ -111,6 +108,10 @@ impl Listener {
     }
 }
 
+async fn until_closing(closing: &mut watch::Receiver<bool>) {
+    let _ = closing.wait_for(|closing| *closing).await;
+}
+
 /// What the connections of the port share.
 pub struct Port {
     pub(super) api: Arc<NodeApi>,
@@ -121,8 +122,11 @@ pub struct Port {
     pub(super) allow_unused_attributes: bool,
     /// The address of the clients' port, if only this machine can reach it.
     pub(super) client_port_on_loopback: Option<SocketAddr>,
+    /// A connection ends after this time without a request.
     idle: Duration,
+    /// A connection ends with its first response after this time, or after as little as half of it.
     max_age: Duration,
+    /// See [`Port::until_quiet`].
     quiet: Duration,
     /// How long a connection may still begin a call after the port has closed.
     grace: Duration,
@@ -189,6 +193,7 @@ impl Port {
         }
     }
 
+    /// Serves each connection in a task, until the port closes and all of them have ended.
     async fn accept(self: &Arc<Self>, incoming: impl Stream<Item = Connection>) {
         let mut incoming = Box::pin(incoming);
         let mut closing = self.closing.subscribe();
@@ -199,9 +204,10 @@ impl Port {
                     connections.spawn(self.clone().serve(connection, closing.clone()));
                 }
                 Some(_) = connections.join_next() => {}
-                () = closing.wait_for(|closing| *closing).map(drop) => break,
+                () = until_closing(&mut closing) => break,
             }
         }
+
         // Closing the socket resets the connections that wait in it, and their clients may have sent a call.
         while let Some(Some(connection)) = incoming.next().now_or_never() {
             connections.spawn(self.clone().serve(connection, closing.clone()));
@@ -213,18 +219,20 @@ impl Port {
     async fn serve(self: Arc<Self>, connection: Connection, mut closing: watch::Receiver<bool>) {
         // Clients that have connected together do not come back together.
         let expires = Instant::now() + self.max_age.mul_f64(rand::random_range(0.5..=1.0));
-        let mut grace_ends = pin!(closing.wait_for(|closing| *closing).map(drop).then(|()| sleep(self.grace)));
+        let mut grace_ends = pin!(until_closing(&mut closing).then(|()| sleep(self.grace)));
         let connection = tokio::select! {
-            connection = self.handshakes.shake(connection) => connection,
+            connection = self.handshakes.complete(connection) => connection,
             () = &mut grace_ends => None,
         };
         let Some(connection) = connection else { return };
+
         let from = connection.connect_info().address;
         let service = service_fn(|request| {
             let port = self.clone();
             let begun = self.closing.subscribe();
             // A task of its own outlives the connection, so a client that leaves does not cut a batch in half.
             tokio::spawn(async move {
+                // `Port::close` waits for this receiver.
                 let _begun = begun;
                 port.exchange(request, from, expires).await
             })

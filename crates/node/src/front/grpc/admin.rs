@@ -23,17 +23,17 @@ use crate::{
 };
 
 impl NodeService {
-    fn node_status(&self, info: &NodeInfo, state: PeerState, heard_us: u64, own: &Compaction) -> NodeStatus {
-        let me = info.id == self.node.cluster.me;
+    fn node_status(&self, info: &NodeInfo, state: PeerState, heard_us: u64, own_compaction: &Compaction) -> NodeStatus {
+        let is_me = info.id == self.node.cluster.me;
         let now = self.node.clock.now_us();
-        let last_heard_ms = if me { 0 } else { now.saturating_sub(heard_us) / 1000 };
+        let last_heard_ms = if is_me { 0 } else { now.saturating_sub(heard_us) / 1000 };
         // Gossip's copy of this node's own statistics is a round old.
-        let load = if me { membership::load(&self.node) } else { info.load };
+        let load = if is_me { membership::load(&self.node) } else { info.load };
         NodeStatus {
             id: info.id.to_string(),
             name: info.name.clone(),
             zone: info.zone.clone(),
-            state: state_name(if me { PeerState::Up } else { state }, info.phase).to_owned(),
+            state: state_name(if is_me { PeerState::Up } else { state }, info.phase).to_owned(),
             client_address: info.client_addr.clone(),
             peer_address: info.peer_addr.clone(),
             keys: load.keys,
@@ -54,8 +54,8 @@ impl NodeService {
             peer_protocol: info.protocol,
             refilling: info.refilling,
             leftovers: info.handed_off,
-            given_up_files: if me { self.node.losses.files() } else { Vec::new() },
-            compaction: me.then(|| own.clone()),
+            given_up_files: if is_me { self.node.losses.files() } else { Vec::new() },
+            compaction: is_me.then(|| own_compaction.clone()),
         }
     }
 }
@@ -78,7 +78,7 @@ fn compaction(node: &LocalNode) -> Compaction {
     }
 }
 
-/// The name in answers.
+/// The name that responses use.
 pub fn disk_name(disk: Disk) -> &'static str {
     match disk {
         Disk::Ok => "ok",
@@ -87,7 +87,7 @@ pub fn disk_name(disk: Disk) -> &'static str {
     }
 }
 
-/// The name in answers.
+/// The name that responses use.
 pub fn state_name(state: PeerState, phase: Phase) -> &'static str {
     match (state, phase) {
         (PeerState::Up, Phase::Starting) => "starting",
@@ -102,29 +102,33 @@ pub fn state_name(state: PeerState, phase: Phase) -> &'static str {
 /// The ring, with what is known about its members.
 pub fn describe_ring(node: &LocalNode, membership: &Membership) -> DescribeRingResponse {
     let view = node.cluster.view();
-    let ring = &view.ring();
-    let mut tokens = vec![0; ring.members().len()];
-    ring.owners().iter().for_each(|owner| tokens[usize::from(*owner)] += 1);
-    let members = membership.with(|machine| {
-        let unheard = membership.unheard(machine);
-        let members = ring.members().iter().zip(tokens);
-        members
-            .map(|(member, tokens)| {
-                let info = machine.info(member.id);
-                let unheard = unheard.iter().find(|known| known.info.id == member.id);
-                let state = unheard.map_or_else(|| machine.state(member.id), |known| known.state);
-                RingMember {
-                    id: member.id.to_string(),
-                    name: member.name.clone(),
-                    zone: member.zone.clone(),
-                    weight: member.weight,
-                    client_address: info.map(|info| info.client_addr.clone()).unwrap_or_default(),
-                    tokens,
-                    state: state_name(state, info.map_or(Phase::Starting, |info| info.phase)).to_owned(),
-                }
-            })
-            .collect()
+    let ring = view.ring();
+    let mut tokens_by_member = vec![0; ring.members().len()];
+    for owner in ring.owners() {
+        tokens_by_member[usize::from(*owner)] += 1;
+    }
+
+    let mut members = Vec::with_capacity(ring.members().len());
+    membership.with_gossip(|gossip| {
+        let unheard = membership.unheard(gossip);
+        for (member, tokens) in ring.members().iter().zip(tokens_by_member) {
+            let info = gossip.info(member.id);
+            let state = match unheard.iter().find(|known| known.info.id == member.id) {
+                Some(known) => known.state,
+                None => gossip.state(member.id),
+            };
+            members.push(RingMember {
+                id: member.id.to_string(),
+                name: member.name.clone(),
+                zone: member.zone.clone(),
+                weight: member.weight,
+                client_address: info.map(|info| info.client_addr.clone()).unwrap_or_default(),
+                tokens,
+                state: state_name(state, info.map_or(Phase::Starting, |info| info.phase)).to_owned(),
+            });
+        }
     });
+
     DescribeRingResponse {
         cluster: node.cluster.name.clone(),
         epoch: ring.epoch(),
@@ -141,28 +145,34 @@ impl Admin for NodeService {
         let me = self.node.cluster.me;
         let view = self.node.cluster.view();
         // A node that is no member is listed only while it runs. One that has left and stopped is not missing.
-        let shown = |info: &NodeInfo, detector: &Detector| {
+        let is_listed = |info: &NodeInfo, detector: &Detector| {
             info.id == me
                 || view.ring().member(info.id).is_some()
                 || matches!(detector.state(), PeerState::Up | PeerState::Suspect)
         };
         let compaction = compaction(&self.node);
-        let mut nodes: Vec<NodeStatus> = self.membership.with(|machine| {
-            let heard = machine.members().filter(|(info, detector)| shown(info, detector));
-            let heard = heard
-                .map(|(info, detector)| self.node_status(info, detector.state(), detector.heard_us(), &compaction));
-            let unheard = self.membership.unheard(machine);
-            heard
-                .chain(unheard.iter().map(|known| self.node_status(&known.info, known.state, 0, &compaction)))
-                .collect()
+
+        let mut nodes = Vec::new();
+        self.membership.with_gossip(|gossip| {
+            for (info, detector) in gossip.members() {
+                if is_listed(info, detector) {
+                    nodes.push(self.node_status(info, detector.state(), detector.heard_us(), &compaction));
+                }
+            }
+            for known in self.membership.unheard(gossip) {
+                nodes.push(self.node_status(&known.info, known.state, 0, &compaction));
+            }
         });
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
-        let asked = self.membership.with(|machine| machine.info(me).map(|info| info.name.clone())).unwrap_or_default();
-        let cluster = self.node.cluster.name.clone();
-        let possible_loss = self.node.losses.possible();
-        let ring_epoch = view.ring().epoch();
-        let dynamodb_url = self.node.front.dynamodb_url.clone();
-        Ok(Response::new(StatusResponse { cluster, asked, ring_epoch, nodes, possible_loss, dynamodb_url }))
+
+        Ok(Response::new(StatusResponse {
+            cluster: self.node.cluster.name.clone(),
+            asked: self.membership.name_of(me),
+            ring_epoch: view.ring().epoch(),
+            nodes,
+            possible_loss: self.node.losses.possible(),
+            dynamodb_url: self.node.front.dynamodb_url.clone(),
+        }))
     }
 
     async fn create_bucket(
@@ -170,13 +180,13 @@ impl Admin for NodeService {
         request: Request<CreateBucketRequest>,
     ) -> Result<Response<CreateBucketResponse>, Status> {
         let (permit, CreateBucketRequest { bucket }) = admitted(request);
-        let asked = bucket.unwrap_or_default();
-        if let Some(data_type) = asked.data_type() {
+        let requested = bucket.unwrap_or_default();
+        if let Some(data_type) = requested.data_type() {
             let why = format!("CreateBucket makes no bucket of {data_type}s: nothing was created; call Types.Create");
             return Err(status(Refused::new(ErrorCode::InvalidArgument, why)));
         }
         let n = self.node.cluster.view().ring().n();
-        let settings = BucketSettings::from_wire(&asked, n).map_err(status)?;
+        let settings = BucketSettings::from_wire(&requested, n).map_err(status)?;
         create_bucket(&self.node, &self.membership, &permit, settings).await.map(Response::new).map_err(status)
     }
 

@@ -6,6 +6,7 @@ use dynamo_admission::{Intent, Kind, Right};
 pub(super) const METRICS: &str = "/metrics";
 const UNKNOWN: &str = "(unknown)";
 
+/// Each call, with the right that it needs and its kind of work.
 const CALLS: &[(&str, Right, Kind)] = &[
     ("Kv/Get", Right::Read, Kind::Read),
     ("Kv/Put", Right::Write, Kind::Write),

@@ -12,7 +12,7 @@ use dynamo_wire::v1::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{admin::describe_ring, visit};
+use super::{admin::describe_ring, identified};
 use crate::{
     front::{self, Principal},
     requests,
@@ -21,9 +21,9 @@ use crate::{
 };
 
 impl NodeService {
-    async fn call<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> ClientResult {
-        let (principal, message) = visit(request);
-        front::call(&self.node, &principal, kind(message)).await
+    async fn call<T>(&self, request: Request<T>, wrap: fn(T) -> ClientRequest) -> ClientResult {
+        let (principal, message) = identified(request);
+        front::call(&self.node, &principal, wrap(message)).await
     }
 
     async fn get_in_batch(&self, principal: &Arc<Principal>, get: GetRequest) -> ClientResult {
@@ -32,7 +32,7 @@ impl NodeService {
         requests::call_in_batch(&self.node, permit, request).await
     }
 
-    fn batch_fits(&self, items: usize) -> Result<(), Status> {
+    fn check_batch_size(&self, items: usize) -> Result<(), Status> {
         let limit = self.node.limits.batch_items;
         if items <= limit {
             return Ok(());
@@ -75,8 +75,8 @@ impl Kv for NodeService {
 
     async fn batch_get(&self, request: Request<BatchGetRequest>) -> Result<Response<BatchGetResponse>, Status> {
         use batch_get_response::{Result as Item, result::Result as Outcome};
-        let (principal, BatchGetRequest { gets }) = visit(request);
-        self.batch_fits(gets.len())?;
+        let (principal, BatchGetRequest { gets }) = identified(request);
+        self.check_batch_size(gets.len())?;
         let responses = gets.into_iter().map(|get| self.get_in_batch(&principal, get));
         let results = futures_util::future::join_all(responses).await.into_iter().map(|response| Item {
             result: Some(match found(response) {
@@ -89,8 +89,8 @@ impl Kv for NodeService {
 
     async fn batch_put(&self, request: Request<BatchPutRequest>) -> Result<Response<BatchPutResponse>, Status> {
         use batch_put_response::{Result as Item, result::Result as Outcome};
-        let (principal, BatchPutRequest { puts }) = visit(request);
-        self.batch_fits(puts.len())?;
+        let (principal, BatchPutRequest { puts }) = identified(request);
+        self.check_batch_size(puts.len())?;
         let responses = puts.into_iter().map(|put| front::call(&self.node, &principal, ClientRequest::Put(put)));
         let results = futures_util::future::join_all(responses).await.into_iter().map(|response| Item {
             result: Some(match written(response) {

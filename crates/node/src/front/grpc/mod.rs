@@ -8,6 +8,7 @@ pub(super) mod gate;
 pub mod kv;
 pub mod regions;
 pub mod ring;
+mod ring_plan;
 pub mod tables;
 pub mod tasks;
 mod time_left;
@@ -21,7 +22,7 @@ use tonic::Request;
 use super::{Permit, Principal};
 
 /// The caller and the message of a call about data. Its service asks for a permit for each key.
-pub fn visit<T>(request: Request<T>) -> (Arc<Principal>, T) {
+pub fn identified<T>(request: Request<T>) -> (Arc<Principal>, T) {
     take(request)
 }
 

@@ -32,23 +32,24 @@ use crate::{
 pub const MESSAGE_BYTES: usize = 16 << 20;
 
 /// A write that gets no turn asks again. If it failed, the link would repeat its whole batch.
-const TURN_RETRIES: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_millis(250)).with_max_times(20);
+const ADMISSION_RETRIES: ConstantBuilder =
+    ConstantBuilder::new().with_delay(Duration::from_millis(250)).with_max_times(20);
 
 /// Serves `dynamo.v1.Regions`. Reading the logs does not yield to clients, because their writes make that work.
 pub struct RegionsService(pub Arc<NodeApi>);
 
 /// Gives another region's writes the fair share of one caller.
-struct LinkTurns<'a> {
+struct FairLinkAdmission<'a> {
     node: &'a Arc<LocalNode>,
     principal: &'a Arc<Principal>,
 }
 
-impl LinkAdmission for LinkTurns<'_> {
+impl LinkAdmission for FairLinkAdmission<'_> {
     fn turn<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>> {
         Box::pin(async move {
             let intent = Intent { cost: Cost::of(items, 0, bytes), ..Intent::new("receive", Kind::Bulk, table) };
             let admit = || front::admit(self.node, self.principal, intent);
-            match admit.retry(TURN_RETRIES).when(|refusal| matches!(refusal, Refusal::Overloaded)).await {
+            match admit.retry(ADMISSION_RETRIES).when(|refusal| matches!(refusal, Refusal::Overloaded)).await {
                 Ok(permit) => Ok(Box::new(permit) as Box<dyn Send>),
                 Err(Refusal::Overloaded) => Err(Error::Overloaded),
                 Err(Refusal::Stopping | Refusal::Denied(_)) => Err(Error::NotReady),
@@ -59,22 +60,24 @@ impl LinkAdmission for LinkTurns<'_> {
 
 type RpcResult = Result<Response<RegionMessage>, Status>;
 
-fn answer(result: Result<Bytes, ApiError>) -> RpcResult {
+fn to_response(result: Result<Bytes, ApiError>) -> RpcResult {
     result.map(|body| Response::new(RegionMessage { body })).map_err(|error| status(api_refusal(error)))
 }
 
 /// Only a caller that could scan the tables gets the keys of the items that differ.
-fn shown(mut status: RegionStatus, reads_tables: bool) -> Bytes {
-    let flows = status.site.iter_mut().flat_map(|site| &mut site.links).flat_map(|link| &mut link.tables);
-    for check in flows.filter_map(|flow| flow.check.as_mut()).filter(|_| !reads_tables) {
-        check.examples.clear();
+fn status_to_json(mut status: RegionStatus, reads_tables: bool) -> Bytes {
+    if !reads_tables {
+        let flows = status.site.iter_mut().flat_map(|site| &mut site.links).flat_map(|link| &mut link.tables);
+        for check in flows.filter_map(|flow| flow.check.as_mut()) {
+            check.examples.clear();
+        }
     }
     serde_json::to_vec(&status).expect("a status is JSON").into()
 }
 
 impl RegionsService {
     async fn serve_rejoin(&self, permit: &Permit, message: RegionMessage) -> Result<Bytes, ApiError> {
-        let (ref table, call): (String, RejoinCall) = self.decoded(message)?;
+        let (ref table, call): (String, RejoinCall) = self.decode_call(message)?;
         let scans = &self.0.node.scans;
         permit.note_dataset(table);
         match call {
@@ -83,7 +86,7 @@ impl RegionsService {
             RejoinCall::Keep => permit.note_change("keep a split table".to_owned()),
             RejoinCall::Compare { .. } => {
                 permit.note_bulk(table);
-                scans.turn(|| Ok(())).await.map_err(|refused| ApiError::throttling(refused.message))?;
+                scans.wait().await;
             }
         }
         let body = regions::serve_rejoin(self.0.database(), &self.0.background(), table, call).await?;
@@ -92,7 +95,38 @@ impl RegionsService {
         Ok(body)
     }
 
-    fn decoded<T: Codec>(&self, RegionMessage { body }: RegionMessage) -> Result<T, ApiError> {
+    async fn serve_replicator(&self, permit: &Permit, message: RegionMessage) -> Result<Bytes, ApiError> {
+        let scans = &self.0.node.scans;
+        let call = self.decode_call(message)?;
+        // A copy shares the background rate of scans.
+        let is_copy = matches!(call, LocalCall::Scan { .. });
+        if is_copy {
+            scans.wait().await;
+        }
+        if let LocalCall::Decide { table: (name, _), event } = &call {
+            permit.note_dataset(name);
+            permit.note_change(event.0.summary());
+        }
+
+        let body = regions::serve_local(self.0.database(), &self.0.background(), call).await?;
+        scans.charge(if is_copy { body.len() } else { 0 });
+        Ok(body)
+    }
+
+    async fn serve_link(&self, permit: &Permit, message: RegionMessage) -> Result<Bytes, ApiError> {
+        let call: LinkCall = self.decode_call(message)?;
+        let tables = call.tables_of_items().join(",");
+        if !tables.is_empty() {
+            permit.note_bulk(&tables);
+        }
+
+        let admission = FairLinkAdmission { node: &self.0.node, principal: permit.principal() };
+        let note_change = |change| permit.note_change(change);
+        regions::serve_link(self.0.api(), &self.0.background(), call, &admission, &note_change).await
+    }
+
+    /// Also refuses the call if the node does not serve.
+    fn decode_call<T: Codec>(&self, RegionMessage { body }: RegionMessage) -> Result<T, ApiError> {
         if !self.0.is_serving() {
             return Err(ApiError::unavailable("the node is starting or stopping: nothing was read or written"));
         }
@@ -108,7 +142,7 @@ impl Regions for RegionsService {
         let status = regions::status(self.0.database(), &self.0.background()).await;
         let reads_tables =
             permit.principal().caller.rights.have(Right::Backup) && self.0.node.front.check_tables().is_ok();
-        answer(status.map(|status| shown(status, reads_tables)))
+        to_response(status.map(|status| status_to_json(status, reads_tables)))
     }
 
     async fn order(&self, request: Request<RegionOrder>) -> RpcResult {
@@ -121,47 +155,23 @@ impl Regions for RegionsService {
         };
         permit.note_dataset(&table);
         permit.note_change(what);
-        answer(regions::order(self.0.database(), &self.0.background(), &table, &event).await.map(|()| Bytes::new()))
+        let ordered = regions::order(self.0.database(), &self.0.background(), &table, &event).await;
+        to_response(ordered.map(|()| Bytes::new()))
     }
 
     async fn rejoin(&self, request: Request<RegionMessage>) -> RpcResult {
         let (permit, message) = admitted(request);
-        answer(self.serve_rejoin(&permit, message).await)
+        to_response(self.serve_rejoin(&permit, message).await)
     }
 
     async fn replicate(&self, request: Request<RegionMessage>) -> RpcResult {
         let (permit, message) = admitted(request);
-        let scans = &self.0.node.scans;
-        let run = async {
-            let call = self.decoded(message)?;
-            // A copy shares the background rate of scans.
-            let is_copy = matches!(call, LocalCall::Scan { .. });
-            if is_copy {
-                scans.turn(|| Ok(())).await.map_err(|refused| ApiError::throttling(refused.message))?;
-            }
-            if let LocalCall::Decide { table: (name, _), event } = &call {
-                permit.note_dataset(name);
-                permit.note_change(event.0.summary());
-            }
-            let response = regions::serve_local(self.0.database(), &self.0.background(), call).await;
-            response.inspect(|body| scans.charge(if is_copy { body.len() } else { 0 }))
-        };
-        answer(run.await)
+        to_response(self.serve_replicator(&permit, message).await)
     }
 
     async fn link(&self, request: Request<RegionMessage>) -> RpcResult {
         let (permit, message) = admitted(request);
-        let run = async {
-            let call: LinkCall = self.decoded(message)?;
-            let tables = call.tables_of_items().join(",");
-            if !tables.is_empty() {
-                permit.note_bulk(&tables);
-            }
-            let turns = LinkTurns { node: &self.0.node, principal: permit.principal() };
-            regions::serve_link(self.0.api(), &self.0.background(), call, &turns, &|change| permit.note_change(change))
-                .await
-        };
-        answer(run.await)
+        to_response(self.serve_link(&permit, message).await)
     }
 }
 
@@ -181,7 +191,7 @@ mod tests {
         for is_shown in [false, true] {
             let link = LinkReport { tables: vec![serde_json::from_value(flow.clone()).unwrap()], ..Default::default() };
             let site = Some(Site { links: vec![link], ..Site::default() });
-            let json = shown(RegionStatus { site, ..RegionStatus::default() }, is_shown);
+            let json = status_to_json(RegionStatus { site, ..RegionStatus::default() }, is_shown);
             assert_eq!(String::from_utf8_lossy(&json).contains("alice"), is_shown);
         }
     }

@@ -4,7 +4,7 @@ use dynamo_bucket_requests::buckets::BucketSettings;
 use dynamo_wire::v1::{CreateBucketResponse, CreateTableRequest, WriteRequest, WriteResponse, tables_server::Tables};
 use tonic::{Request, Response, Status};
 
-use super::{admitted, visit};
+use super::{admitted, identified};
 use crate::{
     cluster::bucket_creation::create_bucket,
     front,
@@ -21,9 +21,9 @@ impl Tables for NodeService {
     }
 
     async fn write(&self, request: Request<WriteRequest>) -> Result<Response<WriteResponse>, Status> {
-        let (principal, write) = visit(request);
+        let (principal, write) = identified(request);
         let permit = front::admit(&self.node, &principal, front::intent_of_write(&write)).await;
-        let call_permit = permit.map_err(|refusal| status(requests::counted(&self.node, refusal.into())))?;
+        let call_permit = permit.map_err(|refusal| status(requests::count_refusal(&self.node, refusal.into())))?;
         requests::write(&self.node, call_permit, write).await.map(Response::new).map_err(status)
     }
 }

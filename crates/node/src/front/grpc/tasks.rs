@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// How often the node notes how far its tasks are.
-const SAMPLE: Duration = Duration::from_secs(5);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The progress of each task, by its kind and table.
 #[derive(Clone, Default)]
@@ -52,7 +52,7 @@ impl Tasks for TasksService {
 impl TasksService {
     /// Notes the tasks' progress until `stop` turns true, so that the first request gets the time left.
     pub async fn watch(self, mut stop: watch::Receiver<bool>) {
-        while timeout(SAMPLE, stop.wait_for(|stop| *stop)).await.is_err() {
+        while timeout(SAMPLE_INTERVAL, stop.wait_for(|stop| *stop)).await.is_err() {
             self.estimated_tasks();
         }
     }
@@ -62,9 +62,10 @@ impl TasksService {
         let mut tasks = self.tasks(&tables);
         let now_ms = self.node.clock.now_us() / 1000;
         let mut trends = self.trends.0.lock();
+        // The trend of a task that has ended stays in `before`, and is dropped with it.
         let mut before = std::mem::take(&mut *trends);
         for task in tasks.iter_mut().filter(|task| task.left > 0) {
-            // One partition may take hours.
+            // One partition may take hours, so these two tasks go by their bytes.
             let left = match task.kind.as_str() {
                 "catch-up" => task.left + tables.bytes_to_compare,
                 "scrub-tables" => tables.bytes_to_scrub,
@@ -83,49 +84,64 @@ impl TasksService {
         let status = self.maintenance.load_full();
         let strained = self.api.strained_node();
         let mut tasks =
-            Vec::from_iter(self.api.tasks().into_iter().map(|report| of_leader(report, strained.as_deref())));
+            Vec::from_iter(self.api.tasks().into_iter().map(|report| leader_task(report, strained.as_deref())));
         tasks.extend(self.records.deletion_task());
-        let left = [
+
+        let backlogs = [
             ("catch-up", (tables.behind + tables.arriving) as u64, "partitions"),
             ("refill", status.refilling as u64, "partitions"),
             ("clean-up", status.handed_off.max(tables.untidy) as u64, "partitions"),
             ("handoff", self.node.store.counters().hints(), "hints"),
         ];
-        let open = left.into_iter().filter(|(_, left, _)| *left > 0);
-        tasks.extend(open.map(|(kind, left, unit)| task(kind, Some((0, left)), unit)));
+        for (kind, left, unit) in backlogs {
+            if left > 0 {
+                tasks.push(working(kind, 0, left, unit));
+            }
+        }
         if !status.collecting.stage.is_empty() {
-            tasks.push(Task { note: status.collecting.stage.to_owned(), ..task("tombstones", Some((0, 0)), "") });
+            tasks.push(working_with_note("tombstones", status.collecting.stage));
         }
         tasks.extend(compaction(&self.node.store.compaction()));
+
         let partitions = u64::from(status.ring_config.ring().partitions().get());
-        tasks.push(task("scrub-buckets", status.scrubbing.map(|at| (at.into(), partitions)), "partitions"));
+        tasks.push(match status.scrubbing {
+            Some(done) => working("scrub-buckets", done.into(), partitions, "partitions"),
+            None => resting("scrub-buckets", "partitions"),
+        });
         if status.ring_config.has_tables() {
-            let scrubbed = self.node.tables.look(Tables::scrubbed);
-            tasks.push(task("scrub-tables", scrubbed.map(|(done, all)| (done as u64, all as u64)), "partitions"));
+            tasks.push(match self.node.tables.with_machine(Tables::scrubbed) {
+                Some((done, total)) => working("scrub-tables", done as u64, total as u64, "partitions"),
+                None => resting("scrub-tables", "partitions"),
+            });
         }
         tasks
     }
 }
 
-/// `progress` is what is done, and what there is in all. Without it the task rests.
-fn task(kind: &str, progress: Option<(u64, u64)>, unit: &str) -> Task {
-    let state = if progress.is_some() { "working" } else { "resting" };
-    let (done, all) = progress.unwrap_or_default();
-    let left = all.saturating_sub(done);
-    Task { kind: kind.into(), state: state.into(), done, left, unit: unit.into(), ..Task::default() }
+fn resting(kind: &str, unit: &str) -> Task {
+    Task { kind: kind.into(), state: "resting".into(), unit: unit.into(), ..Task::default() }
+}
+
+fn working(kind: &str, done: u64, total: u64, unit: &str) -> Task {
+    Task { state: "working".into(), done, left: total.saturating_sub(done), ..resting(kind, unit) }
+}
+
+/// For a task whose progress has no number.
+fn working_with_note(kind: &str, note: &str) -> Task {
+    Task { note: note.to_owned(), ..working(kind, 0, 0, "") }
 }
 
 fn compaction(status: &CompactionStatus) -> Option<Task> {
-    let waits = |note: &str| Task { note: note.to_owned(), ..task("compaction", Some((0, 0)), "") };
     match status.phase {
         CompactionPhase::Idle => None,
-        CompactionPhase::NoRoom => Some(waits("waits for free disk space")),
-        CompactionPhase::Waiting => Some(waits("waits for its turn")),
-        CompactionPhase::Running => Some(task("compaction", Some((status.percent.into(), 100)), "percent")),
+        CompactionPhase::NoRoom => Some(working_with_note("compaction", "waits for free disk space")),
+        CompactionPhase::Waiting => Some(working_with_note("compaction", "waits for its turn")),
+        CompactionPhase::Running => Some(working("compaction", status.percent.into(), 100, "percent")),
     }
 }
 
-fn of_leader(report: TaskReport, strained: Option<&str>) -> Task {
+/// A task of the partitions that this node leads. `strained` names a node for which bulk tasks slow down.
+fn leader_task(report: TaskReport, strained: Option<&str>) -> Task {
     let (kind, unit) = match report.kind {
         TaskKind::Deletion => ("delete-table", "items"),
         TaskKind::Purge => ("purge", "items"),
@@ -144,19 +160,26 @@ fn of_leader(report: TaskReport, strained: Option<&str>) -> Task {
         TaskKind::Tombstones => ("table-tombstones", "items"),
         TaskKind::Check => ("index-check", "partitions"),
     };
-    let progress = report.progress.map(|progress| (0, progress.left));
-    let task = Task { table: report.table.to_string(), ..task(kind, progress, unit) };
-    match report.problem {
-        Some(problem) => Task { state: "failing".into(), note: problem.to_string(), ..task },
-        None if report.lead_ms >= 1000 => {
-            Task { state: "working".into(), note: format!("{} s ahead of the clocks", report.lead_ms / 1000), ..task }
-        }
-        None if report.kind == TaskKind::Archive && report.lag_ms > 0 => {
-            Task { state: "working".into(), note: format!("{} s behind", report.lag_ms / 1000), ..task }
-        }
-        None => match strained.filter(|_| report.kind.is_bulk() && progress.is_some()) {
-            Some(node) => Task { note: format!("slowed down for the disk of {node}"), ..task },
-            None => task,
-        },
+    let mut task = match report.progress {
+        Some(progress) => working(kind, 0, progress.left, unit),
+        None => resting(kind, unit),
+    };
+    task.table = report.table.to_string();
+
+    if let Some(problem) = &report.problem {
+        task.state = "failing".into();
+        task.note = problem.to_string();
+    } else if report.lead_ms >= 1000 {
+        task.state = "working".into();
+        task.note = format!("{} s ahead of the clocks", report.lead_ms / 1000);
+    } else if report.kind == TaskKind::Archive && report.lag_ms > 0 {
+        task.state = "working".into();
+        task.note = format!("{} s behind", report.lag_ms / 1000);
+    } else if let Some(node) = strained
+        && report.kind.is_bulk()
+        && report.progress.is_some()
+    {
+        task.note = format!("slowed down for the disk of {node}");
     }
+    task
 }

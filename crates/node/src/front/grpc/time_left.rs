@@ -3,10 +3,12 @@
 use std::collections::VecDeque;
 
 /// The estimate goes by this many of the last advances.
-const ADVANCES: usize = 60;
+const ADVANCES_MAX: usize = 60;
 /// An advance that is this many times as fast as the median does not count. Partitions have gone to another leader.
-const JUMP: u64 = 10;
+const JUMP_FACTOR: u64 = 10;
+const DAY_MS: u64 = 86_400_000;
 
+/// The recent progress of one task.
 #[derive(Default)]
 pub(super) struct Trend {
     /// Oldest first.
@@ -15,14 +17,16 @@ pub(super) struct Trend {
     changed_ms: u64,
 }
 
+/// A change by which the task's work has shrunk.
 struct Advance {
     done: u64,
     took_ms: u64,
 }
 
 impl Advance {
+    /// Its speed. The unit is a day, so that a slow task's speed is not rounded to 0.
     fn per_day(&self) -> u64 {
-        self.done.saturating_mul(86_400_000) / self.took_ms.max(1)
+        self.done.saturating_mul(DAY_MS) / self.took_ms.max(1)
     }
 }
 
@@ -30,7 +34,7 @@ impl Trend {
     /// The work grows when a new pass begins, or the node leads further partitions. The speed stays known.
     pub fn note(&mut self, left: u64, now_ms: u64) {
         if left < self.left {
-            if self.advances.len() == ADVANCES {
+            if self.advances.len() == ADVANCES_MAX {
                 self.advances.pop_front();
             }
             let took_ms = now_ms.saturating_sub(self.changed_ms);
@@ -50,7 +54,8 @@ impl Trend {
         let mut speeds = Vec::from_iter(self.advances.iter().map(Advance::per_day));
         speeds.sort_unstable();
         let median = speeds[(speeds.len() - 1) / 2];
-        let usual = || self.advances.iter().filter(|advance| advance.per_day() / JUMP <= median);
+
+        let usual = || self.advances.iter().filter(|advance| advance.per_day() / JUMP_FACTOR <= median);
         let done: u64 = usual().map(|advance| advance.done).sum();
         let took_ms = usual().map(|advance| advance.took_ms).sum::<u64>() + now_ms.saturating_sub(self.changed_ms);
         let left_ms = u128::from(self.left) * u128::from(took_ms) / u128::from(done);

@@ -7,7 +7,7 @@ use dynamo_wire::v1::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{admitted, visit};
+use super::{admitted, identified};
 use crate::{cluster::bucket_creation::create_bucket, front, requests::reply::status, service::NodeService};
 
 #[tonic::async_trait]
@@ -23,7 +23,7 @@ impl Types for NodeService {
     }
 
     async fn fetch(&self, request: Request<FetchRequest>) -> Result<Response<FetchResponse>, Status> {
-        let (principal, fetch) = visit(request);
+        let (principal, fetch) = identified(request);
         match front::call(&self.node, &principal, ClientRequest::Fetch(fetch)).await.map_err(status)? {
             ClientResponse::Fetched(fetched) => Ok(Response::new(fetched.into_response())),
             _ => unreachable!("a fetch is answered as a fetch"),
@@ -31,7 +31,7 @@ impl Types for NodeService {
     }
 
     async fn update(&self, request: Request<UpdateRequest>) -> Result<Response<UpdateResponse>, Status> {
-        let (principal, update) = visit(request);
+        let (principal, update) = identified(request);
         front::call(&self.node, &principal, ClientRequest::Update(Box::new(update))).await.map_err(status)?;
         Ok(Response::new(UpdateResponse {}))
     }

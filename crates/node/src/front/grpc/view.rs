@@ -11,7 +11,7 @@ use dynamo_wire::v1::{GoneLife, PreferenceList, Replacement, ViewChange, ViewNod
 use crate::{
     front::grpc::{
         admin::{disk_name, state_name},
-        ring::{change_under_way, leftovers},
+        ring_plan::{change_under_way, leftovers},
     },
     maintenance::MaintenanceStatus,
 };
@@ -31,16 +31,21 @@ impl View<'_> {
     pub fn response(&self) -> ViewResponse {
         let ring_config = &*self.status.ring_config;
         let ring = ring_config.ring();
-        let told = self.told();
-        let mut nodes: Vec<(NodeId, ViewNode)> = told.ids().into_iter().map(|id| (id, self.node(id))).collect();
+        let ring_view = self.ring_view();
+        let mut nodes: Vec<(NodeId, ViewNode)> = ring_view.ids().into_iter().map(|id| (id, self.node(id))).collect();
         nodes.sort_by(|(one_id, one), (other_id, other)| (&one.name, one_id).cmp(&(&other.name, other_id)));
-        let index: BTreeMap<NodeId, u32> = nodes.iter().map(|(id, _)| *id).zip(0..).collect();
-        let replicas = told.replicas().into_iter().map(|replicas| replicas.iter().map(|id| index[id]).collect());
-        let mut replica_nodes: Vec<Vec<u32>> = replicas.collect();
+
+        // A preference list names its nodes by their indexes in `nodes`.
+        let index_of: BTreeMap<NodeId, u32> = nodes.iter().map(|(id, _)| *id).zip(0..).collect();
+        let mut replica_nodes: Vec<Vec<u32>> = Vec::new();
+        for replicas in ring_view.replicas() {
+            replica_nodes.push(replicas.iter().map(|id| index_of[id]).collect());
+        }
         replica_nodes.sort();
-        let gone = |(id, incarnation): (NodeId, u64)| GoneLife {
+
+        let gone_to_wire = |(id, incarnation): (NodeId, u64)| GoneLife {
             id: id.to_string(),
-            name: told.name(id).unwrap_or_default(),
+            name: ring_view.name(id).unwrap_or_default(),
             incarnation,
         };
         ViewResponse {
@@ -50,31 +55,32 @@ impl View<'_> {
             partitions: ring.partitions().get(),
             leftovers: leftovers(ring, self.known),
             homes: replica_nodes.into_iter().map(|nodes| PreferenceList { nodes }).collect(),
-            change: told.moves().map(|moves| self.change(&moves)),
-            gone: told.last_gone().into_iter().map(gone).collect(),
+            change: ring_view.moves().map(|moves| self.change(&moves)),
+            gone: ring_view.last_gone().into_iter().map(gone_to_wire).collect(),
             nodes: nodes.into_iter().map(|(_, node)| node).collect(),
             ..ViewResponse::default()
         }
     }
 
-    fn told(&self) -> view::View<'_> {
+    fn ring_view(&self) -> view::View<'_> {
         view::View { version: self.status.version, ring_config: &self.status.ring_config, known: self.known }
     }
 
     fn node(&self, id: NodeId) -> ViewNode {
         let ring_config = &*self.status.ring_config;
         let member = ring_config.ring().member(id);
-        let told = self.told();
+        let ring_view = self.ring_view();
         let unheard = NodeInfo::default();
-        let (info, state) = told.known(id).map_or((&unheard, PeerState::Unknown), |known| (&known.info, known.state));
+        let (info, state) =
+            ring_view.known(id).map_or((&unheard, PeerState::Unknown), |known| (&known.info, known.state));
         ViewNode {
             id: id.to_string(),
-            name: told.name(id).unwrap_or_default(),
+            name: ring_view.name(id).unwrap_or_default(),
             zone: member.map_or_else(|| info.zone.clone(), |member| member.zone.clone()),
             weight: member.map_or(info.weight, |member| member.weight),
             member: member.is_some(),
             leaver: ring_config.leavers().contains(&id),
-            behind: told.is_behind(id),
+            behind: ring_view.is_behind(id),
             ring_incarnation: ring_config.voter(id).map_or(0, |voter| voter.incarnation),
             incarnation: info.incarnation,
             state: state_name(state, info.phase).to_owned(),
@@ -98,8 +104,8 @@ impl View<'_> {
     }
 
     fn change(&self, moves: &view::Moves) -> ViewChange {
-        let told = self.told();
-        let named = |id: &NodeId| told.name(*id).unwrap_or_else(|| id.to_string());
+        let ring_view = self.ring_view();
+        let named = |id: &NodeId| ring_view.name(*id).unwrap_or_else(|| id.to_string());
         let names = |ids: &[NodeId]| ids.iter().map(named).collect();
         let replaces = moves.replaces.iter().map(|(node, with)| Replacement { node: named(node), with: named(with) });
         ViewChange {

@@ -23,9 +23,9 @@ use tokio::time::Instant;
 
 use super::{
     HttpApi, OPENAPI,
-    guard::Line,
+    guard::ConnectionInfo,
     problem::Problem,
-    route::{self, Named, Operation},
+    route::{self, Operation, Parameters},
     transport::Upload,
 };
 use crate::{
@@ -37,6 +37,8 @@ use crate::{
 /// A listing answers once it has this many keys, or after this time.
 const LISTED_KEYS: usize = 1000;
 const LISTING_TIME: Duration = Duration::from_secs(5);
+/// The room in the body of an update for its context.
+const CONTEXT_ROOM_BYTES: usize = 64 << 10;
 
 type Served = Result<(StatusCode, Content), Problem>;
 
@@ -59,9 +61,15 @@ pub(super) enum Content {
 }
 
 impl HttpApi {
-    pub(super) async fn call(&self, head: &Parts, line: &Line, body: &mut Upload, ids: &RequestIds) -> Served {
-        let (operation, named) = route::parse(&head.method, &head.uri)?;
-        let asker = HttpCaller { principal: &self.check(head, line, operation, &named.bucket)?, ids };
+    pub(super) async fn call(
+        &self,
+        head: &Parts,
+        connection: &ConnectionInfo,
+        body: &mut Upload,
+        ids: &RequestIds,
+    ) -> Served {
+        let (operation, parameters) = route::parse(&head.method, &head.uri)?;
+        let caller = HttpCaller { principal: &self.check(head, connection, operation, &parameters.bucket)?, ids };
         let context = if operation.right() == Right::Write { context_of(&head.headers)? } else { Bytes::new() };
         let document = match operation {
             Operation::DescribeApi => serde_yaml::from_str(OPENAPI).expect("a test reads it"),
@@ -70,12 +78,12 @@ impl HttpApi {
                     self.node.buckets.list().into_iter().map(|settings| dynamo_json::bucket(&settings.to_wire()));
                 json!({ "buckets": Value::from_iter(buckets) })
             }
-            Operation::DescribeBucket => dynamo_json::bucket(&self.node.buckets.get(&named.bucket)?.to_wire()),
-            Operation::ListKeys => Box::pin(self.list(named, asker.principal)).await?,
-            Operation::GetKey => return self.get(named, asker).await,
-            Operation::PutKey => self.put(named, context, body, asker).await?,
-            Operation::UpdateKey => self.update(named, context, body, asker).await?,
-            Operation::DeleteKey => self.delete(named, context, body, asker).await?,
+            Operation::DescribeBucket => dynamo_json::bucket(&self.node.buckets.get(&parameters.bucket)?.to_wire()),
+            Operation::ListKeys => Box::pin(self.list(parameters, caller.principal)).await?,
+            Operation::GetKey => return self.get(parameters, caller).await,
+            Operation::PutKey => self.put(parameters, context, body, caller).await?,
+            Operation::UpdateKey => self.update(parameters, context, body, caller).await?,
+            Operation::DeleteKey => self.delete(parameters, context, body, caller).await?,
         };
         Ok((StatusCode::OK, Content::Document(document)))
     }
@@ -87,16 +95,18 @@ impl HttpApi {
         requests::call(&self.node, permit, request).await
     }
 
+    /// Whether the bucket holds sets, maps or counters.
     fn is_typed(&self, bucket: &str) -> bool {
         self.node.buckets.get(bucket).is_ok_and(|bucket| bucket.data_type.is_some())
     }
 
-    async fn get(&self, Named { bucket, key, r, .. }: Named, asker: HttpCaller<'_>) -> Served {
-        let request = match self.is_typed(&bucket) {
-            true => ClientRequest::Fetch(FetchRequest { bucket: bucket.clone(), key: key.clone(), r }),
-            false => ClientRequest::Get(GetRequest { bucket: bucket.clone(), key: key.clone(), r }),
+    async fn get(&self, Parameters { bucket, key, r, .. }: Parameters, caller: HttpCaller<'_>) -> Served {
+        let request = if self.is_typed(&bucket) {
+            ClientRequest::Fetch(FetchRequest { bucket: bucket.clone(), key: key.clone(), r })
+        } else {
+            ClientRequest::Get(GetRequest { bucket: bucket.clone(), key: key.clone(), r })
         };
-        Ok(match self.request(request, asker).await? {
+        Ok(match self.request(request, caller).await? {
             ClientResponse::Get(found) if found.values.iter().map(Bytes::len).sum::<usize>() > BUFFERED_BYTES => {
                 (StatusCode::OK, Content::Values { key, bucket, found })
             }
@@ -113,71 +123,80 @@ impl HttpApi {
 
     async fn put(
         &self,
-        Named { bucket, key, w, .. }: Named,
+        Parameters { bucket, key, w, .. }: Parameters,
         context: Bytes,
         body: &mut Upload,
-        asker: HttpCaller<'_>,
+        caller: HttpCaller<'_>,
     ) -> Result<Value, Problem> {
         let (value, reservation) = self.receive(body, self.node.limits.value_bytes).await?;
         let put = PutRequest { bucket, key, value: reservation.attach(value), context, w };
-        let (context, siblings) = self.write(ClientRequest::Put(put), asker).await?;
+        let (context, siblings) = self.write(ClientRequest::Put(put), caller).await?;
         Ok(json!({ "context": context, "siblings": siblings }))
     }
 
     async fn update(
         &self,
-        named: Named,
-        in_header: Bytes,
+        parameters: Parameters,
+        header_context: Bytes,
         body: &mut Upload,
-        asker: HttpCaller<'_>,
+        caller: HttpCaller<'_>,
     ) -> Result<Value, Problem> {
-        let (Named { bucket, key, r, w, .. }, limits) = (named, &self.node.limits);
+        let Parameters { bucket, key, r, w, .. } = parameters;
+        let limits = &self.node.limits;
         // With room for escapes, for the names to remove, and for the context.
-        let (json, _reservation) = self.receive(body, 3 * limits.value_bytes + (64 << 10)).await?;
+        let (json, _reservation) = self.receive(body, 3 * limits.value_bytes + CONTEXT_ROOM_BYTES).await?;
         let changes = Changes::parse(&json, (MERGED_TIMES + 2) * limits.entries_max + 8).map_err(|why| {
             Problem::invalid(format!("the body is no update ({why})"), "send add, put, remove, increment or clear")
         })?;
         drop(json);
-        let context = changes.context.as_deref().map_or(Ok(in_header), opened)?;
+
+        let context = match changes.context.as_deref() {
+            Some(body_context) => decode_context(body_context)?,
+            None => header_context,
+        };
         let update = UpdateRequest { context, r, w, ..changes.into_request(bucket, key) };
-        self.write(ClientRequest::Update(Box::new(update)), asker).await.map(|_| json!({}))
+        self.write(ClientRequest::Update(Box::new(update)), caller).await?;
+        Ok(json!({}))
     }
 
     async fn delete(
         &self,
-        named: Named,
+        parameters: Parameters,
         context: Bytes,
         body: &mut Upload,
-        asker: HttpCaller<'_>,
+        caller: HttpCaller<'_>,
     ) -> Result<Value, Problem> {
-        let Named { bucket, key, r, w, .. } = named;
+        let Parameters { bucket, key, r, w, .. } = parameters;
         // A body may hold a context or names, and the caller would lose more than it meant to.
         let advice = "send a context in the header Dynamo-Context, and remove single entries with POST";
         self.receive(body, 0).await.map_err(|_| Problem::invalid("a DELETE takes no body", advice))?;
         if self.is_typed(&bucket) {
             let update = UpdateRequest { bucket, key, context, r, w, clear: true, ..UpdateRequest::default() };
-            return self.write(ClientRequest::Update(Box::new(update)), asker).await.map(|_| json!({}));
+            self.write(ClientRequest::Update(Box::new(update)), caller).await?;
+            return Ok(json!({}));
         }
-        let (context, _) = self.write(ClientRequest::Delete(DeleteRequest { bucket, key, context, w }), asker).await?;
+        let (context, _) = self.write(ClientRequest::Delete(DeleteRequest { bucket, key, context, w }), caller).await?;
         Ok(json!({ "context": context }))
     }
 
-    async fn write(&self, request: ClientRequest, asker: HttpCaller<'_>) -> Result<(String, u32), Problem> {
-        match self.request(request, asker).await? {
+    /// Returns the new context as text, and the number of siblings.
+    async fn write(&self, request: ClientRequest, caller: HttpCaller<'_>) -> Result<(String, u32), Problem> {
+        match self.request(request, caller).await? {
             ClientResponse::Written { context, siblings } => Ok((text::encode(&context), siblings)),
             _ => unreachable!("a write is answered as a write"),
         }
     }
 
+    /// Collects pages of a listing into one response, with the cursor from which the next one goes on.
     async fn list(
         &self,
-        Named { bucket, prefix, cursor, .. }: Named,
+        Parameters { bucket, prefix, cursor, .. }: Parameters,
         principal: &Arc<Principal>,
     ) -> Result<Value, Problem> {
         let intent = Intent::new("list", Kind::Bulk, &bucket).needing(Right::List);
         let permit = front::admit(&self.node, principal, intent).await?;
         let busy = |_| Problem::new(ErrorCode::Overloaded, "the node is busy with other listings", "try again later");
-        let _place = self.listings.try_acquire().map_err(busy)?;
+        let _listing_permit = self.listings.try_acquire().map_err(busy)?;
         permit.note_result("ok");
         let listing = Listing::new(self.records.clone(), permit, ListKeysRequest { bucket, prefix, cursor })?;
         let mut pages = pin!(listing.into_stream());
@@ -205,10 +224,13 @@ fn context_of(headers: &HeaderMap) -> Result<Bytes, Problem> {
             "send the whole body as it is",
         ));
     }
-    headers.get("dynamo-context").map_or(Ok(Bytes::new()), |context| opened(&String::from_utf8_lossy(context.as_ref())))
+    match headers.get("dynamo-context") {
+        Some(context) => decode_context(&String::from_utf8_lossy(context.as_ref())),
+        None => Ok(Bytes::new()),
+    }
 }
 
-fn opened(context: &str) -> Result<Bytes, Problem> {
+fn decode_context(context: &str) -> Result<Bytes, Problem> {
     let damaged = || Problem::new(ErrorCode::BadContext, "the context is damaged", "pass it exactly as a get gave it");
     text::decode(context).map(Bytes::from).ok_or_else(damaged)
 }

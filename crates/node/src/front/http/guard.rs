@@ -1,6 +1,6 @@
 //! Decides who may call: the callers of gRPC, with the same rights, but no web page.
 //!
-//! A page could use its principal's browser to reach a cluster. Its writes have an `Origin`. Its reads have none if it
+//! A page could use its visitor's browser to reach a cluster. Its writes have an `Origin`. Its reads have none if it
 //! points its own host name at the node (DNS rebinding), so a loopback address without TLS takes only loopback names.
 
 use std::{net::IpAddr, sync::Arc};
@@ -21,7 +21,7 @@ use crate::{
 
 /// What a request's connection says about its caller.
 #[derive(Clone)]
-pub(super) struct Line {
+pub(super) struct ConnectionInfo {
     pub tls_peer: TlsPeer,
     pub is_plain_loopback: bool,
 }
@@ -31,7 +31,7 @@ impl HttpApi {
     pub(super) fn check(
         &self,
         head: &Parts,
-        line: &Line,
+        connection: &ConnectionInfo,
         operation: Operation,
         bucket: &str,
     ) -> Result<Arc<Principal>, Problem> {
@@ -39,11 +39,11 @@ impl HttpApi {
             let what = "the request has an Origin, and web pages may not call a node";
             return Err(Problem::new(ErrorCode::NotAllowed, what, "call it from your server"));
         }
-        if line.is_plain_loopback && head.headers.get(HOST).is_some_and(|host| !is_loopback(host.as_bytes())) {
+        if connection.is_plain_loopback && head.headers.get(HOST).is_some_and(|host| !is_loopback(host.as_bytes())) {
             let what = "the request has reached a loopback address under another name";
             return Err(Problem::new(ErrorCode::NotAllowed, what, "send localhost or 127.0.0.1 as its Host"));
         }
-        let principal = self.node.front.identify(ListenerKind::Http, &line.tls_peer, &head.headers);
+        let principal = self.node.front.identify(ListenerKind::Http, &connection.tls_peer, &head.headers);
         front::check(
             &self.node,
             &principal,

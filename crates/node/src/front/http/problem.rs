@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::front::Refusal;
 
+/// An error, with the HTTP status that stands for it.
 pub(super) struct Problem {
     pub status: StatusCode,
     pub refused: Refused,
@@ -27,7 +28,7 @@ impl Problem {
         Self::new(ErrorCode::InvalidArgument, what, advice)
     }
 
-    pub fn with(self, status: StatusCode) -> Self {
+    pub fn with_status(self, status: StatusCode) -> Self {
         Self { status, ..self }
     }
 
@@ -59,6 +60,6 @@ impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
         let lacks_credentials = refusal.lacks_credentials();
         let problem = Self::from(Refused::from(refusal));
-        if lacks_credentials { problem.with(StatusCode::UNAUTHORIZED) } else { problem }
+        if lacks_credentials { problem.with_status(StatusCode::UNAUTHORIZED) } else { problem }
     }
 }

@@ -52,9 +52,9 @@ impl Operation {
     }
 }
 
-/// What a URL names. The rest is empty, or 0.
+/// What a URL names in its path and its query. A field that it does not name is empty, or 0.
 #[derive(Default)]
-pub(super) struct Named {
+pub(super) struct Parameters {
     pub bucket: String,
     pub key: Bytes,
     pub prefix: Bytes,
@@ -63,13 +63,13 @@ pub(super) struct Named {
     pub w: u32,
 }
 
-pub(super) fn parse(method: &Method, uri: &Uri) -> Result<(Operation, Named), Problem> {
+pub(super) fn parse(method: &Method, uri: &Uri) -> Result<(Operation, Parameters), Problem> {
     let mut parts = uri.path().strip_prefix("/v1/").unwrap_or_default().splitn(4, '/');
     let first = parts.next();
     let bucket = parts.next();
     let third = parts.next();
     let key = parts.next();
-    let read = match (first, bucket, third, key) {
+    let read_operation = match (first, bucket, third, key) {
         (Some("openapi.json"), None, ..) => Operation::DescribeApi,
         (Some("buckets"), None, ..) => Operation::ListBuckets,
         (Some("buckets"), _, None, _) => Operation::DescribeBucket,
@@ -77,43 +77,48 @@ pub(super) fn parse(method: &Method, uri: &Uri) -> Result<(Operation, Named), Pr
         (Some("buckets"), _, Some("keys"), _) => Operation::GetKey,
         _ => {
             let advice = "use /v1/buckets/BUCKET/keys/KEY, or another port for the DynamoDB API and for probes";
-            return Err(Problem::invalid("this port has no such path", advice).with(StatusCode::NOT_FOUND));
+            return Err(Problem::invalid("this port has no such path", advice).with_status(StatusCode::NOT_FOUND));
         }
     };
     let operation = match (method, key) {
-        (&Method::GET | &Method::HEAD, _) => read,
+        (&Method::GET | &Method::HEAD, _) => read_operation,
         (&Method::PUT, Some(_)) => Operation::PutKey,
         (&Method::POST, Some(_)) => Operation::UpdateKey,
         (&Method::DELETE, Some(_)) => Operation::DeleteKey,
         _ => {
             let methods = if key.is_some() { "GET, HEAD, PUT, POST, DELETE" } else { "GET, HEAD" };
             let problem = Problem::invalid(format!("this path takes no {method}"), &format!("use one of {methods}"));
-            return Err(Problem { methods: Some(methods), ..problem.with(StatusCode::METHOD_NOT_ALLOWED) });
+            return Err(Problem { methods: Some(methods), ..problem.with_status(StatusCode::METHOD_NOT_ALLOWED) });
         }
     };
-    bucket.map(check_name).transpose()?;
-    let bucket = bucket.unwrap_or_default().to_owned();
-    let key = decoded(key.unwrap_or_default())?;
-    let mut named = Named { bucket, key, ..Named::default() };
-    for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
-        named.take(pair.split_once('=').unwrap_or((pair, "")), operation.parameters())?;
+
+    if let Some(bucket) = bucket {
+        check_name(bucket)?;
     }
-    Ok((operation, named))
+    let bucket = bucket.unwrap_or_default().to_owned();
+    let key = percent_decode(key.unwrap_or_default())?;
+    let mut parameters = Parameters { bucket, key, ..Parameters::default() };
+    for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        parameters.set(name, value, operation.parameters())?;
+    }
+    Ok((operation, parameters))
 }
 
-impl Named {
-    /// An unknown parameter may be the rest of a key with a request mark, so it is refused.
-    fn take(&mut self, (name, value): (&str, &str), known: &[&str]) -> Result<(), Problem> {
+impl Parameters {
+    /// An unknown parameter may be the rest of a key with a question mark, so it is refused.
+    fn set(&mut self, name: &str, value: &str, known: &[&str]) -> Result<(), Problem> {
         let replicas = || {
             let wrong = || Problem::invalid(format!("{name}={value:.40} is no number of replicas"), "give 1 to N");
             value.parse().ok().filter(|replicas| *replicas > 0).ok_or_else(wrong)
         };
         let damaged = || Problem::invalid("the cursor is damaged", "pass it as the last page gave it");
-        match Some(name).filter(|name| known.contains(name)) {
-            Some("r") => self.r = replicas()?,
-            Some("w") => self.w = replicas()?,
-            Some("prefix") => self.prefix = decoded(&value.replace('+', " "))?,
-            Some("cursor") => self.cursor = text::decode(value).ok_or_else(damaged)?.into(),
+        let is_known = known.contains(&name);
+        match name {
+            "r" if is_known => self.r = replicas()?,
+            "w" if is_known => self.w = replicas()?,
+            "prefix" if is_known => self.prefix = percent_decode(&value.replace('+', " "))?,
+            "cursor" if is_known => self.cursor = text::decode(value).ok_or_else(damaged)?.into(),
             _ => {
                 let known = if known.is_empty() { "none".to_owned() } else { known.join(" and ") };
                 let what = format!("this call has no parameter \"{name:.40}\"");
@@ -125,7 +130,7 @@ impl Named {
 }
 
 /// A stray percent sign shows a client that does not encode its keys, and would mix up others.
-fn decoded(text: &str) -> Result<Bytes, Problem> {
+fn percent_decode(text: &str) -> Result<Bytes, Problem> {
     let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
     if !text.split('%').skip(1).all(is_escape) {
         return Err(Problem::invalid("the URL has a % without two hexadecimal digits", "write a percent sign as %25"));

@@ -1,4 +1,4 @@
-//! Translates requests to a bucket of the mode `table` into requests to [`tables`], and their results into answers.
+//! Translates requests to a bucket of the mode `table` into requests to [`tables`], and their results into responses.
 //!
 //! The context of a plain put or delete is its condition. So a client that reads, changes and writes loses no update,
 //! even if it knows nothing of tables.
@@ -27,11 +27,23 @@ use crate::{
     front::Permit,
     local_node::LocalNode,
     net::budget::Reservation,
-    tables::{self, Trip},
+    tables::{self, RequestTrace},
 };
 
-/// A checked request, and the contexts of its key.
-type Checked = Result<(Request, Contexts), Refused>;
+/// A request that has passed all checks, and the contexts of its key.
+#[derive(Clone)]
+struct ItemRequest {
+    request: Request,
+    contexts: Contexts,
+}
+
+type Checked = Result<ItemRequest, Refused>;
+
+/// The memory that a get has waited for, before it runs again.
+struct ValueMemory {
+    reservation: Reservation,
+    bytes: usize,
+}
 
 /// Begins a plain get, put or delete of a table.
 pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, request: ClientRequest, reply: ReplyTo) {
@@ -40,30 +52,31 @@ pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, reques
 
 /// A get learns the size of its value by reading it. If there is no memory for the value, the get drops it, waits for
 /// the memory, and runs again with it `reserved`.
-fn run_plain(node: &Arc<LocalNode>, checked: Checked, reply: ReplyTo, reserved: Option<(Reservation, usize)>) {
-    let get = checked.as_ref().ok().filter(|(request, _)| !request.is_write()).cloned();
-    run(node, checked, reply.permit().cloned(), plain_response, move |mut response, trip, node| {
+fn run_plain(node: &Arc<LocalNode>, checked: Checked, reply: ReplyTo, reserved: Option<ValueMemory>) {
+    let get = checked.as_ref().ok().filter(|checked| !checked.request.is_write()).cloned();
+    run(node, checked, reply.permit().cloned(), plain_response, move |mut response, trace, node| {
         if let (Ok(ClientResponse::Get(GetResponse { values, context })), Some(get)) = (&mut response, get)
             && let Some(value) = values.first_mut().filter(|value| value.len() > UNCOUNTED_BYTES)
         {
             let bytes = when_sent(value.len(), 1);
-            let enough = reserved.filter(|(_, reserved)| *reserved >= bytes).map(|(reservation, _)| reservation);
+            let enough = reserved.filter(|memory| memory.bytes >= bytes).map(|memory| memory.reservation);
             let Some(reservation) = enough.or_else(|| node.memory.for_request(bytes)) else {
-                return drop(node.runtime.spawn(get_with_memory(node.clone(), get, reply, bytes)));
+                node.runtime.spawn(get_with_memory(node.clone(), get, reply, bytes));
+                return;
             };
             // A copy, because the value may hold the memory for replies, and a slow client must not keep that.
             *value = Bytes::copy_from_slice(value);
             *context = holding(std::mem::take(context), reservation);
         }
         let has_succeeded = response.is_ok();
-        reply.give(response, || trip.map(|trip| trip.timeline(has_succeeded, node)).unwrap_or_default());
+        reply.give(response, || trace.map(|trace| trace.timeline(has_succeeded, node)).unwrap_or_default());
     });
 }
 
-async fn get_with_memory(node: Arc<LocalNode>, get: (Request, Contexts), reply: ReplyTo, bytes: usize) {
+async fn get_with_memory(node: Arc<LocalNode>, get: ItemRequest, reply: ReplyTo, bytes: usize) {
     let timeout = Duration::from_micros(reply.timeout_us().min(node.requests.settings.deadline_us));
     match node.memory.wait_for_request(bytes, timeout).await {
-        Ok(reservation) => run_plain(&node, Ok(get), reply, Some((reservation, bytes))),
+        Ok(reservation) => run_plain(&node, Ok(get), reply, Some(ValueMemory { reservation, bytes })),
         Err(refused) => super::refuse(&node, refused, reply),
     }
 }
@@ -80,26 +93,29 @@ pub fn begin_write(
     run(node, checked, Some(permit), response, |response, _, _| reply(response));
 }
 
+/// Runs a request, or passes on the refusal of its check. `translate` turns the table's response into the client's.
 fn run<T: 'static>(
     node: &Arc<LocalNode>,
     checked: Checked,
     permit: Option<Permit>,
-    answer: fn(Response, Contexts) -> Result<T, Refused>,
-    reply: impl FnOnce(Result<T, Refused>, Option<Trip>, &Arc<LocalNode>) + Send + 'static,
+    translate: fn(Response, Contexts) -> Result<T, Refused>,
+    reply: impl FnOnce(Result<T, Refused>, Option<RequestTrace>, &Arc<LocalNode>) + Send + 'static,
 ) {
-    let (request, contexts) = match checked {
+    let ItemRequest { request, contexts } = match checked {
         Ok(checked) => checked,
         Err(refused) => {
-            node.metrics.refused(refused.code);
+            node.metrics.record_refusal(refused.code);
             return reply(Err(refused), None, node);
         }
     };
     let shared = node.clone();
-    tables::begin(node, request, move |result, trip| {
-        permit.iter().for_each(|permit| trip.note_if_slow(permit));
-        // A conflict between clients is ordinary use, so what `answer` refuses is not counted and raises no alert.
-        let response = result.map_err(refusal).inspect_err(|refused| shared.metrics.refused(refused.code));
-        reply(response.and_then(|response| answer(response, contexts)), Some(trip), &shared);
+    tables::begin(node, request, move |result, trace| {
+        if let Some(permit) = &permit {
+            trace.note_if_slow(permit);
+        }
+        // A conflict between clients is ordinary use, so what `translate` refuses is not counted and raises no alert.
+        let response = result.map_err(refusal).inspect_err(|refused| shared.metrics.record_refusal(refused.code));
+        reply(response.and_then(|response| translate(response, contexts)), Some(trace), &shared);
     });
 }
 
@@ -120,15 +136,16 @@ impl Target {
         Ok(Self { table, partition, key: Key { partition_key: key, sort_key: Bytes::new() }, contexts })
     }
 
-    fn read(self, consistent: bool) -> (Request, Contexts) {
+    fn read(self, consistent: bool) -> ItemRequest {
         let Self { table, partition, key, contexts } = self;
-        (Request { partition, table, consistent, action: Action::Get(key) }, contexts)
+        ItemRequest { request: Request { partition, table, consistent, action: Action::Get(key) }, contexts }
     }
 
     fn write(self, mutation: Mutation, host: &NodeHost<'_>) -> Checked {
         host.settings().check_value(mutation.bytes())?;
         let Self { table, partition, key, contexts } = self;
-        Ok((Request { partition, table, consistent: true, action: Action::Write { key, mutation } }, contexts))
+        let request = Request { partition, table, consistent: true, action: Action::Write { key, mutation } };
+        Ok(ItemRequest { request, contexts })
     }
 }
 
@@ -137,7 +154,9 @@ fn check_plain(bucket: &BucketSettings, request: ClientRequest, host: &NodeHost<
     let (key, value, context, w) = match request {
         ClientRequest::Get(get) => {
             quorum('R', get.r, None, host.ring().n())?;
-            return Ok(Target::new(bucket, get.key, host)?.read(get.r != 1));
+            // With R = 1 the client accepts an old value.
+            let consistent = get.r != 1;
+            return Ok(Target::new(bucket, get.key, host)?.read(consistent));
         }
         ClientRequest::Put(put) => {
             bucket.check_takes_values()?;
@@ -151,6 +170,7 @@ fn check_plain(bucket: &BucketSettings, request: ClientRequest, host: &NodeHost<
             unreachable!("a peer's write goes straight to the coordinator")
         }
     };
+
     let majority = host.ring().replicas() / 2 + 1;
     if w as usize > majority {
         return Err(invalid(format!(
@@ -159,7 +179,11 @@ fn check_plain(bucket: &BucketSettings, request: ClientRequest, host: &NodeHost<
     }
     let target = Target::new(bucket, key, host)?;
     let condition = if context.is_empty() { Condition::Always } else { target.contexts.condition(&context)? };
-    target.write(value.map_or(Mutation::Delete(condition), |value| Mutation::Put { condition, value }), host)
+    let mutation = match value {
+        Some(value) => Mutation::Put { condition, value },
+        None => Mutation::Delete(condition),
+    };
+    target.write(mutation, host)
 }
 
 fn check_write(WriteRequest { bucket, key, change, condition }: WriteRequest, host: &NodeHost<'_>) -> Checked {
@@ -212,14 +236,21 @@ fn plain_response(response: Response, contexts: Contexts) -> ClientResult {
 
 fn write_response(response: Response, contexts: Contexts) -> Result<WriteResponse, Refused> {
     let Response::Written { applied, version, response: reply } = response else { return Err(unexpected()) };
+    // An add returns its sum as decimal digits.
     let counter = std::str::from_utf8(&reply).ok().and_then(|digits| digits.parse().ok()).unwrap_or(0);
-    Ok(WriteResponse { applied, version: version.map_or_else(Bytes::new, |_| contexts.encode(version)), counter })
+    let version = if version.is_some() { contexts.encode(version) } else { Bytes::new() };
+    Ok(WriteResponse { applied, version, counter })
 }
 
 fn add_response(response: Response, contexts: Contexts) -> Result<WriteResponse, Refused> {
-    let why = "the value is no whole number, or the sum does not fit into 64 bits: nothing was written; get the key to \
-               see its value";
-    Some(write_response(response, contexts)?).filter(|written| written.applied).ok_or_else(|| invalid(why))
+    let written = write_response(response, contexts)?;
+    if !written.applied {
+        return Err(invalid(
+            "the value is no whole number, or the sum does not fit into 64 bits: nothing was written; get the key to \
+             see its value",
+        ));
+    }
+    Ok(written)
 }
 
 /// The error of a table, as a client of a bucket gets it.

@@ -1,7 +1,8 @@
 //! The contexts of a table. A context names the state in which a client has seen an item: a version, or its absence.
 //!
-//! Format: `tag u8 | position, if the item exists | checksum u64`. The checksum also covers table and key, because items
-//! of different partitions may have the same stamp. It needs no secret: a made-up version is only a condition.
+//! Format: `tag u8 | position, if the item exists | checksum u64`. The checksum also covers table and key, because
+//! items of different partitions may have the same log position. It needs no secret: a made-up version is only a
+//! condition.
 
 use bytes::Bytes;
 use dynamo_bucket_requests::Refused;
@@ -21,13 +22,16 @@ impl Contexts {
     pub fn encode(self, version: Option<LogPosition>) -> Bytes {
         let mut out = Vec::with_capacity(1 + size_of::<LogPosition>() + size_of::<u64>());
         out.push(if version.is_some() { CONTEXT_OF_ITEM } else { CONTEXT_OF_NO_ITEM });
-        version.iter().for_each(|version| version.put(&mut out));
+        if let Some(version) = version {
+            version.put(&mut out);
+        }
         xxh3_64_with_seed(&out, self.0).put(&mut out);
         out.into()
     }
 
     /// The condition that the item is as the context says.
     pub fn condition(self, context: &Bytes) -> Result<Condition, Refused> {
+        // A valid context is exactly what its version encodes to. That checks tag, length and checksum at once.
         let version = <(u8, LogPosition)>::take(&mut context.clone()).map(|(_, version)| version);
         if self.encode(version) == *context {
             return Ok(version.map_or(Condition::Absent, Condition::Version));

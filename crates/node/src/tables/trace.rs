@@ -13,12 +13,13 @@ use crate::{
 };
 
 tokio::task_local! {
-    static TRIPS: Cell<(usize, Option<Trip>)>;
+    /// The requests of the call that this task runs. They pass through the table layer, which knows nothing of traces.
+    static CALL_REQUESTS: Cell<CallRequests>;
 }
 
 /// A finished request.
 #[derive(Clone, Copy)]
-pub struct Trip {
+pub struct RequestTrace {
     /// Its partition.
     pub partition: u16,
     /// From its arrival to its response.
@@ -26,39 +27,51 @@ pub struct Trip {
     pub(super) attempts: Option<Attempts>,
 }
 
-impl Trip {
-    /// Runs a call of the API. Also returns the number of its requests, and the slowest one.
-    pub async fn count<T>(call: impl Future<Output = T>) -> (T, (usize, Option<Trip>)) {
-        TRIPS.scope(Cell::default(), async { (call.await, TRIPS.with(Cell::get)) }).await
+/// The requests that one call of the API has made.
+#[derive(Clone, Copy, Default)]
+pub struct CallRequests {
+    pub count: usize,
+    pub slowest: Option<RequestTrace>,
+}
+
+impl RequestTrace {
+    /// Runs a call of the API. Returns its result, and the requests that it has made.
+    pub async fn collect<T>(call: impl Future<Output = T>) -> (T, CallRequests) {
+        CALL_REQUESTS.scope(Cell::default(), async { (call.await, CALL_REQUESTS.with(Cell::get)) }).await
     }
 
-    /// Tells [`Trip::count`], if that runs the present task.
+    /// Adds the request to the call that [`RequestTrace::collect`] runs. In a background task it does nothing.
     pub(super) fn report(self) {
-        let add = |(number, slowest): (usize, Option<Trip>)| {
-            (number + 1, slowest.filter(|trip| trip.took_us > self.took_us).or(Some(self)))
-        };
-        let _ = TRIPS.try_with(|trips| trips.update(add));
+        let _ = CALL_REQUESTS.try_with(|cell| {
+            let mut requests = cell.get();
+            requests.count += 1;
+            if requests.slowest.is_none_or(|slowest| slowest.took_us <= self.took_us) {
+                requests.slowest = Some(self);
+            }
+            cell.set(requests);
+        });
     }
 
     /// Tells the permit, if the request may be the reason why its call is slow.
     pub fn note_if_slow(&self, permit: &Permit) {
         if permit.is_slow() {
-            let late = Vec::from_iter(self.late());
+            let late = Vec::from_iter(self.slowest_replica());
             permit.note_slow(SlowPart { partition: self.partition, took_us: self.took_us, late });
         }
     }
 
     /// The replica that has taken most of the time. That may be a leader that has waited for its followers.
-    fn late(&self) -> Option<NodeId> {
-        self.attempts
-            .map(|attempts| if attempts.last_after_us > self.took_us / 2 { attempts.first } else { attempts.last })
+    fn slowest_replica(&self) -> Option<NodeId> {
+        let attempts = self.attempts?;
+        let last_began_late = attempts.last_after_us > self.took_us / 2;
+        Some(if last_began_late { attempts.first } else { attempts.last })
     }
 
-    /// It shows only the hop to a replica.
+    /// The events of the request. They show only the hop to a replica.
     pub fn timeline(&self, has_succeeded: bool, node: &LocalNode) -> Vec<TimelineEvent> {
         let mut events = Vec::new();
-        let mut add = |at_us, kind: &str, about: Option<NodeId>, note: &str| {
-            let node = about.map(|id| maintenance::name(&node.cluster.view().config, id)).unwrap_or_default();
+        let mut add = |at_us, kind: &str, replica: Option<NodeId>, note: &str| {
+            let node = replica.map(|id| maintenance::name(&node.cluster.view().config, id)).unwrap_or_default();
             events.push(TimelineEvent { at_us, kind: kind.to_owned(), node, note: note.to_owned() });
         };
         if let Some(Attempts { first, last, last_after_us, count }) = self.attempts {

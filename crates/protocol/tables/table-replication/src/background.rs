@@ -1,4 +1,7 @@
-//! The pace of background work on items (§6.5): catching up, on both sides, and deleting what a node has given away.
+//! Paces background work on items (§6.5): catching up, on both sides, and the deletion of handed-off items.
+//!
+//! Maintenance sets the node's background rate. A [`Budget`] keeps one kind of work to that rate, and the [`CopyQueue`]
+//! decides which partition catches up next.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -11,8 +14,10 @@ use crate::node::Waiter;
 
 /// The chunks that are compared at once, and as many more if clients wait. Each takes a few MiB of memory at most.
 const CHUNKS_MAX: usize = 8;
-/// What may be moved at once.
+/// How far work may run ahead of its rate.
 const BURST_BYTES: u64 = 4 << 20;
+/// Work that had to go on without room is forgiven beyond this. Otherwise later work would wait for hours.
+const DEBT_MAX_BYTES: u64 = 4 * BURST_BYTES;
 /// A leader answers after this time, whatever its rate. Clients may have begun to wait for the follower meanwhile.
 const DELAY_MAX_US: u64 = 2_000_000;
 /// What an entry of a history counts for in the rate of background work.
@@ -23,7 +28,7 @@ pub(crate) const TRANSITION_BYTES: usize = 8;
 pub(crate) struct Budget {
     /// The bytes that were moved ahead of the rate.
     debt: u64,
-    /// The bytes that maintenance was not told of.
+    /// The bytes that are not reported to maintenance yet.
     moved: u64,
     paced_at: u64,
 }
@@ -33,16 +38,17 @@ impl Budget {
         self.debt < BURST_BYTES
     }
 
-    /// What had to go on without room is forgiven beyond a few bursts. Otherwise later work would wait for hours.
     pub fn charge(&mut self, bytes: usize) {
-        let bytes = (bytes as u64).min(4 * BURST_BYTES - self.debt);
+        let bytes = (bytes as u64).min(DEBT_MAX_BYTES - self.debt);
         self.debt += bytes;
         self.moved += bytes;
     }
 
-    /// `report` takes the bytes that were moved, and returns the bytes that may be moved in a second.
+    /// Pays off the debt for the time since the last call. `report` takes the bytes that were moved, and returns the
+    /// bytes that may be moved in a second.
     pub fn pace(&mut self, now: u64, report: impl FnOnce(u64) -> u64) {
-        let passed = now - std::mem::replace(&mut self.paced_at, now);
+        let passed = now - self.paced_at;
+        self.paced_at = now;
         if self.debt > 0 {
             let rate = report(std::mem::take(&mut self.moved));
             self.debt = self.debt.saturating_sub(rate.saturating_mul(passed) / 1_000_000);
@@ -60,6 +66,7 @@ pub(crate) struct CopyQueue {
     pub running: usize,
     /// Each [`HeldChunk`] is a reference to this.
     held: Arc<()>,
+    /// The reads of this node as a leader that wait for the budget, the oldest first.
     delayed: VecDeque<DelayedRead>,
     pub budget: Budget,
 }
@@ -87,8 +94,11 @@ impl CopyQueue {
         queue.insert(partition);
     }
 
+    /// The partition that may compare a chunk now.
     pub fn pop(&mut self) -> Option<u16> {
-        let chunks = self.running + Arc::strong_count(&self.held) - 1;
+        // One of the references is the queue's own.
+        let held_chunks = Arc::strong_count(&self.held) - 1;
+        let chunks = self.running + held_chunks;
         if chunks < 2 * CHUNKS_MAX && !self.urgent.is_empty() {
             return self.urgent.pop_first();
         }

@@ -20,32 +20,68 @@ pub struct ClockReading {
     pub uptime_us: u64,
 }
 
-/// A clock is kept as its *offset*: its time minus this machine's uptime.
+/// The wall clocks of this node and its neighbours. Each is kept as its *offset*: its time minus this machine's uptime.
 #[derive(Default)]
 pub(crate) struct Clocks {
     /// How long a jump has to last.
     timeout_us: u64,
-    /// The uptime minus the machine's `now`.
+    /// The uptime minus the state machine's `now`.
     uptime_us: i64,
     /// The offset that this node believes.
     own_us: Option<i64>,
-    /// That of a wall clock that has jumped, and the uptime of the jump.
-    jump: Option<(i64, u64)>,
-    heard: BTreeMap<NodeId, Heard>,
-    /// What [`Clocks::settle`] has found, with offsets for times.
-    medians_us: (i64, i64),
+    /// Set while this machine's wall clock has jumped away from `own_us`.
+    jump: Option<Jump>,
+    neighbours: BTreeMap<NodeId, NeighbourClock>,
+    /// The two median offsets that [`Clocks::update_median`] has found. They are equal for an odd number of clocks.
+    early_median_us: i64,
+    late_median_us: i64,
+    /// Whether the median is taken from the clocks of most nodes.
     is_confirmed: bool,
+    /// Whether most nodes that have answered have a steady clock near the median.
     is_agreed: bool,
 }
 
+#[derive(Clone, Copy)]
+struct Jump {
+    /// The wall clock's offset since the jump.
+    offset_us: i64,
+    /// The uptime at the jump.
+    since_us: u64,
+}
+
 #[derive(Default, Clone, Copy)]
-struct Heard {
-    /// Its last offset is within these bounds, which are as far apart as the ping has taken.
-    bounds_us: Option<(i64, i64)>,
+struct NeighbourClock {
+    /// Its last offset. The range is as wide as the ping has taken.
+    range: Option<OffsetRange>,
     /// Whether its last response had a time.
     is_steady: bool,
 }
 
+#[derive(Clone, Copy)]
+struct OffsetRange {
+    low_us: i64,
+    high_us: i64,
+}
+
+/// One clock's share in the median.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Sample {
+    offset_us: i64,
+    /// Whether it may count as agreeing with the median.
+    is_reliable: bool,
+}
+
+impl NeighbourClock {
+    /// A clock that may equal this node's own counts as equal, so a slow network changes no time.
+    fn sample(&self, own_us: i64) -> Option<Sample> {
+        let OffsetRange { low_us, high_us } = self.range?;
+        // A slow response can confirm this node's clock, but can't tell a better time.
+        let is_exact = (low_us..=high_us).contains(&own_us) || high_us.abs_diff(low_us) <= JUMP_US;
+        Some(Sample { offset_us: own_us.clamp(low_us, high_us), is_reliable: self.is_steady && is_exact })
+    }
+}
+
+/// The limit leaves room to add and subtract times without an overflow.
 fn signed(us: u64) -> i64 {
     us.min(1 << 61) as i64
 }
@@ -55,76 +91,96 @@ impl Clocks {
         Self { timeout_us, ..Self::default() }
     }
 
+    /// Takes a reading of this machine's clocks, and decides whether to believe it.
     pub fn on_reading(&mut self, ClockReading { wall_us, uptime_us }: ClockReading, now: u64) {
         self.uptime_us = signed(uptime_us) - signed(now);
         let offset_us = signed(wall_us) - signed(uptime_us);
         let is_near = |other_us: i64| offset_us.abs_diff(other_us) <= JUMP_US;
-        let since_us = self.jump.filter(|(jump_us, _)| is_near(*jump_us)).map_or(uptime_us, |(_, since_us)| since_us);
-        let is_shared = || {
-            let mut steady = self.heard.values().filter(|heard| heard.is_steady).filter_map(|heard| heard.bounds_us);
-            steady.any(|(low_us, high_us)| is_near(offset_us.clamp(low_us, high_us)))
+
+        // Each further jump restarts the wait.
+        let since_us = match self.jump {
+            Some(jump) if is_near(jump.offset_us) => jump.since_us,
+            _ => uptime_us,
         };
-        if self.own_us.is_none_or(is_near) || uptime_us.saturating_sub(since_us) >= self.timeout_us || is_shared() {
+        let has_lasted = uptime_us.saturating_sub(since_us) >= self.timeout_us;
+        if self.own_us.is_none_or(is_near) || has_lasted || self.has_neighbour_near(offset_us) {
             self.own_us = Some(offset_us);
             self.jump = None;
         } else {
-            self.jump = Some((offset_us, since_us));
+            self.jump = Some(Jump { offset_us, since_us });
         }
     }
 
-    /// A neighbour has answered a ping that was sent at `asked`.
-    pub fn on_heard(&mut self, node: NodeId, wall_ms: Option<u64>, asked: u64, now: u64) {
+    fn has_neighbour_near(&self, offset_us: i64) -> bool {
+        let mut ranges = self.neighbours.values().filter(|clock| clock.is_steady).filter_map(|clock| clock.range);
+        ranges.any(|range| offset_us.abs_diff(offset_us.clamp(range.low_us, range.high_us)) <= JUMP_US)
+    }
+
+    /// A neighbour has answered a ping that was sent at `sent_at`.
+    pub fn on_pong(&mut self, node: NodeId, wall_ms: Option<u64>, sent_at: u64, now: u64) {
         let offset_us = |ms: u64, at: u64| signed(ms.saturating_mul(1000)) - signed(at) - self.uptime_us;
-        let bounds_us = wall_ms.map(|ms| (offset_us(ms, now), offset_us(ms.saturating_add(1), asked)));
-        let heard = self.heard.entry(node).or_default();
-        *heard = Heard { bounds_us: bounds_us.or(heard.bounds_us), is_steady: wall_ms.is_some() };
+        let clock = self.neighbours.entry(node).or_default();
+        clock.is_steady = wall_ms.is_some();
+        if let Some(ms) = wall_ms {
+            // The neighbour has read its clock between `sent_at` and `now`, and has rounded the time down.
+            clock.range =
+                Some(OffsetRange { low_us: offset_us(ms, now), high_us: offset_us(ms.saturating_add(1), sent_at) });
+        }
     }
 
-    /// Finds the medians. A clock that may equal this node's own counts as equal, so a slow network changes no time.
-    pub fn settle(&mut self, neighbours: &BTreeSet<NodeId>) {
-        self.heard.retain(|node, _| neighbours.contains(node));
+    /// Computes the cluster's time from the clocks of this node and of these neighbours.
+    pub fn update_median(&mut self, neighbours: &BTreeSet<NodeId>) {
+        self.neighbours.retain(|node, _| neighbours.contains(node));
         let Some(own_us) = self.own_us else { return };
-        let known = |heard: &Heard| {
-            let (low_us, high_us) = heard.bounds_us?;
-            // A slow answer can confirm this node's clock, but can't tell a better time.
-            let is_exact = (low_us..=high_us).contains(&own_us) || high_us.abs_diff(low_us) <= JUMP_US;
-            Some((own_us.clamp(low_us, high_us), heard.is_steady && is_exact))
-        };
-        let mut clocks = Vec::from_iter(self.heard.values().filter_map(known).chain([(own_us, self.jump.is_none())]));
-        clocks.sort_unstable();
-        self.medians_us = (clocks[(clocks.len() - 1) / 2].0, clocks[clocks.len() / 2].0);
-        let agreeing = clocks.iter().filter(|(us, is_steady)| *is_steady && us.abs_diff(self.medians_us.0) <= AGREE_US);
-        self.is_agreed = 2 * agreeing.count() > self.heard.len() + 1;
-        self.is_confirmed = 2 * clocks.len() > neighbours.len() + 1;
+
+        let own = Sample { offset_us: own_us, is_reliable: self.jump.is_none() };
+        let mut samples: Vec<Sample> =
+            self.neighbours.values().filter_map(|clock| clock.sample(own_us)).chain([own]).collect();
+        samples.sort_unstable();
+        self.early_median_us = samples[(samples.len() - 1) / 2].offset_us;
+        self.late_median_us = samples[samples.len() / 2].offset_us;
+
+        let agrees =
+            |sample: &&Sample| sample.is_reliable && sample.offset_us.abs_diff(self.early_median_us) <= AGREE_US;
+        self.is_agreed = 2 * samples.iter().filter(agrees).count() > self.neighbours.len() + 1;
+        self.is_confirmed = 2 * samples.len() > neighbours.len() + 1;
     }
 
-    /// Whether the time could still gain by hearing another neighbour.
+    /// Whether the clock of another neighbour could still improve the time.
     pub fn is_unsure(&self) -> bool {
         !self.is_confirmed || !self.is_agreed
     }
 
-    pub fn has_heard(&self, node: NodeId) -> bool {
-        self.heard.contains_key(&node)
+    pub fn has_answered(&self, node: NodeId) -> bool {
+        self.neighbours.contains_key(&node)
     }
 
     fn time_us(&self, offset_us: i64, now: u64) -> u64 {
         now.saturating_add_signed(offset_us + self.uptime_us)
     }
 
+    /// The cluster's time.
     pub fn read(&self, now: u64) -> WallClock {
-        let Self { medians_us: (early_us, late_us), is_confirmed, is_agreed, .. } = *self;
-        WallClock { us: self.time_us(early_us, now), late_us: self.time_us(late_us, now), is_confirmed, is_agreed }
+        WallClock {
+            us: self.time_us(self.early_median_us, now),
+            late_us: self.time_us(self.late_median_us, now),
+            is_confirmed: self.is_confirmed,
+            is_agreed: self.is_agreed,
+        }
     }
 
-    /// What this node tells its neighbours.
+    /// The time that this node sends to its neighbours. `None` during a jump.
     pub fn own_ms(&self, now: u64) -> Option<u64> {
-        self.own_us.filter(|_| self.jump.is_none()).map(|own_us| self.time_us(own_us, now) / 1000)
+        if self.jump.is_some() {
+            return None;
+        }
+        Some(self.time_us(self.own_us?, now) / 1000)
     }
 
     /// How far this machine's wall clock is ahead of the cluster's time.
     pub fn skew_ms(&self) -> i64 {
-        let wall_us = self.jump.map(|(jump_us, _)| jump_us).or(self.own_us);
-        wall_us.map_or(0, |wall_us| (wall_us - self.medians_us.0) / 1000)
+        let wall_us = self.jump.map(|jump| jump.offset_us).or(self.own_us);
+        wall_us.map_or(0, |wall_us| (wall_us - self.early_median_us) / 1000)
     }
 }
 
@@ -176,10 +232,10 @@ mod tests {
                 for node in 0..self.running {
                     for other in (0..self.running).filter(|other| *other != node) {
                         let wall_ms = self.clocks[other].own_ms(now - self.delay_us);
-                        self.clocks[node].on_heard(id(other), wall_ms, now - 2 * self.delay_us, now);
+                        self.clocks[node].on_pong(id(other), wall_ms, now - 2 * self.delay_us, now);
                     }
                     let neighbours = (0..self.clocks.len()).filter(|other| *other != node).map(id).collect();
-                    self.clocks[node].settle(&neighbours);
+                    self.clocks[node].update_median(&neighbours);
                 }
             }
         }

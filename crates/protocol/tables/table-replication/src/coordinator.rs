@@ -1,4 +1,5 @@
-//! Takes a client's request to the partition's leader. Any node does this, also one that is no replica.
+//! Takes a client's request to the partition's leader (TABLES.md, rules 6 and 7). Any node does this, also one that is
+//! no replica.
 //!
 //! The coordinator repeats a write only if it knows that the last attempt wrote nothing. Requests wait here during an
 //! election, and never at a replica.
@@ -14,14 +15,20 @@ use dynamo_ring::{NodeId, Partition, Ring};
 use crate::{
     Attempts,
     effect::Effect,
-    message::{Health, ReplicationRequest, Served},
+    message::{Health, Moment, ReplicationRequest, Served},
     node::{Node, PendingRequest, ReplyTo},
     replica::Replica,
 };
 
 /// How long a forwarded write may travel at first. It doubles each time that the leader finds it too late.
 const WINDOW_US: u64 = 300_000;
-const PAUSE_MAX_US: u64 = 64_000;
+/// So many attempts follow each other without a pause. They are usually redirections.
+const ATTEMPTS_WITHOUT_PAUSE: u32 = 3;
+/// The pause before a later attempt doubles with every second attempt, up to the limit.
+const PAUSE_UNIT_US: u64 = 1_000;
+const PAUSE_DOUBLINGS_MAX: u32 = 6;
+/// Two nodes may name each other as the leader. So one in so many attempts goes to the next replica instead.
+const ATTEMPTS_PER_REPLICA: u32 = 3;
 /// After this time, an eventually consistent read accepts a state older than one that this node has shown.
 const FRESH_US: u64 = 300_000;
 /// A request fails after this time if most replicas seem to be down. The client then tries another node sooner.
@@ -29,6 +36,7 @@ const MINORITY_US: u64 = 1_000_000;
 /// For this long after its start a node may still look for its peers at old addresses, so they only seem to be down.
 const CONNECTING_US: u64 = 3_000_000;
 
+/// A client's request that has no result yet.
 struct Pending {
     caller: u64,
     request: Request,
@@ -38,11 +46,21 @@ struct Pending {
     /// [`Route::seen`] when it began.
     seen: LogPosition,
     attempts: u32,
-    asked: Option<Attempts>,
+    destinations: Option<Attempts>,
+    /// How long the next forwarded attempt may travel.
     window_us: u64,
-    /// Set while an attempt may have written: from when on it can't begin any more.
+    /// Set while an attempt may have written: the time after which it can't begin any more.
     unknown_after: Option<u64>,
-    why: Error,
+    /// The error for the client, if no attempt succeeds.
+    last_error: Error,
+}
+
+/// Where an attempt goes.
+struct Destination {
+    /// `None` if all replicas are down.
+    replica: Option<NodeId>,
+    /// Whether it is a read that this node spreads by [`replica_for_reads`].
+    is_spread_read: bool,
 }
 
 /// What the coordinator has learnt about a partition from earlier requests.
@@ -53,11 +71,12 @@ struct Route {
     seen: LogPosition,
 }
 
+/// The requests that this node coordinates.
 #[derive(Default)]
 pub(crate) struct Coordinator {
     /// The oldest first.
     pending: BTreeMap<u64, Pending>,
-    /// When to go on with which request.
+    /// The time of each request's next attempt, and its key in `pending`.
     waiting: BTreeSet<(u64, u64)>,
     routes: BTreeMap<u16, Route>,
 }
@@ -72,18 +91,22 @@ impl Coordinator {
     }
 
     pub fn begin(&mut self, caller: u64, request: Request, as_leader: Option<Ballot>, node: &mut Node) {
-        let id = node.fresh();
-        let began = node.now;
-        let why = Error::NoMajority;
+        let id = node.next_id();
         let seen = self.routes.get(&request.partition).map(|route| route.seen).unwrap_or_default();
-        let attempts = 0;
-        let asked = None;
-        let window_us = WINDOW_US;
-        let unknown_after = None;
-        let pending =
-            Pending { caller, request, as_leader, began, seen, attempts, asked, window_us, unknown_after, why };
+        let pending = Pending {
+            caller,
+            request,
+            as_leader,
+            began: node.now,
+            seen,
+            attempts: 0,
+            destinations: None,
+            window_us: WINDOW_US,
+            unknown_after: None,
+            last_error: Error::NoMajority,
+        };
         self.pending.insert(id, pending);
-        self.waiting.insert((began, id));
+        self.waiting.insert((node.now, id));
     }
 
     /// Goes on with one request whose time has come. Returns whether there was one.
@@ -96,6 +119,7 @@ impl Coordinator {
         true
     }
 
+    /// Makes a request's next attempt. An error ends the request.
     fn attempt(
         &mut self,
         id: u64,
@@ -105,76 +129,48 @@ impl Coordinator {
     ) -> Result<(), Error> {
         let Some(pending) = self.pending.get_mut(&id) else { return Ok(()) };
         let age = node.now - pending.began;
-        let request = pending.request.clone();
-        let partition = request.partition;
-        let mut replica_nodes = ring.preference_list(Partition(partition));
-        replica_nodes.retain(|replica| !node.peers.is_down(*replica));
-        let waited = age >= MINORITY_US && node.now >= node.started_at + CONNECTING_US;
-        let hopeless = waited && !request.is_eventual() && !pending.reaches_majority(ring, node);
-        if pending.unknown_after.is_some() || hopeless || age >= node.settings.deadline_us {
+        let partition = pending.request.partition;
+
+        // A request comes here with `unknown_after` when its last attempt was lost, and can't begin any more. That
+        // attempt may have written, so it is not repeated (rule 7).
+        if pending.unknown_after.is_some() || pending.is_hopeless(ring, node) || age >= node.settings.deadline_us {
             return Err(pending.error(ring, node));
         }
 
+        let own_replica = replicas.get_mut(&partition);
         if let Some(ballot) = pending.as_leader {
-            let leads = |replica: &&mut Replica| {
-                replica.leadership().is_some_and(|leadership| leadership.chosen.ballot == ballot)
-            };
-            let replica = replicas.get_mut(&partition).filter(leads).ok_or(Error::NotReady)?;
-            pending.attempts += 1;
-            pending.unknown_after = request.is_write().then_some(node.now);
-            // With this log position, a read shows all chosen writes even while the leader begins no requests.
-            let chosen = replica.leadership().map(|leadership| leadership.chosen).unwrap_or_default();
-            replica.serve(request, chosen, None, ReplyTo::Here(id), node);
-            return Ok(());
+            return pending.serve_as_leader(id, ballot, own_replica.ok_or(Error::NotReady)?, node);
         }
 
         let route = self.routes.get(&partition).copied().unwrap_or_default();
         let at_least = if age < FRESH_US { route.seen } else { LogPosition::default() };
-        let replica = replicas.get_mut(&partition);
-        let here = replica.as_ref().filter(|replica| pending.attempts == 0 && replica.is_up_to_date());
-        let here = here.filter(|_| request.is_eventual()).map(|_| node.me());
-        let spreads = pending.attempts == 0
-            && request.is_eventual()
-            && matches!(request.action, Action::Get(_) | Action::Query(_) | Action::Scan { .. } | Action::Count);
-        let is_ready =
-            |replica_node: &NodeId| replica_nodes.contains(replica_node) && node.health(*replica_node) == Health::Ready;
-        let assigned =
-            spreads.then(|| replica_for_reads(ring, Partition(partition), node.me())).flatten().filter(is_ready);
-        // Two nodes may name each other as the leader, so each third attempt asks the next replica instead.
-        let leader = replica.as_ref().and_then(|replica| replica.leader(node)).or(route.leader);
-        let leader = leader.filter(|leader| replica_nodes.contains(leader) && pending.attempts % 3 != 2);
-        let next_replica = replica_nodes.iter().copied().cycle().nth(pending.attempts as usize / 3);
+        let destination = pending.destination(ring, route, own_replica.as_deref(), node);
         pending.attempts += 1;
-        let to = here.or(assigned).or(leader).or(next_replica);
-        if let Some(last) = to {
-            let first = pending.asked.map_or(last, |asked| asked.first);
-            pending.asked = Some(Attempts { first, last, last_after_us: age, count: pending.attempts });
+        if let Some(last) = destination.replica {
+            let first = pending.destinations.map_or(last, |destinations| destinations.first);
+            pending.destinations = Some(Attempts { first, last, last_after_us: age, count: pending.attempts });
         }
 
-        match (to, replica) {
-            (Some(to), replica) if to != node.me() => {
-                let promised = replica.and_then(|replica| replica.promise_as_voter(node));
-                let window_us = pending.window_us.min(node.settings.deadline_us - age);
-                let before = node.peers.clock_after(to, node.now, window_us).filter(|_| request.is_write());
-                // Without a time the leader refuses the write, and tells its clock.
-                pending.unknown_after = before.map(|_| node.now + window_us);
-                let before = before.or(assigned.map(|_| node.clock()));
-                node.call(
-                    to,
-                    partition,
-                    ReplicationRequest::Forward { request, at_least, before, promised },
-                    PendingRequest::Forward { request: id },
-                );
+        match (destination.replica, own_replica) {
+            (Some(to), own_replica) if to != node.me() => {
+                let promised = own_replica.and_then(|replica| replica.promise_as_voter(node));
+                let before = if destination.is_spread_read {
+                    // With a read, any time means that only a replica that is up to date should answer.
+                    Some(node.clock())
+                } else {
+                    pending.start_window(to, node)
+                };
+                let forward =
+                    ReplicationRequest::Forward { request: pending.request.clone(), at_least, before, promised };
+                node.call(to, partition, forward, PendingRequest::Forward { request: id });
             }
-            (Some(_), Some(replica)) => {
-                pending.unknown_after = request.is_write().then_some(node.now);
-                replica.serve(request, at_least, None, ReplyTo::Here(id), node);
-            }
+            (Some(_), Some(replica)) => pending.serve_here(id, at_least, replica, node),
             _ => self.retry(id, node),
         }
         Ok(())
     }
 
+    /// A replica has answered an attempt.
     pub fn on_served(&mut self, id: u64, from: NodeId, served: Served, node: &mut Node) {
         let Some(pending) = self.pending.get_mut(&id) else { return };
         let route = self.routes.entry(pending.request.partition).or_default();
@@ -191,12 +187,18 @@ impl Coordinator {
             }
             Served::Retry { leader, why } => {
                 // A replica that is behind may know no leader, while this node does.
-                route.leader = leader.or(route.leader.filter(|known| *known != from && pending.request.is_eventual()));
-                // The other reasons say more.
-                pending.why = if why == Error::NoMajority { pending.why } else { why };
+                let keeps_leader = pending.request.is_eventual() && route.leader != Some(from);
+                if leader.is_some() || !keeps_leader {
+                    route.leader = leader;
+                }
+                // Each other reason says more than this one.
+                if why != Error::NoMajority {
+                    pending.last_error = why;
+                }
             }
             Served::Late(clock) => {
                 node.peers.on_clock(from, clock, node.now);
+                // Only an attempt that named a time was slow. Without one, this node just lacked the leader's clock.
                 if pending.unknown_after.is_some() {
                     pending.window_us = pending.window_us.saturating_mul(2);
                 }
@@ -205,7 +207,8 @@ impl Coordinator {
         self.retry(id, node);
     }
 
-    /// Whether a client may see the state after this write, because it has seen no later one here. Notes that it has.
+    /// Whether a client may see the state after this write, because this node has shown no later one (rule 6). Notes
+    /// that the state is shown.
     pub fn may_show(&mut self, partition: u16, chosen: LogPosition) -> bool {
         let seen = &mut self.routes.entry(partition).or_default().seen;
         *seen = chosen.max(*seen);
@@ -214,9 +217,13 @@ impl Coordinator {
 
     /// A forwarded request will get no response.
     pub fn on_lost(&mut self, id: u64, maybe_begun: bool, node: &mut Node) {
-        match self.pending.get(&id).and_then(|pending| pending.unknown_after).filter(|_| maybe_begun) {
-            Some(at) => drop(self.waiting.insert((at, id))),
-            None => self.retry(id, node),
+        let unknown_after = self.pending.get(&id).and_then(|pending| pending.unknown_after);
+        match unknown_after {
+            // The client gets its error only when the write can't begin any more (rule 7).
+            Some(at) if maybe_begun => {
+                self.waiting.insert((at, id));
+            }
+            _ => self.retry(id, node),
         }
     }
 
@@ -229,50 +236,136 @@ impl Coordinator {
         }
     }
 
-    /// The last attempt has written nothing. The first redirections need no pause.
+    /// Schedules the next attempt. The last one has certainly written nothing.
     fn retry(&mut self, id: u64, node: &Node) {
         let Some(pending) = self.pending.get_mut(&id) else { return };
         pending.unknown_after = None;
-        let pause = if pending.attempts <= 3 { 0 } else { (1000 << (pending.attempts / 2).min(10)).min(PAUSE_MAX_US) };
-        self.waiting.insert((node.now + pause, id));
+        self.waiting.insert((node.now + pause_us(pending.attempts), id));
     }
 
     fn reply(&mut self, id: u64, result: Result<Response, Error>, node: &mut Node) {
-        if let Some(Pending { caller, asked: attempts, .. }) = self.pending.remove(&id) {
-            node.effects.push_back(Effect::Reply { caller, result, attempts });
+        if let Some(Pending { caller, destinations, .. }) = self.pending.remove(&id) {
+            node.effects.push_back(Effect::Reply { caller, result, attempts: destinations });
         }
     }
 }
 
-/// The replica that a member asks first for eventually consistent reads, unless it is a replica itself. The other
-/// members take the replicas of their zone in turn, or else all replicas. The first replica comes last, because it
-/// usually leads.
+fn pause_us(attempts: u32) -> u64 {
+    if attempts <= ATTEMPTS_WITHOUT_PAUSE {
+        return 0;
+    }
+    PAUSE_UNIT_US << (attempts / 2).min(PAUSE_DOUBLINGS_MAX)
+}
+
+/// The replica that a member asks first for eventually consistent reads. `None` if it is a replica itself, or no
+/// member.
+///
+/// The members are spread evenly over the replicas of their zone, or else over all replicas.
 pub(crate) fn replica_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
-    let replicas = &ring.walk_ids(partition)[..ring.replicas()];
     let members = ring.members();
-    let own =
-        members.binary_search_by_key(&me, |member| member.id).ok().filter(|own| !replicas.contains(&(*own as u16)))?;
-    let rank = own - replicas.iter().filter(|replica| usize::from(**replica) < own).count();
-    let all = || replicas.iter().map(|replica| &members[usize::from(*replica)]);
-    let near = || all().filter(|replica| replica.zone == members[own].zone);
-    let replica = match near().count() {
-        0 => all().nth((rank + 1) % replicas.len()),
-        count => near().nth((rank + 1) % count),
+    let replica_indexes = &ring.walk_ids(partition)[..ring.replicas()];
+    let own_index = members.binary_search_by_key(&me, |member| member.id).ok()?;
+    if replica_indexes.contains(&(own_index as u16)) {
+        return None;
+    }
+
+    // The rank among the members that are no replicas.
+    let rank = own_index - replica_indexes.iter().filter(|index| usize::from(**index) < own_index).count();
+    // The first replica comes last, because it usually leads.
+    let choice = rank + 1;
+    let replicas = || replica_indexes.iter().map(|index| &members[usize::from(*index)]);
+    let in_own_zone = || replicas().filter(|replica| replica.zone == members[own_index].zone);
+    let replica = match in_own_zone().count() {
+        0 => replicas().nth(choice % replica_indexes.len()),
+        count => in_own_zone().nth(choice % count),
     };
     replica.map(|replica| replica.id)
 }
 
 impl Pending {
+    /// Chooses the replica for the next attempt.
+    fn destination(&self, ring: &Ring, route: Route, own_replica: Option<&Replica>, node: &Node) -> Destination {
+        let partition = Partition(self.request.partition);
+        let mut reachable = ring.preference_list(partition);
+        reachable.retain(|replica| !node.peers.is_down(*replica));
+
+        // Any replica may answer an eventually consistent read (rule 6), so the first attempt spares the leader.
+        if self.attempts == 0 && self.request.is_eventual() {
+            if own_replica.is_some_and(Replica::is_up_to_date) {
+                return Destination { replica: Some(node.me()), is_spread_read: false };
+            }
+            if matches!(self.request.action, Action::Get(_) | Action::Query(_) | Action::Scan { .. } | Action::Count)
+                && let Some(replica) = replica_for_reads(ring, partition, node.me())
+                && reachable.contains(&replica)
+                && node.health(replica) == Health::Ready
+            {
+                return Destination { replica: Some(replica), is_spread_read: true };
+            }
+        }
+
+        let skips_leader = (self.attempts + 1).is_multiple_of(ATTEMPTS_PER_REPLICA);
+        let leader = own_replica.and_then(|replica| replica.leader(node)).or(route.leader);
+        let replica = match leader {
+            Some(leader) if !skips_leader && reachable.contains(&leader) => Some(leader),
+            _ => reachable.iter().copied().cycle().nth((self.attempts / ATTEMPTS_PER_REPLICA) as usize),
+        };
+        Destination { replica, is_spread_read: false }
+    }
+
+    /// Returns the time on the receiver's clock after which a forwarded write must not begin (rule 7).
+    ///
+    /// `None` for a read, and while that clock is unknown. The receiver then refuses the write, and sends its clock.
+    fn start_window(&mut self, to: NodeId, node: &Node) -> Option<Moment> {
+        if !self.request.is_write() {
+            return None;
+        }
+        let window_us = self.window_us.min(node.settings.deadline_us - (node.now - self.began));
+        let before = node.peers.clock_after(to, node.now, window_us)?;
+        self.unknown_after = Some(node.now + window_us);
+        Some(before)
+    }
+
+    /// Serves the request of a background task, if this node still leads under the task's ballot.
+    fn serve_as_leader(
+        &mut self,
+        id: u64,
+        ballot: Ballot,
+        replica: &mut Replica,
+        node: &mut Node,
+    ) -> Result<(), Error> {
+        let leadership = replica.leadership().filter(|leadership| leadership.chosen.ballot == ballot);
+        let chosen = leadership.ok_or(Error::NotReady)?.chosen;
+        self.attempts += 1;
+        // With this log position, a read shows all chosen writes even while the leader begins no requests.
+        self.serve_here(id, chosen, replica, node);
+        Ok(())
+    }
+
+    fn serve_here(&mut self, id: u64, at_least: LogPosition, replica: &mut Replica, node: &mut Node) {
+        // The write does not travel, so it begins now or never.
+        self.unknown_after = self.request.is_write().then_some(node.now);
+        replica.serve(self.request.clone(), at_least, None, ReplyTo::Here(id), node);
+    }
+
+    /// Whether the request needs a majority, and has waited long enough for one to come up.
+    fn is_hopeless(&self, ring: &Ring, node: &Node) -> bool {
+        let has_waited = node.now - self.began >= MINORITY_US && node.now >= node.started_at + CONNECTING_US;
+        has_waited && !self.request.is_eventual() && !self.reaches_majority(ring, node)
+    }
+
     fn reaches_majority(&self, ring: &Ring, node: &Node) -> bool {
         let replicas = ring.preference_list(Partition(self.request.partition));
         2 * replicas.iter().filter(|replica| !node.peers.is_down(**replica)).count() > ring.replicas()
     }
 
+    /// The error with which the request ends now.
     fn error(&self, ring: &Ring, node: &Node) -> Error {
-        match self.why {
-            _ if self.unknown_after.is_some() => Error::MayBeWritten,
-            Error::NoMajority if self.reaches_majority(ring, node) => Error::TimedOut,
-            why => why,
+        if self.unknown_after.is_some() {
+            Error::MayBeWritten
+        } else if self.last_error == Error::NoMajority && self.reaches_majority(ring, node) {
+            Error::TimedOut
+        } else {
+            self.last_error
         }
     }
 }

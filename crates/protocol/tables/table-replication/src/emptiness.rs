@@ -1,8 +1,9 @@
 //! Finds the partitions in which a table is empty, with one request to each node. A Scan of a small table would
 //! otherwise make a request to each partition.
 //!
-//! Each node tells what its replicas have, and what they have promised. The coordinator applies the rules for reads to
-//! that. Nothing is tried again: a partition that is in doubt is left out, and the caller reads it as usual.
+//! Each node reports what its replicas have, and what they have promised. The coordinator applies the rules for reads
+//! to that (TABLES.md, rules 5 and 6). It repeats no request: a partition that is in doubt is left out, and the caller
+//! reads it as usual.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use crate::{
     node::{Node, PendingRequest, ReplyTo, Waiter},
 };
 
-/// A search then ends with the responses that it has.
+/// After this time, a search ends with the responses that it has.
 const TIMEOUT_US: u64 = 250_000;
 
 /// The searches that this node coordinates, the oldest first.
@@ -32,8 +33,16 @@ struct Search {
     epoch: u64,
     /// The replicas that have to confirm a leader. `None` for an eventually consistent read.
     majority: Option<usize>,
+    /// The nodes that have not answered yet, this one included.
     awaited: usize,
     views: Vec<ReplicaView>,
+}
+
+/// One node's response to a search.
+pub(crate) struct NodeViews {
+    /// The epoch of the node's ring.
+    pub epoch: u64,
+    pub views: Vec<ReplicaView>,
 }
 
 impl Searches {
@@ -42,7 +51,7 @@ impl Searches {
     }
 
     pub fn begin(&mut self, caller: u64, request: &Request, run: PartitionRun, ring: &Ring, node: &mut Node) {
-        let id = node.fresh();
+        let id = node.next_id();
         let table = request.table;
         let me = node.me();
         let mut awaited = 1;
@@ -62,23 +71,32 @@ impl Searches {
                 awaited += 1;
             }
         }
-        let began = node.now;
-        let epoch = ring.epoch();
-        let majority = request.consistent.then(|| ring.replicas() / 2 + 1);
-        self.0.insert(id, Search { caller, began, run, epoch, majority, awaited, views: Vec::new() });
+
+        let search = Search {
+            caller,
+            began: node.now,
+            run,
+            epoch: ring.epoch(),
+            majority: request.consistent.then(|| ring.replicas() / 2 + 1),
+            awaited,
+            views: Vec::new(),
+        };
+        self.0.insert(id, search);
     }
 
-    /// A node has answered with its epoch and its views, or will not answer.
+    /// A node has answered, or will not answer.
     pub fn on_response(
         &mut self,
         id: u64,
-        response: Option<(u64, Vec<ReplicaView>)>,
+        response: Option<NodeViews>,
         coordinator: &mut Coordinator,
         node: &mut Node,
     ) {
         let Some(search) = self.0.get_mut(&id) else { return };
-        if let Some((_, mut views)) = response.filter(|(epoch, _)| *epoch == search.epoch) {
-            search.views.append(&mut views);
+        if let Some(response) = response
+            && response.epoch == search.epoch
+        {
+            search.views.extend(response.views);
         }
         search.awaited -= 1;
         if search.awaited == 0 {
@@ -104,9 +122,12 @@ fn nodes_to_ask(is_consistent: bool, run: PartitionRun, ring: &Ring, me: NodeId)
         }
     };
     for partition in partitions {
-        match is_consistent {
-            true => ring.preference_list(partition).into_iter().for_each(&mut add),
-            false => add(replica_for_reads(ring, partition, me).unwrap_or(me)),
+        if is_consistent {
+            for replica in ring.preference_list(partition) {
+                add(replica);
+            }
+        } else {
+            add(replica_for_reads(ring, partition, me).unwrap_or(me));
         }
     }
     nodes
@@ -116,18 +137,28 @@ impl Search {
     fn end(mut self, coordinator: &mut Coordinator, node: &mut Node) {
         self.views.retain(|view| self.run.iter().contains(&view.partition));
         self.views.sort_by_key(|view| view.partition);
-        let is_empty = |views: &&[ReplicaView]| {
-            empty_at(views, self.majority).is_some_and(|position| coordinator.may_show(views[0].partition, position))
-        };
-        let partitions = self.views.chunk_by(|one, next| one.partition == next.partition).filter(is_empty);
-        let result = Ok(Response::Empty(partitions.map(|views| views[0].partition).collect()));
+
+        let mut empty = Vec::new();
+        for views in self.views.chunk_by(|one, next| one.partition == next.partition) {
+            let partition = views[0].partition;
+            if let Some(position) = empty_at(views, self.majority)
+                && coordinator.may_show(partition, position)
+            {
+                empty.push(partition);
+            }
+        }
+        let result = Ok(Response::Empty(empty.into_iter().collect()));
         node.effects.push_back(Effect::Reply { caller: self.caller, result, attempts: None });
     }
 }
 
 /// The chosen write after which the table is empty, by the views of one partition's replicas.
 fn empty_at(views: &[ReplicaView], majority: Option<usize>) -> Option<LogPosition> {
-    let Some(majority) = majority else { return views.iter().filter_map(|view| view.empty_at).max() };
+    let Some(majority) = majority else {
+        // Rule 6: any replica may answer with what it knows to be chosen.
+        return views.iter().filter_map(|view| view.empty_at).max();
+    };
+    // Rule 5: the leader answers, and a majority confirms that it knows no higher ballot.
     let position = views.iter().filter(|view| view.leads).filter_map(|view| view.empty_at).max()?;
     let confirming = views.iter().filter(|view| view.promised.is_some_and(|promised| promised <= position.ballot));
     (confirming.count() >= majority).then_some(position)

@@ -1,5 +1,5 @@
 //! An *idempotency record* says that a client's write got a log position, and has the response to it. Each replica
-//! keeps the idempotency records of the last minute in memory.
+//! keeps the records of the last minute in memory, so that a retry does not write again (TABLES.md, rule 13).
 //!
 //! An idempotency record does not say that its write has survived. [`Lineage`](crate::lineage::Lineage) decides that.
 
@@ -10,7 +10,7 @@ use dynamo_item::{Error, Invocation, LogPosition, Response, struct_codec};
 
 /// How long an idempotency record stays, if there is room.
 pub(crate) const KEEP_US: u64 = 60_000_000;
-/// An idempotency record has no longer answer than this.
+/// A record keeps no longer response than this. A retry then gets [`Error::MayBeWritten`].
 const RESPONSE_BYTES_MAX: usize = 16 << 10;
 /// The memory of an idempotency record without its response, in a queue that is half full.
 const ENTRY_BYTES: usize = 256;
@@ -40,7 +40,7 @@ impl IdempotencyRecord {
     /// `None` unless the write was applied.
     pub(crate) fn new(invocation: Invocation, position: LogPosition, response: &Response) -> Option<IdempotencyRecord> {
         let Response::Written { applied: true, version, response: reply } = response else { return None };
-        assert!(version.is_none_or(|version| version == position), "an item's version is the stamp of its write");
+        assert!(version.is_none_or(|version| version == position), "an item's version is its write's log position");
         Some(IdempotencyRecord {
             id: invocation.id,
             position,
@@ -72,9 +72,10 @@ pub(crate) struct KeptRecord {
 
 /// The idempotency records of all partitions of a node.
 ///
-/// Each write adds one on each replica, and a tree would miss the processor's cache at each level. So they lie in a
-/// queue, numbered from 1, and those with the same hash form a chain. A chain ends at a number that is not in the
-/// queue.
+/// Each write adds a record on each replica, and a tree would miss the processor's cache at each level. So this is a
+/// hash table with chaining, whose entries lie in a queue and are numbered from 1. A chain links the records of one
+/// bucket from the newest to the oldest. It ends at a number that has left the queue, so dropping a record changes no
+/// link.
 #[derive(Default)]
 pub(crate) struct IdempotencyRecords {
     /// In the order of arrival. One that was replaced stays until it is the oldest.
@@ -85,11 +86,11 @@ pub(crate) struct IdempotencyRecords {
     chains: Vec<u64>,
     bytes: usize,
     bytes_max: usize,
-    /// When the newest idempotency record that had to make room had come.
+    /// When the newest record arrived that was dropped for lack of memory.
     evicted: Option<u64>,
     /// The attempts that the store has yet to evaluate, by the number of their write.
     unapplied: BTreeMap<u64, Invocation>,
-    /// Their ids with these numbers.
+    /// An index of `unapplied`: each attempt's id, and the number of its write.
     unapplied_ids: BTreeSet<(u128, u64)>,
 }
 
@@ -108,7 +109,7 @@ impl IdempotencyRecords {
         chain.take(CHAIN_MAX).find(|kept| kept.idempotency_record.id == id)
     }
 
-    /// An id is a hash already.
+    /// An id is a hash already, so its low bits choose the chain.
     fn chain_of(&self, id: u128) -> usize {
         id as usize & (self.chains.len() - 1)
     }
@@ -138,6 +139,7 @@ impl IdempotencyRecords {
         if self.get(record.id).is_some_and(|old| old.idempotency_record.position >= record.position) {
             return;
         }
+
         let chain = self.chain_of(record.id);
         let older = match self.numbered(self.chains[chain]) {
             // A client that repeats its id must not push other idempotency records out of reach.
@@ -153,6 +155,7 @@ impl IdempotencyRecords {
         });
         self.chains[chain] = self.dropped + self.kept.len() as u64;
         self.bytes += record.bytes();
+
         while self.bytes > self.bytes_max {
             self.evicted = Some(self.drop_oldest());
         }
@@ -162,6 +165,7 @@ impl IdempotencyRecords {
         while self.kept.front().is_some_and(|oldest| now >= oldest.since + KEEP_US) {
             self.drop_oldest();
         }
+        // Gives back the memory of a burst of writes.
         if self.kept.len() < self.kept.capacity() / 4 {
             self.kept.shrink_to(2 * self.kept.len());
         }
@@ -176,9 +180,9 @@ impl IdempotencyRecords {
         self.evicted.map_or(KEEP_US, |at| KEEP_US.min(now - at))
     }
 
-    /// Returns when it had come.
+    /// Returns when the record had arrived.
     fn drop_oldest(&mut self) -> u64 {
-        let oldest = self.kept.pop_front().expect("only kept receipts count as bytes");
+        let oldest = self.kept.pop_front().expect("only records in the queue count as bytes");
         self.bytes -= oldest.idempotency_record.bytes();
         self.dropped += 1;
         oldest.since

@@ -2,7 +2,7 @@
 //!
 //! One replica leads each partition. It gives each write the next log position, and the other replicas apply the writes
 //! in that order. There is no log: a replica that has missed writes compares hash trees with the leader.
-//! docs/internals/TABLES.md has the rules and their reasons.
+//! docs/internals/TABLES.md has the rules and their reasons. A "rule" in a comment is one of its section "Replication".
 //!
 //! Each node has one [`Tables`], a state machine without I/O. The node and the simulator run it with the same
 //! [`driver`].
@@ -17,8 +17,12 @@
 //! | [`idempotency`], [`lineage`] | the responses to recent writes, for their retries; which writes have survived |
 //! | `replica_group` | a partition's replicas, and which of them are a quorum |
 //! | `peers`, `clocks` | which peers answer; the cluster's time |
-//! | `background` | paces catching up, and scrubs |
-//! | `node`, [`message`] | open calls and store operations; what nodes say to each other |
+//! | [`trace`] | finds the items that a follower has missed, from the key histories |
+//! | `background`, `scrubber` | paces catching up; reads all items to find damage |
+//! | [`message`] | the messages between nodes, and their encoding |
+//! | `node` | what all partitions share: the time, and the open calls and store operations |
+//!
+//! To add a message between replicas, follow the steps at the top of [`message`].
 //!
 //! This crate does not know what a value means, which tables exist, or how items are stored. Hints, read repair and
 //! sloppy quorums have no part in tables.

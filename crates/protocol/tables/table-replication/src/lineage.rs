@@ -1,4 +1,5 @@
-//! Tells which writes of earlier leaders have survived in a partition.
+//! Tells which writes of earlier leaders have survived in a partition. An idempotency record counts only if its write
+//! has (TABLES.md, rule 13).
 //!
 //! A lineage has only facts that stay true. So replicas can pool theirs, and a replica may forget any of them.
 
@@ -28,22 +29,30 @@ impl Lineage {
     }
 
     pub(crate) fn merge(&mut self, other: &Lineage) {
-        other.parents.iter().for_each(|(ballot, parent)| self.note_parent(*ballot, *parent));
-        other.chosen.iter().for_each(|(ballot, sequence)| self.note_chosen(ballot.at(*sequence)));
+        for (ballot, parent) in &other.parents {
+            self.note_parent(*ballot, *parent);
+        }
+        for (ballot, sequence) in &other.chosen {
+            self.note_chosen(ballot.at(*sequence));
+        }
     }
 
     /// Whether the write is known to be chosen by the time that `last` is.
     pub(crate) fn includes(&self, write: LogPosition, last: LogPosition) -> bool {
-        let parent = |child: &LogPosition| {
-            let (_, parent) = self.parents.iter().find(|(ballot, _)| *ballot == child.ballot)?;
-            (parent.ballot < child.ballot).then_some(*parent)
-        };
+        // A chosen write includes the earlier ones of its ballot, and all with which its leader began.
         let tips = self.chosen.iter().map(|(ballot, sequence)| ballot.at(*sequence)).chain([last]);
-        let mut ancestors = tips.flat_map(|tip| std::iter::successors(Some(tip), parent));
+        let mut ancestors = tips.flat_map(|tip| std::iter::successors(Some(tip), |child| self.parent_of(child.ballot)));
         ancestors.any(|ancestor| ancestor.ballot == write.ballot && write <= ancestor)
+    }
+
+    fn parent_of(&self, child: Ballot) -> Option<LogPosition> {
+        let (_, parent) = self.parents.iter().find(|(ballot, _)| *ballot == child)?;
+        // Only a lower ballot counts, so that each walk ends, whatever a peer has sent.
+        (parent.ballot < child).then_some(*parent)
     }
 }
 
+/// Raises a ballot's value in a sorted list, and drops the lowest ballot if the list is full.
 fn raise<T: Ord + Copy>(list: &mut Vec<(Ballot, T)>, ballot: Ballot, value: T) {
     match list.binary_search_by_key(&ballot, |(ballot, _)| *ballot) {
         Ok(at) => list[at].1 = list[at].1.max(value),

@@ -1,4 +1,21 @@
-//! What nodes say to each other about tables. [`Codec`] encodes it.
+//! The messages between nodes about tables, and their encoding by [`Codec`]. Each request gets one response.
+//!
+//! # Adding a message between replicas
+//!
+//! 1. Add a variant to [`PartitionRequest`], and to [`ReplicationResponse`] unless a [`Status`] answers it. Give each a
+//!    number that was never used, in the `enum_codec!` lists below.
+//! 2. Handle the request in `Replica::on_request`, in `replica/dispatch.rs`. Answer it once, with `Node::respond`.
+//! 3. Send it with `Node::call_replica`. Add a variant to `PendingRequest` in `node.rs`, and take the response in
+//!    `Replica::on_response`.
+//! 4. If it carries much data, name it in [`ReplicationRequest::class`], so that it does not delay writes.
+//! 5. Pin its bytes in `tests/table/messages.rs`. If it changes a rule, change docs/internals/TABLES.md and the model
+//!    in `tests/table/model`.
+//!
+//! A node of an earlier release answers an unknown request with [`ReplicationResponse::Refused`].
+//! docs/internals/FORMATS.md, "Versions", says when a new format may be used.
+//!
+//! A request that concerns no single replica is a variant of [`ReplicationRequest`]. `router/messages.rs` handles
+//! those.
 
 use bytes::Bytes;
 use dynamo_item::{
@@ -97,19 +114,19 @@ pub enum PartitionRequest {
         /// What it changed.
         changes: Vec<Change>,
     },
-    /// For an idempotency record: [`ReplicationResponse::Recalled`].
+    /// Send an idempotency record, if the receiver has it: [`ReplicationResponse::Recalled`].
     Recall {
         /// Its id.
         id: u128,
     },
-    /// For the leader's hash tree: [`ReplicationResponse::Outline`].
+    /// Send the leader's hash tree: [`ReplicationResponse::Outline`].
     Outline {
         /// The leader's ballot.
         ballot: Ballot,
         /// The root of the sender's tree.
         root: u64,
     },
-    /// For a page of the leader's history: [`ReplicationResponse::History`].
+    /// Send a page of the leader's key history: [`ReplicationResponse::History`].
     History {
         /// The leader's ballot.
         ballot: Ballot,
@@ -118,7 +135,7 @@ pub enum PartitionRequest {
         /// The page has what is older than this.
         cursor: HistoryCursor,
     },
-    /// For single records of the leader: [`ReplicationResponse::Difference`].
+    /// Send single records of the leader: [`ReplicationResponse::Difference`].
     Fetch {
         /// The leader's ballot.
         ballot: Ballot,
@@ -320,7 +337,7 @@ impl ReplicationResponse {
 }
 
 impl ReplicationRequest {
-    /// The message that asks the request. `epoch` is that of the sender's ring.
+    /// The message that carries the request. `epoch` is that of the sender's ring.
     pub fn to_wire(&self, call: u64, epoch: u64) -> ReplicaRequest {
         let request = replica_request::Request::Table(TableMessage { call, body: self.encode() });
         ReplicaRequest { id: MESSAGE_ID, epoch, request: Some(request) }
@@ -328,12 +345,11 @@ impl ReplicationRequest {
 
     /// The stream that carries the request and its response.
     pub fn class(&self) -> Class {
-        match self {
-            ReplicationRequest::Replica {
-                request:
-                    PartitionRequest::Compare { .. } | PartitionRequest::History { .. } | PartitionRequest::Fetch { .. },
-                ..
-            } => Class::Background,
+        let ReplicationRequest::Replica { request, .. } = self else { return Class::Foreground };
+        match request {
+            PartitionRequest::Compare { .. } | PartitionRequest::History { .. } | PartitionRequest::Fetch { .. } => {
+                Class::Background
+            }
             _ => Class::Foreground,
         }
     }

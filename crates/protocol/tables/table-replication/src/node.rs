@@ -1,4 +1,7 @@
 //! What all partitions of a node share: the time, the peers, the open calls and store operations, and the effects.
+//!
+//! A replica does all its I/O through the [`Node`]. With each call it leaves a [`PendingRequest`], and with each
+//! operation of the store a [`Waiter`]. These say where the result goes.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -78,7 +81,7 @@ pub(crate) enum ReplyTo {
     Peer(u64),
 }
 
-/// What waits for a peer's response. The numbers come from [`Node::fresh`], so that a late response counts nowhere
+/// What waits for a peer's response. The numbers come from [`Node::next_id`], so that a late response counts nowhere
 /// else.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PendingRequest {
@@ -89,6 +92,7 @@ pub(crate) enum PendingRequest {
     Emptiness {
         search: u64,
     },
+    /// A `Poll` or a `Prepare`.
     Vote {
         election: u64,
     },
@@ -112,6 +116,7 @@ pub(crate) enum PendingRequest {
         ballot: Ballot,
         id: u128,
     },
+    /// The sender ignores the response.
     Nothing,
 }
 
@@ -126,10 +131,10 @@ pub(crate) enum Waiter {
     Status {
         reply_id: u64,
     },
-    /// The write's number and origin are taken out when it is applied.
+    /// A client's write at the leader. `unapplied` is taken out when the store has applied it.
     Write {
         ballot: Ballot,
-        unapplied: Option<(u64, ReplyTo)>,
+        unapplied: Option<UnappliedWrite>,
     },
     LeaderRead {
         ballot: Ballot,
@@ -148,12 +153,14 @@ pub(crate) enum Waiter {
     Source {
         ballot: Ballot,
         reply_id: u64,
-        sought: Sought,
+        wanted: SourceRequest,
     },
+    /// A follower stores the beginning of the leader's stream.
     Follow {
         session: u64,
         reply_id: u64,
     },
+    /// A follower stores one of the leader's writes.
     Append {
         session: u64,
         reply_id: u64,
@@ -161,31 +168,43 @@ pub(crate) enum Waiter {
     CatchUp {
         session: u64,
     },
+    /// A leader stores its own seal.
     Seal {
         ballot: Ballot,
     },
     /// The read before the first step of a deletion.
-    BeforeTidy,
-    Tidy,
+    BeforeCleanup,
+    Cleanup,
     Scrub,
+}
+
+/// A client's write that waits in the store's queue.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct UnappliedWrite {
+    /// Orders it among the leader's writes and consistent reads.
+    pub number: u64,
+    pub reply_to: ReplyTo,
 }
 
 /// What a follower that catches up wants from its leader.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Sought {
+pub(crate) enum SourceRequest {
     Outline { unless_root: u64 },
     Changes { is_paced: bool },
 }
 
+/// A request to a peer that has no response yet.
 pub(crate) struct Call {
     pub to: NodeId,
     pub class: Class,
     pub partition: u16,
     pub pending: PendingRequest,
     pub since: u64,
+    /// What it counts for in the peer's backlog.
     bytes: usize,
 }
 
+/// An operation or a read of the store that has not finished.
 pub(crate) struct PendingIo {
     pub partition: u16,
     pub waiter: Waiter,
@@ -207,7 +226,8 @@ pub(crate) struct Node {
     pub sealing: bool,
     /// The members that may run on old copies of their disks, for all that this node knows.
     pub doubted: BTreeSet<NodeId>,
-    /// The peers to which a stream has ended since maintenance was last told. They may come back on other disks.
+    /// The peers to which a stream has ended since the last exchange with maintenance. They may come back on other
+    /// disks.
     pub disconnected: BTreeSet<NodeId>,
     pub loss: Option<Arc<PossibleLoss>>,
     /// Whether a loss was ever accepted. This node may catch up with it only afterwards.
@@ -229,31 +249,29 @@ pub(crate) struct Node {
 
 impl Node {
     pub fn new(settings: Settings, now: u64) -> Node {
-        let (fitness, verified, sealing, stalled, peers, copies) = Default::default();
-        let (calls, pending_io, served, effects, counter) = Default::default();
         Node {
             settings,
             now,
             started_at: now,
             clocks: Clocks::new(settings.clock_jump_us),
             has_logs: false,
-            fitness,
-            verified,
-            sealing,
+            fitness: Fitness::default(),
+            verified: false,
+            sealing: false,
             doubted: BTreeSet::new(),
             disconnected: BTreeSet::new(),
             loss: None,
             had_loss: false,
             extent_of_losses: 0,
-            stalled,
-            peers,
-            copies,
+            stalled: false,
+            peers: Peers::default(),
+            copies: CopyQueue::default(),
             idempotency_records: IdempotencyRecords::new(settings.idempotency_record_bytes),
-            calls,
-            pending_io,
-            served,
-            effects,
-            counter,
+            calls: BTreeMap::new(),
+            pending_io: BTreeMap::new(),
+            served: VecDeque::new(),
+            effects: VecDeque::new(),
+            counter: 0,
         }
     }
 
@@ -265,21 +283,21 @@ impl Node {
         Moment { nonce: self.settings.nonce, us: self.now }
     }
 
-    /// Whether a write has to wait for its time, because a neighbour that runs has not told its clock yet.
+    /// Whether a write has to wait for its time, because a neighbour that runs has not sent its clock yet.
     pub fn awaits_clocks(&self) -> bool {
-        let is_awaited = |node: &NodeId| !self.clocks.has_heard(*node) && !self.peers.is_down(*node);
+        let is_awaited = |node: &NodeId| !self.clocks.has_answered(*node) && !self.peers.is_down(*node);
         self.has_logs && self.clocks.is_unsure() && self.peers.neighbours().iter().any(is_awaited)
     }
 
     /// A number above all earlier ones.
-    pub fn fresh(&mut self) -> u64 {
+    pub fn next_id(&mut self) -> u64 {
         self.counter += 1;
         self.counter
     }
 
     /// A time between `us` and twice as much, which differs between nodes and between calls.
     pub fn jitter(&mut self, us: u64) -> u64 {
-        us + ((self.fresh() ^ self.settings.nonce).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % us
+        us + (scramble(self.next_id() ^ self.settings.nonce) >> 32) % us
     }
 
     /// Whether too few of the replicas have room for other writes than deletions.
@@ -289,12 +307,16 @@ impl Node {
 
     /// The health of a peer, or of this node.
     pub fn health(&self, of: NodeId) -> Health {
-        match self.fitness {
-            _ if of != self.me() => self.peers.health(of),
-            _ if !self.verified || self.stalled => Health::Absent,
-            Fitness { writable: false, .. } => Health::ReadOnly,
-            Fitness { serving: false, .. } => Health::Unwilling,
-            _ => Health::Ready,
+        if of != self.me() {
+            self.peers.health(of)
+        } else if !self.verified || self.stalled {
+            Health::Absent
+        } else if !self.fitness.writable {
+            Health::ReadOnly
+        } else if !self.fitness.serving {
+            Health::Unwilling
+        } else {
+            Health::Ready
         }
     }
 
@@ -302,6 +324,7 @@ impl Node {
         self.health(node) == Health::Absent
     }
 
+    /// Notes whether the disk stands still. The node then reports itself as absent, so that other replicas take over.
     pub fn watch_disk(&mut self) {
         self.stalled = self.store_wait_us() >= SILENCE_US;
     }
@@ -316,6 +339,7 @@ impl Node {
         oldest.map_or(0, |submitted| self.now.saturating_sub(submitted))
     }
 
+    /// Sends a request to a peer. Its response, or its loss, comes back with `pending`.
     pub fn call(&mut self, to: NodeId, partition: u16, request: ReplicationRequest, pending: PendingRequest) {
         let bytes = match &request {
             ReplicationRequest::Replica {
@@ -324,34 +348,42 @@ impl Node {
             } => WRITE_BYTES + changes.iter().map(Change::bytes).sum::<usize>(),
             _ => 0,
         };
+        // Pings do not count as use, so that a peer which shares no partition is forgotten at last.
         if !matches!(pending, PendingRequest::Ping) {
-            self.peers.on_asked(to, bytes, self.now);
+            self.peers.on_call(to, bytes, self.now);
         }
-        self.copies.running += usize::from(matches!(pending, PendingRequest::CatchUp { .. }));
-        let call = self.fresh();
+        if matches!(pending, PendingRequest::CatchUp { .. }) {
+            self.copies.running += 1;
+        }
+
+        let call = self.next_id();
         self.calls.insert(call, Call { to, class: request.class(), partition, pending, since: self.now, bytes });
         self.effects.push_back(Effect::Request { to, call, request });
     }
 
-    pub fn ask(&mut self, to: NodeId, partition: u16, request: PartitionRequest, pending: PendingRequest) {
+    /// Sends a request to another replica of the partition.
+    pub fn call_replica(&mut self, to: NodeId, partition: u16, request: PartitionRequest, pending: PendingRequest) {
         self.call(to, partition, ReplicationRequest::Replica { partition, request }, pending);
     }
 
     pub fn close_call(&mut self, call: u64) -> Option<Call> {
         let call = self.calls.remove(&call)?;
-        self.peers.on_closed(call.to, call.bytes);
-        self.copies.running -= usize::from(matches!(call.pending, PendingRequest::CatchUp { .. }));
+        self.peers.on_call_closed(call.to, call.bytes);
+        if matches!(call.pending, PendingRequest::CatchUp { .. }) {
+            self.copies.running -= 1;
+        }
         Some(call)
     }
 
-    pub fn answer(&mut self, reply_id: u64, response: ReplicationResponse) {
+    pub fn respond(&mut self, reply_id: u64, response: ReplicationResponse) {
         self.effects.push_back(Effect::Response { reply_id, response });
     }
 
+    /// Passes the result of a client's request to its coordinator.
     pub fn finish(&mut self, reply_to: ReplyTo, served: Served) {
         match reply_to {
             ReplyTo::Here(request) => self.served.push_back((request, served)),
-            ReplyTo::Peer(reply_id) => self.answer(reply_id, ReplicationResponse::Served(served)),
+            ReplyTo::Peer(reply_id) => self.respond(reply_id, ReplicationResponse::Served(served)),
         }
     }
 
@@ -366,19 +398,28 @@ impl Node {
     }
 
     fn begin_io(&mut self, pending: PendingIo) -> u64 {
-        self.copies.running += usize::from(matches!(pending.waiter, Waiter::CatchUp { .. }));
-        let number = self.fresh();
+        if matches!(pending.waiter, Waiter::CatchUp { .. }) {
+            self.copies.running += 1;
+        }
+        let number = self.next_id();
         self.pending_io.insert(number, pending);
         number
     }
 
     pub fn end_io(&mut self, io_id: u64) -> Option<PendingIo> {
         let pending = self.pending_io.remove(&io_id)?;
-        self.copies.running -= usize::from(matches!(pending.waiter, Waiter::CatchUp { .. }));
+        if matches!(pending.waiter, Waiter::CatchUp { .. }) {
+            self.copies.running -= 1;
+        }
         Some(pending)
     }
 
     pub fn observe(&mut self, partition: u16, event: Event) {
         self.effects.push_back(Effect::Observe(partition, event));
     }
+}
+
+/// Spreads a number over the high bits, by Fibonacci hashing. This crate has no source of random numbers but the nonce.
+pub(crate) fn scramble(number: u64) -> u64 {
+    number.wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }

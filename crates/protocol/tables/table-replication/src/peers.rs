@@ -18,14 +18,21 @@ const UNUSED_US: u64 = 10_000_000;
 struct Peer {
     down: bool,
     health: Health,
-    /// Its clock, and this node's when that reading arrived.
-    clock: Option<(Moment, u64)>,
+    clock: Option<PeerClock>,
     /// While a ping is open: since when the peer has answered nothing.
     silent_since: Option<u64>,
     ping_at: u64,
     used_at: u64,
     /// The bytes of writes that it has not answered.
     backlog: usize,
+}
+
+/// The last reading of a peer's monotonic clock.
+#[derive(Clone, Copy)]
+struct PeerClock {
+    reading: Moment,
+    /// This node's time when the reading arrived.
+    received_at: u64,
 }
 
 #[derive(Default)]
@@ -37,7 +44,9 @@ pub(crate) struct Peers {
 impl Peers {
     /// Sets the nodes with which this one shares partitions.
     pub fn set_neighbours(&mut self, neighbours: BTreeSet<NodeId>, now: u64) {
-        neighbours.iter().for_each(|node| self.on_asked(*node, 0, now));
+        for node in &neighbours {
+            self.on_call(*node, 0, now);
+        }
         self.neighbours = neighbours;
     }
 
@@ -57,11 +66,13 @@ impl Peers {
     /// A time that the peer's clock has passed when `after_us` have passed here. The clocks need not agree, and their
     /// speeds may differ by a tenth.
     pub fn clock_after(&self, node: NodeId, now: u64, after_us: u64) -> Option<Moment> {
-        let (clock, at) = self.peers.get(&node)?.clock?;
-        Some(Moment { us: clock.us.saturating_add((now - at + after_us) / 10 * 9), ..clock })
+        let PeerClock { reading, received_at } = self.peers.get(&node)?.clock?;
+        let passed_at_least_us = (now - received_at + after_us) / 10 * 9;
+        Some(Moment { us: reading.us.saturating_add(passed_at_least_us), ..reading })
     }
 
-    pub fn on_asked(&mut self, node: NodeId, bytes: usize, now: u64) {
+    /// This node sends the peer a request, which adds so many bytes to its backlog.
+    pub fn on_call(&mut self, node: NodeId, bytes: usize, now: u64) {
         let new = Peer {
             down: false,
             health: Health::Ready,
@@ -76,21 +87,32 @@ impl Peers {
         peer.backlog += bytes;
     }
 
-    pub fn on_closed(&mut self, node: NodeId, bytes: usize) {
-        self.update(node, |peer| peer.backlog = peer.backlog.saturating_sub(bytes));
+    pub fn on_call_closed(&mut self, node: NodeId, bytes: usize) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        peer.backlog = peer.backlog.saturating_sub(bytes);
     }
 
-    pub fn on_heard(&mut self, node: NodeId, now: u64) {
-        self.update(node, |peer| (peer.down, peer.silent_since) = (false, peer.silent_since.map(|_| now)));
+    /// Any response shows that the peer runs, even while its ping is still open.
+    pub fn on_response(&mut self, node: NodeId, now: u64) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        peer.down = false;
+        if let Some(since) = &mut peer.silent_since {
+            *since = now;
+        }
     }
 
-    /// A peer that was down is pinged at once when it asks something.
+    /// A peer that was down is pinged at once when it sends a request.
     pub fn on_request(&mut self, node: NodeId, now: u64) {
-        self.update(node, |peer| peer.ping_at = if peer.down { now } else { peer.ping_at });
+        if let Some(peer) = self.peers.get_mut(&node)
+            && peer.down
+        {
+            peer.ping_at = now;
+        }
     }
 
-    pub fn on_clock(&mut self, node: NodeId, clock: Moment, now: u64) {
-        self.update(node, |peer| peer.clock = Some((clock, now)));
+    pub fn on_clock(&mut self, node: NodeId, reading: Moment, now: u64) {
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        peer.clock = Some(PeerClock { reading, received_at: now });
     }
 
     pub fn neighbours(&self) -> &BTreeSet<NodeId> {
@@ -98,38 +120,42 @@ impl Peers {
     }
 
     pub fn on_ping_ended(&mut self, node: NodeId, health: Health) {
-        self.update(node, |peer| (peer.silent_since, peer.health) = (None, health));
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        peer.silent_since = None;
+        peer.health = health;
     }
 
     pub fn set_down(&mut self, node: NodeId) {
-        self.update(node, |peer| (peer.down, peer.clock) = (true, None));
+        let Some(peer) = self.peers.get_mut(&node) else { return };
+        peer.down = true;
+        // The peer may restart, with another clock.
+        peer.clock = None;
     }
 
     /// This node stood still, so the silence of its peers says nothing about them.
-    pub fn forgive(&mut self, now: u64) {
-        self.peers.values_mut().for_each(|peer| peer.silent_since = peer.silent_since.map(|_| now));
+    pub fn restart_timeouts(&mut self, now: u64) {
+        for since in self.peers.values_mut().filter_map(|peer| peer.silent_since.as_mut()) {
+            *since = now;
+        }
     }
 
+    /// The peers that have answered nothing for too long.
     pub fn silent(&self, now: u64) -> Vec<NodeId> {
         let silent = |peer: &Peer| peer.silent_since.is_some_and(|since| now >= since + SILENCE_US);
         self.peers.iter().filter(|(_, peer)| silent(peer)).map(|(node, _)| *node).collect()
     }
 
-    /// The peers to ping now.
-    pub fn due(&mut self, now: u64) -> Vec<NodeId> {
+    /// Returns the peers to ping now, and notes that their pings are open.
+    pub fn begin_pings(&mut self, now: u64) -> Vec<NodeId> {
         self.peers.retain(|node, peer| self.neighbours.contains(node) || now < peer.used_at + UNUSED_US);
-        let due = self.peers.iter_mut().filter(|(_, peer)| peer.silent_since.is_none() && now >= peer.ping_at);
-        let ping = |(node, peer): (&NodeId, &mut Peer)| {
-            peer.silent_since = Some(now);
-            peer.ping_at = now + PING_US;
-            *node
-        };
-        due.map(ping).collect()
-    }
-
-    fn update(&mut self, node: NodeId, change: impl FnOnce(&mut Peer)) {
-        if let Some(peer) = self.peers.get_mut(&node) {
-            change(peer);
+        let mut due = Vec::new();
+        for (node, peer) in &mut self.peers {
+            if peer.silent_since.is_none() && now >= peer.ping_at {
+                peer.silent_since = Some(now);
+                peer.ping_at = now + PING_US;
+                due.push(*node);
+            }
         }
+        due
     }
 }

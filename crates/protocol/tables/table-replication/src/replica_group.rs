@@ -3,7 +3,24 @@
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 use smallvec::SmallVec;
 
+use crate::message::Status;
+
 pub(crate) type Nodes = SmallVec<[NodeId; 8]>;
+
+/// How a replica that agrees counts in a quorum (TABLES.md, rule 8).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Vote {
+    /// Its disk remembers all promises and writes that it has confirmed.
+    Voter,
+    /// Its disk may have forgotten some.
+    Blank,
+}
+
+impl Vote {
+    pub fn of(status: &Status) -> Vote {
+        if status.blank.is_none() { Vote::Voter } else { Vote::Blank }
+    }
+}
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReplicaGroup {
@@ -14,6 +31,7 @@ pub(crate) struct ReplicaGroup {
     pub next: Option<Nodes>,
     /// The nodes that an administrator has declared down for good. They take no part.
     lost: Vec<NodeId>,
+    /// Whether the administrator has accepted the loss of what only these nodes had.
     accept_loss: bool,
 }
 
@@ -63,23 +81,23 @@ impl ReplicaGroup {
         self.all.iter().chain(self.next.iter().flatten()).any(|replica| *replica == node)
     }
 
-    /// Whether the replicas that agree know of every majority that there was. `vote` is `None` for a replica that does
-    /// not agree, and otherwise says whether its disk is a voter.
-    pub fn is_sound_quorum(&self, vote: impl Fn(NodeId) -> Option<bool>) -> bool {
-        let voters = self.present().filter(|replica| vote(*replica) == Some(true)).count();
+    /// Whether the voters that agree overlap each majority that there was. `vote` is `None` for a replica that does not
+    /// agree.
+    pub fn is_sound_quorum(&self, vote: impl Fn(NodeId) -> Option<Vote>) -> bool {
+        let voters = self.present().filter(|replica| vote(*replica) == Some(Vote::Voter)).count();
         // With an even N, half of the replicas meet each majority. They are enough while another replica can't vote.
-        let excused = self.all.iter().any(|replica| self.lost.contains(replica) || vote(*replica) == Some(false));
+        let excused = self.all.iter().any(|replica| self.lost.contains(replica) || vote(*replica) == Some(Vote::Blank));
         2 * voters + usize::from(excused) > self.all.len()
     }
 
     /// As [`ReplicaGroup::is_sound_quorum`], or all replicas agree: then no disk knows more. This is how a partition
     /// begins, and how it goes on after most of its disks were lost.
-    pub fn is_quorum(&self, vote: impl Fn(NodeId) -> Option<bool>) -> bool {
+    pub fn is_quorum(&self, vote: impl Fn(NodeId) -> Option<Vote>) -> bool {
         let given_up = |replica: &NodeId| self.accept_loss && self.lost.contains(replica);
         self.is_sound_quorum(&vote) || self.all.iter().all(|replica| given_up(replica) || vote(*replica).is_some())
     }
 
-    /// Whether the learners, and a majority of the next replicas, all have something.
+    /// Whether `has` is true for all learners, and for a majority of the next replicas (rule 9).
     pub fn next_replicas_have(&self, has: impl Fn(NodeId) -> bool) -> bool {
         let Some(next) = &self.next else { return false };
         let needed = (next.len() / 2 + 1).min(self.next_present().count());

@@ -1,4 +1,4 @@
-//! Finds the items in which a follower may differ from its leader, from the histories of both.
+//! Finds the items in which a follower may differ from its leader, from the key histories of both (TABLES.md, rule 2).
 //!
 //! For each leaf that differs, the trace walks back from the follower's sum through the follower's history, and from
 //! the leader's sum through the leader's. It takes a transition only if that ends in the sum where the walk stands.
@@ -17,6 +17,7 @@ use dynamo_store::tables::{HistoryCursor, HistoryPage, Transition};
 const FETCH_ITEMS: usize = 512;
 /// Beyond this the trace forgets what it has fetched, and may fetch an item again.
 const FETCHED_BYTES_MAX: usize = 8 << 20;
+/// The memory of a fetched item, besides its key.
 const OVERHEAD_BYTES: usize = 48;
 /// The follower's walk goes this far into its complete states. A whole page has more writes than a leader leaves open.
 const SETTLED_PAGES: u8 = 2;
@@ -49,13 +50,16 @@ pub enum TraceStep {
 pub struct Trace {
     /// The leaves whose walks have not met.
     open: BTreeMap<u32, Walks>,
+    /// The next page of each history. `None` once the walk has ended.
     own_cursor: Option<HistoryCursor>,
     leaders_cursor: Option<HistoryCursor>,
     /// The follower's last complete state.
     complete: LogPosition,
-    /// The pages of the follower that have reached behind it, and how far.
+    /// How many pages of the follower's history have reached back beyond `complete`.
     settled_pages: u8,
+    /// How far back they have reached.
     own_since: LogPosition,
+    /// The storage keys to fetch from the leader.
     wanted: BTreeSet<Bytes>,
     fetched: BTreeSet<Bytes>,
     fetched_bytes: usize,
@@ -65,13 +69,14 @@ pub struct Trace {
 struct Walks {
     own: u64,
     leaders: u64,
-    /// The items on the follower's way, and for each sum that it has left how many of them lead there.
+    /// The items on the follower's way.
     own_items: Vec<Bytes>,
+    /// For each sum that the follower's walk has passed: how many of these items lead there.
     own_sums: BTreeMap<u64, usize>,
 }
 
 impl Walks {
-    fn from(own: u64, leaders: u64) -> Walks {
+    fn new(own: u64, leaders: u64) -> Walks {
         Walks { own, leaders, own_items: Vec::new(), own_sums: BTreeMap::new() }
     }
 
@@ -85,7 +90,7 @@ impl Trace {
     /// Both sums of each leaf must be from after the beginning of the leader's stream.
     pub fn new(leaves: impl IntoIterator<Item = LeafSums>, complete: LogPosition) -> Trace {
         Trace {
-            open: leaves.into_iter().map(|sums| (sums.leaf, Walks::from(sums.own, sums.leaders))).collect(),
+            open: leaves.into_iter().map(|sums| (sums.leaf, Walks::new(sums.own, sums.leaders))).collect(),
             own_cursor: Some(HistoryCursor::NEWEST),
             leaders_cursor: Some(HistoryCursor::NEWEST),
             complete,
@@ -104,12 +109,19 @@ impl Trace {
 
     /// What it needs next.
     pub fn next_step(&self) -> TraceStep {
-        let page = self.own_cursor.map(TraceStep::OwnPage).or(self.leaders_cursor.map(TraceStep::LeadersPage));
-        match page.filter(|_| !self.open.is_empty() && self.wanted.len() < FETCH_ITEMS) {
-            Some(page) => page,
-            None if self.wanted.is_empty() => TraceStep::End,
-            None => TraceStep::Fetch(self.wanted.iter().take(FETCH_ITEMS).cloned().collect()),
+        // The walks go on until a whole fetch has come together. The follower's own walk goes first.
+        if !self.open.is_empty() && self.wanted.len() < FETCH_ITEMS {
+            if let Some(cursor) = self.own_cursor {
+                return TraceStep::OwnPage(cursor);
+            }
+            if let Some(cursor) = self.leaders_cursor {
+                return TraceStep::LeadersPage(cursor);
+            }
         }
+        if self.wanted.is_empty() {
+            return TraceStep::End;
+        }
+        TraceStep::Fetch(self.wanted.iter().take(FETCH_ITEMS).cloned().collect())
     }
 
     /// Takes the next page of the follower's history.
@@ -121,14 +133,22 @@ impl Trace {
             walks.own = before;
             self.close_if_met(leaf);
         }
+
         self.own_since = self.own_since.min(page.since.unwrap_or(self.complete));
-        self.settled_pages += u8::from(self.own_since < self.complete);
-        self.own_cursor = page.older.filter(|_| self.settled_pages < SETTLED_PAGES);
+        if self.own_since < self.complete {
+            self.settled_pages += 1;
+        }
+        self.own_cursor = if self.settled_pages < SETTLED_PAGES { page.older } else { None };
         if self.settled_pages == 0 && self.own_cursor.is_some() {
             // All of this came after the last complete state. It may be too much to remember, so it is fetched at once.
-            let passed = |walks: &mut Walks| std::mem::replace(walks, Walks::from(walks.own, walks.leaders)).own_items;
-            let items = Vec::from_iter(self.open.values_mut().flat_map(passed));
-            items.iter().for_each(|storage_key| self.want(storage_key));
+            let mut passed = Vec::new();
+            for walks in self.open.values_mut() {
+                passed.extend(std::mem::take(&mut walks.own_items));
+                walks.own_sums.clear();
+            }
+            for storage_key in &passed {
+                self.want(storage_key);
+            }
         }
     }
 
@@ -140,6 +160,8 @@ impl Trace {
             self.want(&storage_key);
             self.close_if_met(leaf);
         }
+
+        // The walks can't meet before the end of the follower's walk. A cursor that does not go back would never end.
         let may_meet = page.since.is_none_or(|since| since >= self.own_since);
         self.leaders_cursor = page.older.filter(|older| may_meet && Some(*older) < self.leaders_cursor);
     }
@@ -157,7 +179,9 @@ impl Trace {
     fn close_if_met(&mut self, leaf: u32) {
         let Some(on_the_way) = self.open[&leaf].meeting() else { return };
         let walks = self.open.remove(&leaf).expect("it is open");
-        walks.own_items[..on_the_way].iter().for_each(|storage_key| self.want(storage_key));
+        for storage_key in &walks.own_items[..on_the_way] {
+            self.want(storage_key);
+        }
     }
 
     /// An item needs one fetch, because the stream brings its later changes.

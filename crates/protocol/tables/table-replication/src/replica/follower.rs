@@ -1,4 +1,5 @@
-//! A follower: applies the leader's writes in their order. After a gap it stops, and the leader opens a new stream.
+//! A follower applies the leader's writes in their order (TABLES.md, rule 4). After a gap it stops, and the leader
+//! opens a new stream. Each stream begins with [catching up](super::catch_up).
 
 use dynamo_item::{Ballot, LogPosition};
 use dynamo_ring::NodeId;
@@ -18,6 +19,7 @@ pub(super) struct Follower {
 }
 
 impl Replica {
+    /// This replica's state as a follower, unless the session has ended.
     pub(super) fn following(&mut self, session: u64) -> Option<&mut Follower> {
         match &mut self.role {
             Role::Follower(follower) if session == self.session => Some(follower),
@@ -32,9 +34,10 @@ impl Replica {
         }
     }
 
-    pub(super) fn hear_leader(&mut self, leader: NodeId, ballot: Ballot, chosen: Option<u64>, node: &Node) {
+    /// Notes what each message of a leader says: that it works, and up to where its writes are chosen.
+    pub(super) fn on_leader_message(&mut self, leader: NodeId, ballot: Ballot, chosen: Option<u64>, node: &Node) {
         if ballot >= self.promised {
-            self.trusted = Some((leader, node.now + TRUST_US));
+            self.trust(leader, TRUST_US, node);
         }
         if let Some(chosen) = chosen {
             self.lineage.note_chosen(ballot.at(chosen));
@@ -51,14 +54,16 @@ impl Replica {
         }
     }
 
+    /// Rule 6: a follower answers reads only up to the last write that is both chosen and here.
     pub(super) fn update_readable(&mut self) {
         if let Role::Follower(follower) = &self.role
             && follower.catch_up.is_none()
         {
-            self.readable = follower.chosen.map(|chosen| chosen.min(self.durable.0.complete));
+            self.readable = follower.chosen.map(|chosen| chosen.min(self.durable.complete));
         }
     }
 
+    /// The leader opens a stream after its write `from`.
     pub(super) fn on_follow(
         &mut self,
         leader: NodeId,
@@ -68,15 +73,18 @@ impl Replica {
         node: &mut Node,
     ) {
         if from.ballot < self.promised {
-            return self.answer_status(reply_id, node);
+            return self.respond_with_status(reply_id, node);
         }
+        // Rule 8: a blank disk may have forgotten a promise. It follows only a leader that a quorum has confirmed since
+        // this node's start.
         if !self.is_voter(node) && vouched != Some(node.settings.nonce) {
             self.stop_following();
-            return self.answer_status(reply_id, node);
+            return self.respond_with_status(reply_id, node);
         }
+
         self.promise(from.ballot, node);
         self.campaign.start_over();
-        self.session = node.fresh();
+        self.session = node.next_id();
         self.readable = None;
         let catch_up = Some(CatchUp::default());
         self.role = Role::Follower(Box::new(Follower { leader, received: from, chosen: None, catch_up }));
@@ -88,25 +96,32 @@ impl Replica {
         match self.following(session) {
             Some(follower) if position == follower.received.next() => {
                 follower.received = position;
-                follower.catch_up.iter_mut().for_each(|catch_up| catch_up.on_write(&changes));
+                if let Some(catch_up) = &mut follower.catch_up {
+                    catch_up.on_write(&changes);
+                }
                 let quarantine = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
                 let op = TableOp::Append { position, changes, quarantine, undo: self.needs_undo() };
                 node.submit(self.partition, op, Waiter::Append { session, reply_id });
                 return self.use_early_response(node);
             }
+            // A gap. The status tells the leader that this replica does not follow any more.
             Some(follower) if position > follower.received => self.stop_following(),
             _ => {}
         }
-        self.answer_status(reply_id, node);
+        self.respond_with_status(reply_id, node);
     }
 
     /// The store has finished the stream's beginning, or one of its writes.
     pub(super) fn on_stream_stored(&mut self, session: u64, beginning: bool, done: bool, node: &mut Node) {
-        match self.following(session) {
-            None => {}
-            Some(_) if !done => self.stop_following(),
-            Some(_) if beginning => self.begin_catching_up(node),
-            Some(_) => self.update_readable(),
+        if self.following(session).is_none() {
+            return;
+        }
+        if !done {
+            self.stop_following();
+        } else if beginning {
+            self.begin_catching_up(node);
+        } else {
+            self.update_readable();
         }
     }
 }

@@ -1,4 +1,5 @@
-//! How a leadership ends: by a transfer to another replica, by a ring change, or because its support is gone.
+//! Ends a leadership: by a transfer to another replica (TABLES.md, rule 10), by a ring change (rule 9), or because no
+//! quorum supports it any more.
 //!
 //! A planned end first lets the writes under way be chosen. New requests wait at their coordinators meanwhile, so no
 //! client gets an error.
@@ -27,24 +28,18 @@ const TENURE_US: u64 = 2_000_000;
 /// How long a leader that has stepped down because of damaged records leaves elections to the other replicas.
 const ABSTAIN_US: u64 = 6_000_000;
 
+/// A planned end of a leadership. The leader begins no requests meanwhile.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ending {
-    Transfer {
-        to: NodeId,
-        until: u64,
-    },
+    /// Waits until the successor has the last write. At `until` the leader gives the transfer up, and goes on.
+    Transfer { to: NodeId, until: u64 },
     /// A replica has promised a higher ballot, and can follow only after another election.
-    Outbid {
-        until: u64,
-    },
+    Outbid { until: u64 },
     /// Waits until the next replicas have the last write, and have answered this round. An earlier response is not
     /// enough: a learner deletes its items when it hears late that an earlier change was cancelled.
-    Moving {
-        round: u64,
-    },
-    Sealing {
-        durable_here: bool,
-    },
+    Moving { round: u64 },
+    /// Waits until a quorum of the old replicas has sealed, this one among them.
+    Sealing { durable_here: bool },
 }
 
 impl Leader {
@@ -63,13 +58,15 @@ impl Leader {
         }
     }
 
+    /// Whether the replicas of the next ring have caught up, so that the handover can begin.
     fn can_move(&self, node: &Node) -> bool {
         self.group
             .next_replicas_have(|next| next == node.me() || self.other(next).is_some_and(|progress| progress.in_sync))
     }
 
+    /// Whether they have confirmed in this round that they have the last write.
     fn has_moved(&self, round: u64, node: &Node) -> bool {
-        let answered = |next| self.other(next).is_none_or(|progress| progress.confirmed.0 >= round);
+        let answered = |next| self.other(next).is_none_or(|progress| progress.confirmed_round >= round);
         self.group.next_replicas_have(|next| answered(next) && self.has_last_write(next, node))
     }
 
@@ -80,13 +77,19 @@ impl Leader {
             && self.group.is_sound_quorum(|replica| self.other(replica)?.vote(self.ballot))
     }
 
+    /// Whether a replica has promised a higher ballot. A seal is of the next epoch, and does not count.
+    fn is_outbid(&self, epoch: u64) -> bool {
+        let mut promises = self.others.iter().filter_map(|other| other.status).map(|status| status.promised);
+        promises.any(|promised| promised > self.ballot && promised.epoch <= epoch)
+    }
+
     fn ask_for_seals(&mut self, node: &mut Node) {
         let ballot = self.ballot;
         let epoch = self.group.epoch;
         for other in &mut self.others {
             if other.seal == Seal::NotAsked && self.group.is_present(other.node) && !node.peers.is_down(other.node) {
                 other.seal = Seal::Asked;
-                node.ask(
+                node.call_replica(
                     other.node,
                     self.partition,
                     PartitionRequest::Seal { ballot, epoch },
@@ -98,15 +101,18 @@ impl Leader {
 }
 
 impl Replica {
-    /// Decides whether the leadership should end.
+    /// Decides at each tick whether the leadership should end.
     pub(super) fn review_leadership(&mut self, node: &mut Node) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.requests.expire(node);
         leader.expire_recalls(node);
         leader.overdue = leader.round;
+
+        // A leader that has begun to seal can't go back.
         if let Some(Ending::Sealing { .. }) = leader.ending {
             return leader.ask_for_seals(node);
         }
+
         if leader.has_quorum(node, |other| other.vote(leader.ballot)) {
             leader.supported_at = node.now;
         }
@@ -118,11 +124,12 @@ impl Replica {
             self.campaign.abstains_until = node.now + ABSTAIN_US;
             return self.resign(node);
         }
-        let mut promises = leader.others.iter().filter_map(|other| other.status).map(|status| status.promised);
-        let outbid = promises.any(|promised| promised > leader.ballot && promised.epoch <= self.group.epoch);
+
+        let outbid = leader.is_outbid(self.group.epoch);
         let unfit = node.health(node.me()) != Health::Ready || !self.damaged.is_empty();
         let until = node.now + DRAIN_US;
         let moves = node.sealing && leader.can_move(node);
+        // An ending under way goes on until its time is up. Otherwise the most urgent reason comes first.
         leader.ending = match leader.ending {
             Some(Ending::Outbid { until }) if node.now >= until => return self.resign(node),
             Some(Ending::Transfer { until, .. }) if node.now >= until => {
@@ -143,9 +150,13 @@ impl Replica {
         };
     }
 
+    /// Takes the next step of a planned end, once no write is under way.
     pub(super) fn advance_ending(&mut self, node: &mut Node) {
         let Role::Leader(leader) = &mut self.role else { return };
-        match leader.ending.filter(|_| !leader.requests.has_writes()) {
+        if leader.ending.is_none() || leader.requests.has_writes() {
+            return;
+        }
+        match leader.ending {
             Some(Ending::Transfer { to, .. }) if leader.has_last_write(to, node) => {
                 self.resign(node);
                 self.ask_to_take_over(to, node);
@@ -158,11 +169,7 @@ impl Replica {
                 self.promised = Ballot::seal(self.group.epoch);
                 node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Seal { ballot: leader.ballot });
             }
-            Some(Ending::Sealing { durable_here: true })
-                if leader.has_quorum(node, |progress| {
-                    if let Seal::Done { voter } = progress.seal { Some(voter) } else { None }
-                }) =>
-            {
+            Some(Ending::Sealing { durable_here: true }) if leader.has_quorum(node, |other| other.seal.vote()) => {
                 self.handed_over = Some(self.group.epoch);
                 self.resign(node);
                 node.observe(self.partition, Event::HandedOver);
@@ -177,10 +184,10 @@ impl Replica {
         if done { self.lead(node) } else { self.resign(node) }
     }
 
-    /// A replica that has sealed for another leader refuses: that leader may have had more writes.
+    /// Seals for a leader. A replica that has sealed for another leader refuses: that leader may have had more writes.
     pub(super) fn on_seal(&mut self, reply_id: u64, ballot: Ballot, epoch: u64, node: &mut Node) {
         if epoch != self.group.epoch || (self.promised > ballot && self.sealed_for != Some(ballot)) {
-            return node.answer(reply_id, ReplicationResponse::Refused);
+            return node.respond(reply_id, ReplicationResponse::Refused);
         }
         self.promise(Ballot::seal(epoch), node);
         self.sealed_for = Some(ballot);
@@ -188,6 +195,7 @@ impl Replica {
         node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Status { reply_id });
     }
 
+    /// Adds this partition to the node's report on the present step of a ring change.
     pub fn report(&self, report: &mut TableReport, node: &Node) {
         report.sealed |= self.is_sealed() && self.group.is_present(node.me());
         let handed_over = self.handed_over == Some(self.group.epoch);

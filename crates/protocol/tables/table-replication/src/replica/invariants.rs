@@ -11,7 +11,7 @@ use crate::node::Node;
 
 impl Replica {
     pub fn assert_invariants(&self, node: &Node) {
-        let disk = &self.durable.0;
+        let disk = &self.durable;
         assert!(disk.promised <= self.promised, "a promise is in memory before it is on disk");
         assert!(disk.applied.ballot <= disk.promised, "a replica applies only writes of ballots that it has promised");
         assert!(disk.complete <= disk.applied, "a replica is complete only up to a write that it has applied");
@@ -21,7 +21,7 @@ impl Replica {
                 let is_sealing = matches!(leader.ending, Some(Ending::Sealing { .. }));
                 let promised = if is_sealing { Ballot::seal(leader.group.epoch) } else { leader.ballot };
                 assert_eq!(self.promised, promised, "a leader has promised nothing but its own ballot or seal");
-                assert!(self.group.is_present(node.me()), "only a home leads");
+                assert!(self.group.is_present(node.me()), "only a replica leads");
                 assert!(leader.durable <= leader.last, "a leader sends each write before it is durable");
                 assert!(!is_sealing || !leader.requests.has_writes(), "a leader seals with no write under way");
                 assert!(leader.other(node.me()).is_none(), "a leader counts itself once");
@@ -31,7 +31,7 @@ impl Replica {
                 if let Some(catch_up) = &follower.catch_up {
                     assert!(self.readable.is_none(), "a follower that catches up answers no read");
                     let awaited = catch_up.awaited();
-                    assert!(awaited.is_none_or(|at| at > follower.received), "an answer waits only for later writes");
+                    assert!(awaited.is_none_or(|at| at > follower.received), "a response waits only for later writes");
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! A partition's leader: sends its writes to the other replicas, and finds out which writes are chosen.
+//! A leader sends its writes to the other replicas, and finds out which are chosen (TABLES.md, rules 3 to 5).
 //!
 //! A write is *chosen* when a majority of the replicas has it durably, with all writes before it. The leader does not
 //! keep what it has sent. If a stream breaks, the replica gets the missing writes by catching up.
@@ -25,28 +25,32 @@ use crate::{
     idempotency::IdempotencyRecord,
     message::{PartitionRequest, Status},
     node::{Node, PendingRequest},
-    replica_group::ReplicaGroup,
+    replica_group::{ReplicaGroup, Vote},
 };
 
 /// A peer with more unanswered writes than this gets no more. It catches up later.
 const BACKLOG_MAX: usize = 64 << 20;
 
+/// A replica's state while it leads.
 pub(super) struct Leader {
     pub partition: u16,
     pub ballot: Ballot,
     pub group: ReplicaGroup,
+    /// The other replicas, and the learners.
     pub others: Vec<Progress>,
-    /// The last write that this node has applied, and the last that it has durably.
+    /// The number of the last write that this node has applied.
     pub last: u64,
+    /// The number of the last write that it has durably.
     pub durable: u64,
     /// `None` until a majority has the items with which this leader began.
     pub chosen: Option<u64>,
     /// The last round that was begun.
     pub round: u64,
-    /// A round asks only a majority at first. If it is still open at the next tick, up to this one, it asks all
-    /// replicas.
+    /// The last round that was begun before the last tick. A round asks only a majority at first. If it is still open
+    /// at the next tick, it asks all replicas.
     pub overdue: u64,
     pub requests: Requests,
+    /// The searches for idempotency records, by their id.
     pub recalls: BTreeMap<u128, Recall>,
     pub elected_at: u64,
     pub ending: Option<Ending>,
@@ -96,6 +100,7 @@ impl Leader {
         self.others.iter().find(|other| other.node == node)
     }
 
+    /// The others without the learners, which count in no majority.
     fn other_replicas(&self) -> impl Iterator<Item = &Progress> {
         self.others.iter().filter(|other| self.group.all.contains(&other.node))
     }
@@ -106,9 +111,9 @@ impl Leader {
     }
 
     /// See [`ReplicaGroup::is_quorum`]. This node agrees.
-    pub fn has_quorum(&self, node: &Node, vote: impl Fn(&Progress) -> Option<bool>) -> bool {
-        self.group
-            .is_quorum(|replica| if replica == node.me() { Some(true) } else { self.other(replica).and_then(&vote) })
+    pub fn has_quorum(&self, node: &Node, vote: impl Fn(&Progress) -> Option<Vote>) -> bool {
+        let vote_of = |replica| if replica == node.me() { Some(Vote::Voter) } else { vote(self.other(replica)?) };
+        self.group.is_quorum(vote_of)
     }
 
     /// The highest number that a majority of the replicas has reached.
@@ -123,7 +128,9 @@ impl Leader {
     }
 
     pub fn probe_soon(&mut self, replica: NodeId) {
-        self.others.iter_mut().filter(|other| other.node == replica).for_each(|other| other.probe_at = 0);
+        if let Some(other) = self.others.iter_mut().find(|other| other.node == replica) {
+            other.probe_at = 0;
+        }
     }
 
     /// Sends the next write, which this node's operating system has.
@@ -144,11 +151,12 @@ impl Leader {
                     }
                     None => PartitionRequest::Append { position, chosen, changes },
                 };
-                node.ask(other.node, self.partition, append, PendingRequest::Stream { ballot, stream });
+                node.call_replica(other.node, self.partition, append, PendingRequest::Stream { ballot, stream });
             }
         }
     }
 
+    /// A replica has answered a call of this leader. `status` is `None` if it has refused, or the call was lost.
     pub fn on_response(&mut self, from: NodeId, pending: PendingRequest, status: Option<Status>, node: &Node) {
         let Some(other) = self.others.iter_mut().find(|other| other.node == from) else { return };
         match (pending, status) {
@@ -158,75 +166,89 @@ impl Leader {
             (PendingRequest::Probe { stream, round, .. }, _) => {
                 other.probing = false;
                 if let Some(status) = status.filter(|status| status.promised <= self.ballot) {
-                    other.confirmed = (round, status.blank.is_none());
+                    other.confirmed_round = round;
+                    other.confirmed_as = Vote::of(&status);
                 }
                 other.on_status(self.ballot, stream, status, &mut self.round, node);
             }
-            (PendingRequest::Seal { .. }, Some(status)) => other.seal = Seal::Done { voter: status.blank.is_none() },
+            (PendingRequest::Seal { .. }, Some(status)) => other.seal = Seal::Done(Vote::of(&status)),
             (PendingRequest::Seal { .. }, None) => other.seal = Seal::NotAsked,
             _ => {}
         }
     }
 
-    /// Whether only requests wait for rounds, and none has waited long.
-    fn is_calm(&self) -> bool {
-        let confirmed = |other: &Progress| other.confirmed.1 && other.confirmed.0 >= self.overdue;
-        self.ending.is_none() && self.others.iter().all(|other| other.in_sync) && self.has_majority(confirmed)
+    /// Whether the probes under way suffice for the present round. A majority is enough while all replicas are in sync,
+    /// the leadership is not ending, and no round is overdue.
+    fn has_probed_enough(&self) -> bool {
+        self.ending.is_none()
+            && self.others.iter().all(|other| other.in_sync)
+            && self.has_majority(|other| other.round_as_voter().is_some_and(|round| round >= self.overdue))
+            && self.has_majority(|other| other.probed >= self.round)
     }
 
     /// Opens the streams that may begin, and sends the probes that are due.
     fn contact_replicas(&mut self, node: &mut Node) {
-        let ballot = self.ballot;
-        let chosen = self.chosen;
-        let round = self.round;
+        // Without a majority in sync, clients wait for the replicas that catch up.
         let urgent = !self.has_majority(|other| other.in_sync);
-        for at in 0..self.others.len() {
-            let confirmed = |round| {
-                self.has_quorum(node, |progress| (progress.confirmed.0 >= round).then_some(progress.confirmed.1))
-            };
-            let may_follow = match self.others[at].stream {
-                // An emptied disk may have sealed already. It must not get a vote without that promise.
-                _ if matches!(self.ending, Some(Ending::Sealing { .. })) => None,
-                Stream::Wanted { blank: None } => Some(None),
-                Stream::Wanted { blank: Some((nonce, round)) } if confirmed(round) => Some(Some(nonce)),
-                _ => None,
-            };
-            let asked = |progress: &Progress| progress.in_sync && progress.probed >= round;
-            let enough = self.is_calm() && self.has_majority(asked);
-            let other = &mut self.others[at];
-            if node.peers.is_down(other.node) {
-                other.on_down();
+        for index in 0..self.others.len() {
+            if node.peers.is_down(self.others[index].node) {
+                self.others[index].on_down();
                 continue;
             }
-            if let Some(vouched) = may_follow {
-                let stream = node.fresh();
-                let from = ballot.at(self.last);
-                // The probe tells the follower at once what is chosen, which may spare it the undo records.
-                other.stream = Stream::Open { id: stream };
-                other.urgent = urgent;
-                other.probe_at = 0;
-                node.ask(
-                    other.node,
-                    self.partition,
-                    PartitionRequest::Follow { from, vouched, urgent },
-                    PendingRequest::Stream { ballot, stream },
-                );
-                if vouched.is_some() {
-                    node.observe(self.partition, Event::Vouched);
-                }
+            self.open_stream_if_allowed(index, urgent, node);
+            self.probe_if_due(index, urgent, node);
+        }
+    }
+
+    fn open_stream_if_allowed(&mut self, index: usize, urgent: bool, node: &mut Node) {
+        // Rule 9: an emptied disk may have sealed already. It must not get a vote without that promise.
+        if matches!(self.ending, Some(Ending::Sealing { .. })) {
+            return;
+        }
+        let vouched = match self.others[index].stream {
+            Stream::Wanted => None,
+            // Rule 8: a blank disk follows only a leader that a quorum has confirmed since that node's start.
+            Stream::WantedByBlank { nonce, round } if self.has_quorum(node, |other| other.vote_in(round)) => {
+                Some(nonce)
             }
-            // A replica whose disk is full takes no writes, but it still confirms reads.
-            let counts = self.group.all.contains(&other.node) || matches!(self.ending, Some(Ending::Moving { .. }));
-            let needed = counts && !enough && other.vote(ballot).is_some() && other.confirmed.0 < round;
-            let news = other.urgent != urgent && !other.in_sync;
-            if !other.probing && (needed || news || node.now >= other.probe_at) {
-                other.probing = true;
-                other.probe_at = node.now + PROBE_US;
-                other.urgent = urgent;
-                other.probed = round;
-                let pending = PendingRequest::Probe { ballot, stream: other.stream_id(), round };
-                node.ask(other.node, self.partition, PartitionRequest::Probe { ballot, chosen, urgent }, pending);
-            }
+            _ => return,
+        };
+
+        let stream = node.next_id();
+        let other = &mut self.others[index];
+        other.stream = Stream::Open { id: stream };
+        other.urgent = urgent;
+        // A probe tells the follower at once what is chosen, which may spare it the undo records.
+        other.probe_at = 0;
+        let follow = PartitionRequest::Follow { from: self.ballot.at(self.last), vouched, urgent };
+        node.call_replica(other.node, self.partition, follow, PendingRequest::Stream { ballot: self.ballot, stream });
+        if vouched.is_some() {
+            node.observe(self.partition, Event::Vouched);
+        }
+    }
+
+    fn probe_if_due(&mut self, index: usize, urgent: bool, node: &mut Node) {
+        let Leader { ballot, chosen, round, .. } = *self;
+        let other = &self.others[index];
+        if other.probing {
+            return;
+        }
+        // A replica whose disk is full takes no writes, but it still confirms reads. Learners confirm only a handover.
+        let confirms_rounds =
+            self.group.all.contains(&other.node) || matches!(self.ending, Some(Ending::Moving { .. }));
+        let round_needs_it = confirms_rounds
+            && other.vote(ballot).is_some()
+            && other.confirmed_round < round
+            && !self.has_probed_enough();
+        let urgency_changed = other.urgent != urgent && !other.in_sync;
+        if round_needs_it || urgency_changed || node.now >= other.probe_at {
+            let other = &mut self.others[index];
+            other.probing = true;
+            other.probe_at = node.now + PROBE_US;
+            other.urgent = urgent;
+            other.probed = round;
+            let pending = PendingRequest::Probe { ballot, stream: other.stream_id(), round };
+            node.call_replica(other.node, self.partition, PartitionRequest::Probe { ballot, chosen, urgent }, pending);
         }
     }
 }
@@ -235,12 +257,15 @@ impl Replica {
     /// If this node leads, it does all that its state allows now.
     pub(super) fn lead(&mut self, node: &mut Node) {
         let Role::Leader(leader) = &mut self.role else { return };
+        // Rule 4: a write is chosen when a majority has it durably.
         leader.chosen = leader.chosen.max(leader.reached(leader.durable, |other| other.acked));
         leader.contact_replicas(node);
+
+        // Rule 3: the leader answers nothing before a majority is complete under its ballot.
         if let Some(chosen) = leader.chosen_position() {
             self.lineage.note_chosen(chosen);
-            let confirmed = leader.reached(leader.round, |other| other.confirmed.1.then_some(other.confirmed.0));
-            leader.requests.answer(leader.partition, chosen, confirmed.unwrap_or(0), node);
+            let confirmed = leader.reached(leader.round, Progress::round_as_voter);
+            leader.requests.release(leader.partition, chosen, confirmed.unwrap_or(0), node);
             self.readable = Some(chosen.min(leader.ballot.at(leader.durable)));
         }
         self.advance_ending(node);

@@ -5,9 +5,21 @@
 //! idle --Follow--> follower that catches up --> follower --a gap, or a higher ballot--> idle
 //! ```
 //!
-//! This file has the state that all roles share, and passes events to the role that they concern.
+//! This file has the state that all roles share. The "rules" are those of docs/internals/TABLES.md.
+//!
+//! | module | what it does | rules |
+//! | --- | --- | --- |
+//! | `dispatch` | passes each message and each result of the store to one of the modules below | |
+//! | `election` | polls, promises and counts votes | 1, 8 |
+//! | `leader`, `progress` | sends writes, and finds out which are chosen | 3, 4, 5 |
+//! | `requests`, `retries` | serves clients | 4, 5, 6, 11, 13 |
+//! | `follower` | applies the leader's writes | 4 |
+//! | `catch_up`, `source` | the follower's and the leader's side of catching up | 2, 12 |
+//! | `handover` | ends a leadership | 9, 10 |
+//! | `invariants` | what holds between any two events | |
 
 mod catch_up;
+mod dispatch;
 mod election;
 mod follower;
 mod handover;
@@ -22,17 +34,15 @@ use std::collections::BTreeSet;
 
 use dynamo_item::{Ballot, Leadership, LogPosition};
 use dynamo_ring::NodeId;
-use dynamo_store::{
-    StoreError,
-    tables::{Detail, ReplicaState, ScrubFrom, TableOp, TableOutcome, TableRead},
-};
+use dynamo_store::tables::{ReplicaState, ScrubFrom, TableOp, TableRead};
 
+pub(crate) use self::requests::Witness;
 use self::{election::Campaign, follower::Follower, leader::Leader};
 use crate::{
     Event, Summary,
     lineage::Lineage,
-    message::{Health, PartitionRequest, ReplicationResponse, Status},
-    node::{Node, PendingRequest, Sought, Waiter},
+    message::{Health, ReplicationResponse, Status},
+    node::{Node, Waiter},
     replica_group::{ReplicaGroup, same_nodes},
 };
 
@@ -47,6 +57,14 @@ enum Role {
     Follower(Box<Follower>),
 }
 
+/// A replica's belief that another node leads, or is about to.
+#[derive(Clone, Copy)]
+struct Trust {
+    leader: NodeId,
+    until: u64,
+}
+
+/// This node's replica of one partition.
 pub(crate) struct Replica {
     partition: u16,
     group: ReplicaGroup,
@@ -55,10 +73,11 @@ pub(crate) struct Replica {
     lineage: Lineage,
     /// It rises when a promise is given to the store, so it may be ahead of the disk.
     promised: Ballot,
-    /// What is durable, and the I/O id of the operation that said so.
-    durable: (ReplicaState, u64),
-    /// The other node that leads or is about to, and until when that is believed.
-    trusted: Option<(NodeId, u64)>,
+    /// What the disk has durably.
+    durable: ReplicaState,
+    /// The I/O id of the operation that has reported `durable`.
+    durable_io_id: u64,
+    trusted: Option<Trust>,
     /// All writes up to here are chosen and are here. No item is newer than the store's last applied write.
     readable: Option<LogPosition>,
     /// Changes whenever items may be replaced by a comparison, or deleted with the partition.
@@ -73,17 +92,12 @@ pub(crate) struct Replica {
     sealed_for: Option<Ballot>,
     /// The epoch in which this replica has handed the partition over.
     handed_over: Option<u64>,
-    /// Whether the store has an operation of [`Replica::tidy`].
-    tidying: bool,
+    /// Whether the store has an operation of [`Replica::clean_up`].
+    is_cleaning_up: bool,
     /// Whether this run has looked for the first handed-off item.
     has_found_handed_off: bool,
     /// Whether the disk had no room for a copy since the replica last caught up.
     lacked_room: bool,
-}
-
-/// Whether an operation did what it was asked to.
-fn is_done(result: &Result<TableOutcome, StoreError>) -> bool {
-    matches!(result, Ok(TableOutcome { detail: Detail::Done, .. }))
 }
 
 impl Replica {
@@ -95,7 +109,8 @@ impl Replica {
             campaign: Campaign::default(),
             lineage: Lineage::default(),
             promised: state.promised,
-            durable: (state, 0),
+            durable: state,
+            durable_io_id: 0,
             trusted: None,
             readable: None,
             session: 0,
@@ -104,18 +119,18 @@ impl Replica {
             damaged: BTreeSet::new(),
             sealed_for: None,
             handed_over: None,
-            tidying: false,
+            is_cleaning_up: false,
             has_found_handed_off: false,
             lacked_room: false,
         }
     }
 
-    /// Goes by another ring configuration. A leader stays if the partition's replicas do.
+    /// Adopts another ring configuration. A leader stays if the partition's replicas do (rule 9).
     pub fn adopt(&mut self, group: ReplicaGroup, node: &mut Node) {
         let switched = group.epoch != self.group.epoch;
-        let over = !same_nodes(&group.all, &self.group.all) || (switched && self.is_sealed());
+        let ends_leadership = !same_nodes(&group.all, &self.group.all) || (switched && self.is_sealed());
         self.group = group;
-        if over || !self.takes_part(node.me()) {
+        if ends_leadership || !self.takes_part(node.me()) {
             self.resign(node);
             self.trusted = None;
         }
@@ -124,9 +139,10 @@ impl Replica {
             leader.adopt(&self.group, node);
         }
         if !self.group.keeps(node.me()) {
+            // The items are about to be deleted, so no read that is under way may count.
             self.readable = None;
             self.caught_up = false;
-            self.session = node.fresh();
+            self.session = node.next_id();
             self.caught_up_at = None;
         }
     }
@@ -142,7 +158,7 @@ impl Replica {
 
     /// Whether the disk remembers all promises and writes that it has confirmed.
     pub fn is_voter(&self, node: &Node) -> bool {
-        self.durable.0.incarnation == Some(node.settings.incarnation)
+        self.durable.incarnation == Some(node.settings.incarnation)
     }
 
     pub fn is_blank_replica(&self, node: &Node) -> bool {
@@ -150,7 +166,7 @@ impl Replica {
     }
 
     /// Whether the items that catching up replaces may have been acknowledged. An old copy of another replica's disk
-    /// could have helped to elect a leader that lacks them.
+    /// could have helped to elect a leader that lacks them (RING.md, "Items that a replica gives up").
     fn may_give_up_acknowledged(&self, node: &Node) -> bool {
         let doubted =
             |replica: &NodeId| *replica != node.me() && (node.doubted.contains(replica) || node.is_absent(*replica));
@@ -158,15 +174,20 @@ impl Replica {
         self.is_voter(node) && (reported || node.had_loss || self.group.all.iter().any(doubted))
     }
 
+    /// This replica's promise, if it may confirm a leader for a consistent read (rule 5).
     pub fn promise_as_voter(&self, node: &Node) -> Option<Ballot> {
         (node.verified && self.is_voter(node) && self.group.is_present(node.me())).then_some(self.promised)
+    }
+
+    fn trust(&mut self, leader: NodeId, for_us: u64, node: &Node) {
+        self.trusted = Some(Trust { leader, until: node.now + for_us });
     }
 
     /// The node that this one takes for a working leader, or for a candidate that is about to win.
     pub fn leader(&self, node: &Node) -> Option<NodeId> {
         let leader = match self.trusted {
             _ if matches!(self.role, Role::Leader(_)) || self.campaign.is_candidate() => node.me(),
-            Some((leader, until)) if node.now < until && self.group.is_present(leader) => leader,
+            Some(Trust { leader, until }) if node.now < until && self.group.is_present(leader) => leader,
             _ => return None,
         };
         Some(leader).filter(|leader| !node.is_absent(*leader))
@@ -191,7 +212,7 @@ impl Replica {
     fn status(&self, node: &Node) -> Status {
         Status {
             promised: self.promised,
-            complete: self.durable.0.complete,
+            complete: self.durable.complete,
             blank: (!self.is_voter(node)).then_some(node.settings.nonce),
             following: matches!(self.role, Role::Follower(_)),
             catching_up: node.fitness.exhausted
@@ -200,8 +221,8 @@ impl Replica {
         }
     }
 
-    fn answer_status(&self, reply_id: u64, node: &mut Node) {
-        node.answer(reply_id, ReplicationResponse::Status(self.status(node)));
+    fn respond_with_status(&self, reply_id: u64, node: &mut Node) {
+        node.respond(reply_id, ReplicationResponse::Status(self.status(node)));
     }
 
     /// Refuses lower ballots from now on. The caller gives the promise to the store.
@@ -222,150 +243,11 @@ impl Replica {
         }
     }
 
+    /// This replica's state as the leader, if it still leads under this ballot.
     fn leading(&mut self, ballot: Ballot) -> Option<&mut Leader> {
         match &mut self.role {
             Role::Leader(leader) if leader.ballot == ballot => Some(leader),
             _ => None,
-        }
-    }
-
-    pub fn on_request(&mut self, from: NodeId, reply_id: u64, request: PartitionRequest, node: &mut Node) {
-        // A node that was declared lost may still run, and believe that it leads.
-        if !self.takes_part(node.me()) || !self.takes_part(from) {
-            return node.answer(reply_id, ReplicationResponse::Refused);
-        }
-        match request {
-            PartitionRequest::Poll { epoch } => self.on_poll(from, reply_id, epoch, node),
-            PartitionRequest::Prepare { ballot, successor } => self.on_prepare(from, reply_id, ballot, successor, node),
-            PartitionRequest::TakeOver(above) => self.on_take_over(from, reply_id, above, node),
-            PartitionRequest::Probe { ballot, chosen, urgent } => {
-                self.hear_leader(from, ballot, chosen, node);
-                self.set_urgent(ballot, urgent, node);
-                self.answer_status(reply_id, node);
-            }
-            PartitionRequest::Follow { from: position, vouched, urgent } => {
-                self.hear_leader(from, position.ballot, None, node);
-                self.on_follow(from, reply_id, position, vouched, node);
-                self.set_urgent(position.ballot, urgent, node);
-            }
-            PartitionRequest::Append { position, chosen, changes } => {
-                self.hear_leader(from, position.ballot, chosen, node);
-                self.on_append(reply_id, position, changes, node);
-            }
-            PartitionRequest::AppendOnce { idempotency_record: record, chosen, changes } => {
-                node.idempotency_records.keep(&record, node.now);
-                self.hear_leader(from, record.position.ballot, chosen, node);
-                self.on_append(reply_id, record.position, changes, node);
-            }
-            PartitionRequest::Recall { id } => self.on_recall(reply_id, id, node),
-            PartitionRequest::Outline { ballot, root } => {
-                let sought = Sought::Outline { unless_root: root };
-                node.read(self.partition, TableRead::Leaves, Waiter::Source { ballot, reply_id, sought });
-            }
-            PartitionRequest::History { ballot, leaves, cursor } => {
-                self.read_for_follower(ballot, reply_id, TableRead::History { leaves, cursor }, node);
-            }
-            PartitionRequest::Fetch { ballot, storage_keys } => {
-                self.read_for_follower(ballot, reply_id, TableRead::Fetch(storage_keys), node)
-            }
-            PartitionRequest::Compare { ballot, chunk } => {
-                self.read_for_follower(ballot, reply_id, TableRead::Compare(chunk), node)
-            }
-            PartitionRequest::CaughtUp => {
-                if let Role::Leader(leader) = &mut self.role {
-                    leader.probe_soon(from);
-                }
-                self.answer_status(reply_id, node);
-                self.lead(node);
-            }
-            PartitionRequest::Seal { ballot, epoch } => self.on_seal(reply_id, ballot, epoch, node),
-        }
-    }
-
-    pub fn on_response(
-        &mut self,
-        from: NodeId,
-        pending: PendingRequest,
-        response: Option<ReplicationResponse>,
-        node: &mut Node,
-    ) {
-        let status = if let Some(ReplicationResponse::Status(status)) = response { Some(status) } else { None };
-        if let Some(status) = &status {
-            self.campaign.saw(status.promised, self.group.epoch);
-        }
-        match pending {
-            PendingRequest::Vote { election } => self.on_vote(election, from, status, node),
-            PendingRequest::CatchUp { session } => self.on_source_response(session, response, node),
-            PendingRequest::Stream { ballot, .. }
-            | PendingRequest::Probe { ballot, .. }
-            | PendingRequest::Seal { ballot } => {
-                if let Some(leader) = self.leading(ballot) {
-                    leader.on_response(from, pending, status, node);
-                }
-                self.lead(node);
-            }
-            PendingRequest::Recall { ballot, id } => self.on_recalled(ballot, id, response),
-            PendingRequest::Ping
-            | PendingRequest::Forward { .. }
-            | PendingRequest::Emptiness { .. }
-            | PendingRequest::Nothing => {}
-        }
-    }
-
-    /// An operation is durable, with all before it. The results of operations may come in any order.
-    pub fn on_durable(&mut self, io_id: u64, state: ReplicaState) {
-        if io_id > self.durable.1 {
-            self.durable = (state, io_id);
-        }
-    }
-
-    pub fn on_stored(&mut self, waiter: Waiter, result: Result<TableOutcome, StoreError>, node: &mut Node) {
-        match result.as_ref().map(|outcome| &outcome.detail) {
-            Ok(Detail::Damaged(leaf)) => self.on_damage(*leaf, node),
-            Ok(Detail::Scrubbed { damaged, .. }) => damaged.iter().for_each(|leaf| self.on_damage(*leaf, node)),
-            Ok(Detail::Forgot { left: false }) => node.observe(self.partition, Event::Forgot),
-            _ => {}
-        }
-        if let (Waiter::LeaderRead { ballot, .. } | Waiter::Source { ballot, .. }, Ok(read)) = (waiter, &result)
-            && !read.state.leading
-            && self.promised == ballot
-            && self.leading(ballot).is_some()
-        {
-            // The engine was reopened, and serves this ballot no more. The leader's own seal is no such case.
-            self.resign(node);
-        }
-        match waiter {
-            Waiter::Election { election } => {
-                self.on_election_stored(election, result.ok().map(|outcome| outcome.detail), node)
-            }
-            Waiter::Status { reply_id } if is_done(&result) => self.answer_status(reply_id, node),
-            Waiter::Status { reply_id } => node.answer(reply_id, ReplicationResponse::Refused),
-            Waiter::Write { ballot, unapplied } => self.on_write_stored(ballot, unapplied, result, node),
-            Waiter::LeaderRead { ballot, reply_to, round } => {
-                self.on_leader_read(ballot, reply_to, round, result, node)
-            }
-            Waiter::FollowerRead { session, reply_to } => self.on_follower_read(session, reply_to, result, node),
-            Waiter::Source { ballot, reply_id, sought } => {
-                let response = self.answer_for_follower(ballot, sought, result, node);
-                node.answer(reply_id, response);
-            }
-            Waiter::Follow { session, reply_id } | Waiter::Append { session, reply_id } => {
-                self.on_stream_stored(session, matches!(waiter, Waiter::Follow { .. }), is_done(&result), node);
-                self.answer_status(reply_id, node);
-            }
-            Waiter::CatchUp { session } => self.on_catch_up_stored(session, result, node),
-            Waiter::Seal { ballot } => self.on_own_seal(ballot, is_done(&result), node),
-            Waiter::BeforeTidy | Waiter::Tidy => self.tidying = false,
-            Waiter::Scrub | Waiter::Emptiness { .. } => {}
-        }
-    }
-
-    /// A damaged record stays, so that it is never taken for a missing one. A follower catches up again, which replaces
-    /// it. A leader first passes the leadership on.
-    fn on_damage(&mut self, leaf: u32, node: &mut Node) {
-        if self.damaged.insert(leaf) {
-            node.observe(self.partition, Event::Damaged);
-            self.stop_following();
         }
     }
 
@@ -374,7 +256,7 @@ impl Replica {
             self.caught_up_at = Some(node.now);
         }
         // A leader that was down may have restarted, and leads no more then.
-        self.trusted = self.trusted.filter(|(leader, _)| !node.peers.is_down(*leader));
+        self.trusted.take_if(|trust| node.peers.is_down(trust.leader));
         self.drop_orphaned_response(node);
         self.review_leadership(node);
         self.lead(node);
@@ -383,31 +265,37 @@ impl Replica {
 
     /// Whether the disk has items that this node need not keep. The next replicas had them before the epoch switched.
     fn is_handed_off(&self, node: &Node) -> bool {
-        node.verified && !self.group.keeps(node.me()) && self.durable.0.applied != LogPosition::default()
+        node.verified && !self.group.keeps(node.me()) && self.durable.applied != LogPosition::default()
     }
 
     /// Whether the disk has something to delete.
-    pub fn is_untidy(&self, node: &Node) -> bool {
-        self.is_handed_off(node) || self.durable.0.has_stale_undo()
+    pub fn needs_cleanup(&self, node: &Node) -> bool {
+        self.is_handed_off(node) || self.durable.has_stale_undo()
     }
 
     /// Deletes some of the handed-off items, or else of the stale undo records.
-    pub fn tidy(&mut self, node: &mut Node) {
-        if std::mem::replace(&mut self.tidying, true) {
+    pub fn clean_up(&mut self, node: &mut Node) {
+        if self.is_cleaning_up {
             return;
         }
+        self.is_cleaning_up = true;
         if !self.is_handed_off(node) {
-            return node.submit(self.partition, TableOp::DiscardUndo, Waiter::Tidy);
+            return node.submit(self.partition, TableOp::DiscardUndo, Waiter::Cleanup);
         }
-        if !std::mem::replace(&mut self.has_found_handed_off, true) {
-            // An earlier run may have deleted millions. A read passes their markers without holding up the writes.
+        if !self.has_found_handed_off {
+            self.has_found_handed_off = true;
+            // An earlier run may have deleted millions of items. A read passes the engine's deletion markers without
+            // holding up the writes.
             let first = TableRead::Scrub { from: ScrubFrom::Start, bytes: 1024 };
-            return node.read(self.partition, first, Waiter::BeforeTidy);
+            return node.read(self.partition, first, Waiter::BeforeCleanup);
         }
-        let state = ReplicaState { complete: LogPosition::default(), incarnation: None, ..self.durable.0 };
-        self.durable = (state, node.fresh());
+
+        // The replica is blank from now on, whatever earlier operations still report.
+        self.durable.complete = LogPosition::default();
+        self.durable.incarnation = None;
+        self.durable_io_id = node.next_id();
         self.damaged.clear();
-        node.submit(self.partition, TableOp::Forget, Waiter::Tidy);
+        node.submit(self.partition, TableOp::Forget, Waiter::Cleanup);
     }
 
     /// Whether this node sees that a replica may have missed writes.
@@ -423,6 +311,7 @@ impl Replica {
         !self.caught_up && self.caught_up_at.is_none_or(|at| node.now >= at + CATCH_UP_GRACE_US)
     }
 
+    /// Counts this partition in the node's summary.
     pub fn summarize(&self, summary: &mut Summary, node: &Node) {
         if let Role::Leader(leader) = &self.role {
             summary.led.push(self.partition);
@@ -432,7 +321,7 @@ impl Replica {
             summary.bytes_to_compare += follower.catch_up.as_ref().map_or(0, |catch_up| catch_up.bytes_left);
             summary.arriving += usize::from(follower.catch_up.is_some() && !self.group.is_present(node.me()));
         }
-        summary.untidy += usize::from(self.is_untidy(node));
+        summary.untidy += usize::from(self.needs_cleanup(node));
         if self.group.is_present(node.me()) {
             summary.behind += usize::from(!self.caught_up);
             summary.lagging += usize::from(self.is_lagging(node));

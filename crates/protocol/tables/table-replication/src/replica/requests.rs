@@ -1,4 +1,4 @@
-//! Serves clients' requests at a replica.
+//! Serves clients' requests at a replica (TABLES.md, rules 4 to 6).
 //!
 //! The leader evaluates a write against its newest items, chosen or not. It holds each response back until everything
 //! that the response shows is chosen. A consistent read also waits for a round that began after the request came, and
@@ -20,7 +20,8 @@ use crate::{
     idempotency::IdempotencyRecord,
     lineage::Lineage,
     message::{Health, ReplicaView, Served},
-    node::{Node, ReplyTo, Waiter},
+    node::{Node, ReplyTo, UnappliedWrite, Waiter},
+    replica_group::Vote,
 };
 
 /// The leader begins no write unless a majority has less than this many bytes of unanswered writes.
@@ -28,7 +29,11 @@ const BACKLOG_BUSY: usize = 16 << 20;
 
 /// The voter that has forwarded a request, and its promise after the request came. With three replicas, it and the
 /// leader are a majority, so a consistent read needs no round.
-type Witness = Option<(NodeId, Ballot)>;
+#[derive(Clone, Copy)]
+pub(crate) struct Witness {
+    pub replica: NodeId,
+    pub promised: Ballot,
+}
 
 /// The requests that a leader has begun.
 #[derive(Default)]
@@ -38,7 +43,7 @@ pub(super) struct Requests {
     /// Consistent reads that wait for the writes before them. The client of such a write may have given up, and the
     /// write must not appear after the read.
     queued: VecDeque<QueuedRead>,
-    held: Vec<Held>,
+    held: Vec<HeldResponse>,
 }
 
 struct QueuedRead {
@@ -50,23 +55,23 @@ struct QueuedRead {
 }
 
 /// A response that waits for a majority.
-struct Held {
+struct HeldResponse {
     reply_to: ReplyTo,
     result: Result<Response, Error>,
     /// The last write that the result may show.
     shows: LogPosition,
-    /// 0 if it needs none.
+    /// The round that a majority has to confirm. 0 if it needs none.
     round: u64,
+    /// Whether the request has changed an item, so that it must not be repeated.
     wrote: bool,
     /// The logs to which the write has appended, each with its last position.
     logged: Vec<(TableId, u64)>,
     since: u64,
 }
 
-impl Held {
-    fn abandon(&self, node: &mut Node) {
-        node.finish(self.reply_to, if self.wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
-    }
+/// The result of a request that the leader can't finish.
+fn abandoned(wrote: bool) -> Served {
+    if wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) }
 }
 
 impl Requests {
@@ -75,10 +80,10 @@ impl Requests {
         !self.unapplied.is_empty() || self.held.iter().any(|held| held.wrote)
     }
 
-    pub fn answer(&mut self, partition: u16, chosen: LogPosition, confirmed: u64, node: &mut Node) {
-        for Held { reply_to, result, logged, .. } in
-            self.held.extract_if(.., |held| held.shows <= chosen && held.round <= confirmed)
-        {
+    /// Sends the responses whose writes are chosen, and whose rounds are confirmed.
+    pub fn release(&mut self, partition: u16, chosen: LogPosition, confirmed: u64, node: &mut Node) {
+        let ready = self.held.extract_if(.., |held| held.shows <= chosen && held.round <= confirmed);
+        for HeldResponse { reply_to, result, logged, .. } in ready {
             node.finish(reply_to, Served::Done { result, chosen });
             for (log, last) in logged {
                 node.effects.push_back(Effect::Logged(Logged { partition, ballot: chosen.ballot, log, last }));
@@ -90,7 +95,9 @@ impl Requests {
     pub fn expire(&mut self, node: &mut Node) {
         let now = node.now;
         let deadline_us = node.settings.deadline_us;
-        self.held.extract_if(.., |held| now >= held.since + deadline_us).for_each(|held| held.abandon(node));
+        for held in self.held.extract_if(.., |held| now >= held.since + deadline_us) {
+            node.finish(held.reply_to, abandoned(held.wrote));
+        }
     }
 }
 
@@ -115,16 +122,19 @@ fn refusal(result: Result<&TableOutcome, &StoreError>) -> Served {
 }
 
 impl Leader {
-    /// A request that could not be finished is not begun, so that its client knows that nothing was written.
+    /// Refuses a request that the leader could not finish now. Its client then knows that nothing was written.
     fn admit(&self, request: &Request, node: &Node) -> Result<(), Served> {
         let later = |why| Err(Served::Retry { leader: Some(node.me()), why });
         if self.ending.is_some() || self.chosen.is_none() || node.is_absent(node.me()) {
             return later(Error::NoMajority);
         }
         if !request.is_write() {
-            let confirms = request.is_eventual() || self.has_majority(|other| other.vote(self.ballot) == Some(true));
+            let confirms =
+                request.is_eventual() || self.has_majority(|other| other.vote(self.ballot) == Some(Vote::Voter));
             return if confirms { Ok(()) } else { later(Error::NoMajority) };
         }
+
+        // Rule 11: only deletions and changes to definitions may use a disk's reserve.
         let has_room = |replica| node.health(replica) != Health::ReadOnly;
         let takes = |replica| has_room(replica) || request.may_use_reserve(node.settings.is_deletion);
         let are_most_full = node.are_most_full(&self.group);
@@ -144,7 +154,7 @@ impl Leader {
     /// Answers with the result of another attempt, as soon as that is chosen.
     fn repeat(&mut self, record: &IdempotencyRecord, reply_to: ReplyTo, node: &mut Node) {
         node.observe(self.partition, Event::Deduplicated);
-        self.requests.held.push(Held {
+        self.requests.held.push(HeldResponse {
             reply_to,
             result: record.result(),
             shows: self.ballot.at(self.last),
@@ -155,7 +165,26 @@ impl Leader {
         });
     }
 
-    fn begin(&mut self, request: Request, witness: Witness, reply_to: ReplyTo, lineage: &Lineage, node: &mut Node) {
+    fn begin(
+        &mut self,
+        request: Request,
+        witness: Option<Witness>,
+        reply_to: ReplyTo,
+        lineage: &Lineage,
+        node: &mut Node,
+    ) {
+        if request.is_write() {
+            self.begin_write(request, reply_to, lineage, node);
+        } else if request.consistent {
+            self.begin_consistent_read(request, witness, reply_to, node);
+        } else {
+            let waiter = Waiter::LeaderRead { ballot: self.ballot, reply_to, round: 0 };
+            node.read(self.partition, TableRead::Serve(request), waiter);
+        }
+    }
+
+    fn begin_write(&mut self, request: Request, reply_to: ReplyTo, lineage: &Lineage, node: &mut Node) {
+        // Rule 13: another attempt of this write may have written already.
         let invocation =
             if let Action::WriteOnce { invocation, .. } = request.action { Some(invocation) } else { None };
         match invocation.map(|invocation| self.other_attempt(invocation, lineage, node)) {
@@ -163,40 +192,45 @@ impl Leader {
             Some(OtherAttempt::Undecided) => return node.finish(reply_to, Served::retry(Some(node.me()))),
             Some(OtherAttempt::Wrote(record)) => return self.repeat(&record, reply_to, node),
         }
+
         let ballot = self.ballot;
         let table = request.table;
         let evaluate = node.settings.evaluate;
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
         let op = match request.action {
             Action::Purge => TableOp::Purge { ballot, table },
-            action if action.is_write() => {
+            action => {
                 TableOp::Write { ballot, table, action, evaluate, uses_reserve, clock: node.clocks.read(node.now) }
             }
-            _ if request.consistent => {
-                let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(replica, _)| replica);
-                let confirmed = self.has_majority(|other| Some(other.node) == witness);
-                self.round += u64::from(!confirmed);
-                let after = node.fresh();
-                let round = if confirmed { 0 } else { self.round };
-                self.requests.queued.push_back(QueuedRead { after, request, reply_to, round });
-                return self.start_reads(node);
-            }
-            _ => {
-                return node.read(
-                    self.partition,
-                    TableRead::Serve(request),
-                    Waiter::LeaderRead { ballot, reply_to, round: 0 },
-                );
-            }
         };
-        let number = node.fresh();
+        let number = node.next_id();
         self.requests.unapplied.insert(number);
         if let Some(invocation) = invocation {
             node.idempotency_records.add_unapplied(number, invocation);
         }
-        node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some((number, reply_to)) });
+        node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some(UnappliedWrite { number, reply_to }) });
     }
 
+    /// Rule 5: a majority has to confirm, after the request has come, that it knows no higher ballot.
+    fn begin_consistent_read(
+        &mut self,
+        request: Request,
+        witness: Option<Witness>,
+        reply_to: ReplyTo,
+        node: &mut Node,
+    ) {
+        let confirming = witness.filter(|witness| witness.promised <= self.ballot).map(|witness| witness.replica);
+        let round = if self.has_majority(|other| Some(other.node) == confirming) {
+            0
+        } else {
+            self.round += 1;
+            self.round
+        };
+        self.requests.queued.push_back(QueuedRead { after: node.next_id(), request, reply_to, round });
+        self.start_reads(node);
+    }
+
+    /// Gives the store the consistent reads whose earlier writes are all applied.
     fn start_reads(&mut self, node: &mut Node) {
         let ballot = self.ballot;
         let first = self.requests.unapplied.first().copied().unwrap_or(u64::MAX);
@@ -208,8 +242,12 @@ impl Leader {
 
     /// Answers all requests of a leader that steps down.
     pub fn end(&self, node: &mut Node) {
-        self.requests.held.iter().for_each(|held| held.abandon(node));
-        self.requests.queued.iter().for_each(|read| node.finish(read.reply_to, Served::retry(None)));
+        for held in &self.requests.held {
+            node.finish(held.reply_to, abandoned(held.wrote));
+        }
+        for read in &self.requests.queued {
+            node.finish(read.reply_to, Served::retry(None));
+        }
     }
 }
 
@@ -219,7 +257,8 @@ impl Replica {
         matches!(&self.role, Role::Leader(leader) if node.are_most_full(&leader.group))
     }
 
-    /// `empty_at` is what the store has said in [`Detail::Empty`]. It counts only if no write is under way.
+    /// This replica's response to a [search](crate::emptiness). `empty_at` is the store's [`Detail::Empty`]. It counts
+    /// only if no write is under way.
     pub fn view(&self, empty_at: Option<LogPosition>, node: &Node) -> ReplicaView {
         let (last_begun, leads) = match &self.role {
             Role::Leader(leader) if leader.ending.is_none() && leader.requests.unapplied.is_empty() => {
@@ -230,7 +269,7 @@ impl Replica {
         };
         let is_settled = empty_at == last_begun && empty_at <= self.readable && !node.is_absent(node.me());
         let promised = self.promise_as_voter(node);
-        let empty_at = empty_at.filter(|_| is_settled);
+        let empty_at = if is_settled { empty_at } else { None };
         ReplicaView { partition: self.partition, promised, empty_at, leads }
     }
 
@@ -239,7 +278,7 @@ impl Replica {
         &mut self,
         request: Request,
         at_least: LogPosition,
-        witness: Witness,
+        witness: Option<Witness>,
         reply_to: ReplyTo,
         node: &mut Node,
     ) {
@@ -253,6 +292,8 @@ impl Replica {
             },
             _ => Served::retry(self.leader(node)),
         };
+
+        // Rule 6: this replica may still answer an eventually consistent read from what it knows to be chosen.
         if request.is_eventual() && self.readable >= Some(at_least) && !node.is_absent(node.me()) {
             node.read(
                 self.partition,
@@ -268,7 +309,7 @@ impl Replica {
     pub fn on_written(
         &mut self,
         ballot: Ballot,
-        (number, reply_to): (u64, ReplyTo),
+        UnappliedWrite { number, reply_to }: UnappliedWrite,
         outcome: &TableOutcome,
         node: &mut Node,
     ) {
@@ -279,43 +320,42 @@ impl Replica {
             }
             _ => None,
         };
-        // Also after it has stepped down: it may be elected again with this write.
+        // The node keeps the record also if it has stepped down: it may be elected again with this write.
         if let Some(idempotency_record) = &record {
             node.idempotency_records.keep(idempotency_record, node.now);
         }
-        let Some(leader) = self.leading(ballot) else {
-            return node
-                .finish(reply_to, if wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
-        };
+
+        let Some(leader) = self.leading(ballot) else { return node.finish(reply_to, abandoned(wrote)) };
         assert!(leader.requests.unapplied.remove(&number), "the store applies a write once");
         leader.start_reads(node);
         if let Detail::Served { result, changes } = &outcome.detail {
             if wrote {
                 leader.replicate(changes, record.as_ref(), node);
-                assert_eq!(outcome.state.applied, ballot.at(leader.last), "followers get a write under its own stamp");
+                assert_eq!(outcome.state.applied, ballot.at(leader.last), "followers get a write's own log position");
             } else {
+                // Rule 5: a write that has changed nothing, such as one with a failed condition, is a consistent read.
                 leader.round += 1;
             }
             let shows = outcome.state.applied;
             let round = if wrote { 0 } else { leader.round };
             let result = result.clone();
             let logged = changes.iter().filter_map(Change::log_head).collect();
-            leader.requests.held.push(Held { reply_to, result, shows, round, wrote, logged, since: node.now });
+            leader.requests.held.push(HeldResponse { reply_to, result, shows, round, wrote, logged, since: node.now });
         } else {
             node.finish(reply_to, refusal(Ok(outcome)));
         }
         if outcome.state.leading { self.lead(node) } else { self.resign(node) }
     }
 
-    /// `unapplied` is set if the store never applied the write.
+    /// A write is durable, or has failed. `unapplied` is set if the store never applied it.
     pub(super) fn on_write_stored(
         &mut self,
         ballot: Ballot,
-        unapplied: Option<(u64, ReplyTo)>,
+        unapplied: Option<UnappliedWrite>,
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
     ) {
-        if let Some((number, reply_to)) = unapplied {
+        if let Some(UnappliedWrite { number, reply_to }) = unapplied {
             node.idempotency_records.remove_unapplied(number);
             node.finish(reply_to, refusal(result.as_ref()));
         }
@@ -324,7 +364,8 @@ impl Replica {
             (Ok(TableOutcome { state, .. }), _) if state.applied.ballot == ballot => {
                 leader.durable = leader.durable.max(state.applied.sequence);
             }
-            (Err(StoreError::Overloaded | StoreError::DiskFull), Some((number, _))) => {
+            // The store has refused the write as a whole, so the leader can go on.
+            (Err(StoreError::Overloaded | StoreError::DiskFull), Some(UnappliedWrite { number, .. })) => {
                 leader.requests.unapplied.remove(&number);
                 leader.start_reads(node);
             }
@@ -334,6 +375,7 @@ impl Replica {
         self.lead(node);
     }
 
+    /// The store has read for a client. The response waits like that of a write.
     pub(super) fn on_leader_read(
         &mut self,
         ballot: Ballot,
@@ -345,10 +387,9 @@ impl Replica {
         match (self.leading(ballot), result) {
             (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) if state.leading => {
                 let shows = shown_by(&result, &state);
-                let wrote = false;
-                let logged = Vec::new();
-                let since = node.now;
-                leader.requests.held.push(Held { reply_to, result, shows, round, wrote, logged, since });
+                let held =
+                    HeldResponse { reply_to, result, shows, round, wrote: false, logged: Vec::new(), since: node.now };
+                leader.requests.held.push(held);
                 self.lead(node);
             }
             (_, result) => node.finish(reply_to, refusal(result.as_ref())),
@@ -363,9 +404,9 @@ impl Replica {
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
     ) {
-        let served = match (self.readable.filter(|_| session == self.session), result) {
+        let served = match (self.readable, result) {
             (Some(chosen), Ok(TableOutcome { state, detail: Detail::Served { result, .. } }))
-                if shown_by(&result, &state) <= chosen =>
+                if session == self.session && shown_by(&result, &state) <= chosen =>
             {
                 node.observe(self.partition, Event::ReadAsFollower);
                 Served::Done { result, chosen }

@@ -34,6 +34,7 @@ pub(super) enum OtherAttempt {
 }
 
 impl Leader {
+    /// Finds out whether another attempt of this write has written. It begins a recall if it has to.
     pub fn other_attempt(&mut self, invocation: Invocation, lineage: &Lineage, node: &mut Node) -> OtherAttempt {
         let Invocation { id, is_retry, .. } = invocation;
         if !invocation.is_unique() && !is_retry {
@@ -42,18 +43,24 @@ impl Leader {
         if node.idempotency_records.has_unapplied(id) {
             return OtherAttempt::Undecided;
         }
+
         let own = node.idempotency_records.get(id).map(|kept| &kept.idempotency_record);
         let recall = self.recalls.get(&id);
         let mut known = own.into_iter().chain(recall.into_iter().flat_map(|recall| &recall.found));
         if let Some(record) = known.find(|record| lineage.includes(record.position, self.ballot.at(self.last))) {
             return OtherAttempt::Wrote(record.clone());
         }
-        if node.now >= self.elected_at + KEEP_US || !(is_retry || self.was_elected_after(invocation, node)) {
+        // Earlier leaders matter only while their records last, and only if another attempt can have reached them.
+        let may_predate_leader =
+            node.now < self.elected_at + KEEP_US && (is_retry || self.was_elected_after(invocation, node));
+        if !may_predate_leader {
             return OtherAttempt::None;
         }
+
         match recall {
             Some(Recall { unanswered: 1.., .. }) => OtherAttempt::Undecided,
             Some(Recall { has_failed: false, found, .. }) => {
+                // In doubt the retry writes.
                 if own.is_some() || !found.is_empty() {
                     node.observe(self.partition, Event::ReceiptIgnored);
                 }
@@ -66,8 +73,8 @@ impl Leader {
         }
     }
 
-    /// A retry may then have overtaken the attempt under an earlier leader. A client's wrong clock costs a needless
-    /// recall, or lets a late attempt write.
+    /// Whether this leader was elected after the attempt was signed. A retry may then have overtaken the attempt under
+    /// an earlier leader. A client's wrong clock costs a needless recall, or lets a late attempt write.
     fn was_elected_after(&self, invocation: Invocation, node: &Node) -> bool {
         let signed_before_us = (u64::from(invocation.signed_s) + 1) * 1_000_000;
         signed_before_us + (node.now - self.elected_at) <= node.clocks.read(node.now).us
@@ -78,7 +85,7 @@ impl Leader {
         for other in &self.others {
             if !node.peers.is_down(other.node) {
                 recall.unanswered += 1;
-                node.ask(
+                node.call_replica(
                     other.node,
                     self.partition,
                     PartitionRequest::Recall { id },
@@ -97,7 +104,7 @@ impl Leader {
 impl Replica {
     pub(super) fn on_recall(&self, reply_id: u64, id: u128, node: &mut Node) {
         let record = node.idempotency_records.get(id).map(|kept| kept.idempotency_record.clone());
-        node.answer(
+        node.respond(
             reply_id,
             ReplicationResponse::Recalled { idempotency_record: record, lineage: self.lineage.clone() },
         );

@@ -1,4 +1,4 @@
-//! What every part may read about this node and its peers.
+//! What every part of maintenance may read: a view of this node, and what it knows about its peers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -46,7 +46,8 @@ impl Peers {
         &self.versions
     }
 
-    /// From how many replicas a partition must be copied: max(R, N - R + 1), the largest over the buckets.
+    /// From how many replicas a partition must be copied. RING.md calls this S: max(R, N - R + 1), the largest over the
+    /// buckets.
     pub(crate) fn needed(&self) -> usize {
         self.needed
     }

@@ -45,9 +45,23 @@ struct Attempt {
     held_since_us: Option<u64>,
     /// The rivals that need not be asked again.
     passed: BTreeSet<NodeId>,
-    /// The last one of the rivals that go first, with its ticket.
-    ahead: Option<(u64, NodeId)>,
+    /// The last one of the rivals that go first.
+    ahead: Option<QueuePosition>,
     silent_since_us: BTreeMap<NodeId, u64>,
+}
+
+/// A node's position in the queue. The order of the fields is the order of the queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueuePosition {
+    ticket: u64,
+    node: NodeId,
+}
+
+impl Attempt {
+    /// Whether a rival's ticket goes before this one, which is that of `me`.
+    fn is_behind(&self, rival: QueuePosition, me: NodeId) -> bool {
+        rival < QueuePosition { ticket: self.ticket, node: me }
+    }
 }
 
 impl CompactionTurn {
@@ -61,6 +75,7 @@ impl CompactionTurn {
     /// `rivals` lists those that are not down. It is called only while the node waits. Report the result of each
     /// request with [`Self::on_response`] or [`Self::on_silence`] before the next tick.
     pub fn on_tick(&mut self, store: &CompactionStatus, rivals: impl FnOnce() -> Vec<NodeId>, now: u64) -> Vec<NodeId> {
+        // The turn ends when the store wants none, has finished a compaction, or takes too long.
         let ended = store.completed + store.failed;
         let is_wanted = matches!(store.phase, CompactionPhase::Waiting | CompactionPhase::Running);
         let is_overdue = |attempt: &Attempt| attempt.held_since_us.is_some_and(|since| now >= since + TURN_MAX_US);
@@ -68,6 +83,7 @@ impl CompactionTurn {
         if !is_wanted || self.is_held() {
             return Vec::new();
         }
+
         let attempt = self.attempt.get_or_insert_with(|| {
             self.highest = self.highest.saturating_add(1);
             Attempt { ticket: self.highest, ended, ..Attempt::default() }
@@ -78,15 +94,17 @@ impl CompactionTurn {
             attempt.held_since_us = Some(now);
         }
         // In a long queue each node asks only the rival before it.
-        attempt.ahead.take_if(|(_, rival)| !open.contains(rival));
-        attempt.ahead.map_or(open, |(_, rival)| vec![rival])
+        attempt.ahead.take_if(|ahead| !open.contains(&ahead.node));
+        attempt.ahead.map_or(open, |ahead| vec![ahead.node])
     }
 
     /// A rival shows its ticket. Returns the response.
     pub fn on_request(&mut self, from: NodeId, ticket: u64) -> Option<Claim> {
         self.highest = self.highest.max(ticket);
         // A rival that has restarted has forgotten this node's ticket, and may have drawn an earlier one.
-        if let Some(attempt) = self.attempt.as_mut().filter(|attempt| (ticket, from) < (attempt.ticket, self.me)) {
+        if let Some(attempt) = &mut self.attempt
+            && attempt.is_behind(QueuePosition { ticket, node: from }, self.me)
+        {
             attempt.passed.remove(&from);
         }
         self.claim()
@@ -97,10 +115,14 @@ impl CompactionTurn {
         self.highest = self.highest.max(claim.map_or(0, |claim| claim.ticket));
         let Some(attempt) = &mut self.attempt else { return };
         attempt.silent_since_us.remove(&from);
-        match claim.filter(|claim| claim.is_held || (claim.ticket, from) < (attempt.ticket, self.me)) {
-            Some(claim) => attempt.ahead = attempt.ahead.max(Some((claim.ticket, from))),
-            None => drop(attempt.passed.insert(from)),
+        if let Some(Claim { ticket, is_held }) = claim {
+            let rival = QueuePosition { ticket, node: from };
+            if is_held || attempt.is_behind(rival, self.me) {
+                attempt.ahead = attempt.ahead.max(Some(rival));
+                return;
+            }
         }
+        attempt.passed.insert(from);
     }
 
     /// A rival has not answered.
@@ -123,7 +145,7 @@ impl CompactionTurn {
 
     /// The rival that is before this node in the queue, if one is known.
     pub fn waits_for(&self) -> Option<NodeId> {
-        self.attempt.as_ref()?.ahead.map(|(_, rival)| rival)
+        self.attempt.as_ref()?.ahead.map(|ahead| ahead.node)
     }
 }
 

@@ -42,7 +42,7 @@ pub enum Effect {
         /// The operation.
         what: StoreRequest,
     },
-    /// A newer ring configuration is durable at this node. Requests go by it from now on.
+    /// A newer ring configuration is durable at this node. Requests use it from now on.
     Adopt {
         /// The register's version.
         version: u64,
@@ -70,7 +70,7 @@ pub enum Effect {
     QuorumRead {
         /// The request's number.
         request: u64,
-        /// The version by which this node goes, which was the newest at some moment since the request. Or a sentence
+        /// The version that this node has adopted, which was the newest at some moment since the request. Or a sentence
         /// that says why that is not known.
         result: Result<u64, String>,
     },
@@ -90,7 +90,8 @@ pub enum StoreRequest {
         value: Bytes,
     },
     /// From now on accept no request of an older epoch for these partitions, and nothing at all that is older than the
-    /// watermark, including hints. This must be durable, with everything that was applied before.
+    /// watermark (the epoch floor of BUCKETS.md), including hints. This must be durable, with everything that was
+    /// applied before.
     Fence {
         /// The partitions.
         partitions: Vec<u16>,
@@ -162,8 +163,8 @@ pub enum StoreRequest {
         /// At most this many records.
         limit: usize,
     },
-    /// Read some records of a partition, and say which are spent. Those are deleted, or name actors that are gone and
-    /// of which no version is left.
+    /// Read some records of a partition, and list the *spent* ones. A spent record is a tombstone, or names actors that
+    /// are gone and of which no version is left.
     Spent {
         /// Which partition.
         partition: u16,
@@ -181,7 +182,7 @@ pub enum StoreRequest {
         /// The keys.
         keys: Vec<Bytes>,
     },
-    /// Tell for keys of which partitions hints are held, and how often hints were stored.
+    /// Report the partitions for whose keys hints are held, and how often hints were stored.
     Hinted,
     /// Remove spent records, if they still have the named digests. It does no harm if a crash undoes this.
     Collect {

@@ -4,7 +4,8 @@
 //! Each node has one [`Maintenance`], a state machine without I/O. Requests, answers, finished disk operations and the
 //! time go in, and [`Effect`]s come out. Its driver is in `dynamo_node_drivers`.
 //!
-//! It consists of parts that each own their state. `router` passes events between them.
+//! It consists of parts that each own their state. `router` passes events between them. docs/internals/RING.md and
+//! BUCKETS.md have the rules, and comments name their sections.
 //!
 //! - [`consensus`]: votes on the ring configuration, adopts newer ones, and changes the buckets in it.
 //! - [`topology`]: join and leave.

@@ -1,4 +1,7 @@
-//! The requests and answers that two nodes exchange for maintenance. They travel as bytes, each in one message.
+//! The requests and responses that two nodes exchange for maintenance. Each is a byte for its kind, and then its body.
+//!
+//! A new message needs a variant, an unused kind, and its arms in `encode` and `decode`. `router/events.rs` passes it
+//! to its part.
 
 use std::fmt;
 
@@ -64,9 +67,9 @@ pub enum MaintenanceRequest {
 /// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MaintenanceResponse {
-    /// To [`SyncRequest::Vote`].
+    /// To [`MaintenanceRequest::Vote`].
     Vote(register::RegisterResponse),
-    /// To [`SyncRequest::Attest`]: the incarnation of the asking node's disk of which this node heard first.
+    /// To [`MaintenanceRequest::Attest`]: the incarnation of the asking node's disk of which this node heard first.
     Attested {
         /// Its incarnation.
         incarnation: u64,
@@ -90,7 +93,7 @@ pub enum MaintenanceResponse {
     Round(RoundReply),
     /// To [`MaintenanceRequest::Held`].
     Held {
-        /// The register's version by which the replica goes.
+        /// The register's version that the replica has adopted.
         version: u64,
         /// For each item, whether the replica has it. Empty if the replica can't say.
         same: Vec<bool>,
@@ -106,7 +109,7 @@ pub enum MaintenanceResponse {
     Unable,
 }
 
-/// Why bytes are no request or answer. Nothing was done with them.
+/// Why bytes are no request or response. Nothing was done with them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Malformed(pub String);
 
@@ -124,7 +127,9 @@ pub(crate) fn put_partitions<'a>(
 ) {
     let partitions = partitions.into_iter();
     out.extend_from_slice(&(partitions.len() as u32).to_be_bytes());
-    partitions.for_each(|partition| out.extend_from_slice(&partition.to_be_bytes()));
+    for partition in partitions {
+        out.extend_from_slice(&partition.to_be_bytes());
+    }
 }
 
 pub(crate) fn read_partitions<T: FromIterator<u16>>(input: &mut Input<'_>) -> Result<T, Malformed> {
@@ -139,6 +144,7 @@ impl fmt::Display for Malformed {
 
 impl std::error::Error for Malformed {}
 
+// The first byte of a message. A response has the kind of its request, except for `UNABLE` and `UNHEARD`.
 const VOTE: u8 = 1;
 const ATTEST: u8 = 2;
 const PULL: u8 = 3;
@@ -149,6 +155,7 @@ const COMPARE: u8 = 7;
 const UNABLE: u8 = 8;
 const ROOTS: u8 = 9;
 const BOOT: u8 = 10;
+/// The response to `BOOT` of a node that remembers nothing of that incarnation.
 const UNHEARD: u8 = 11;
 const ROUND: u8 = 12;
 const HELD: u8 = 13;
@@ -158,24 +165,24 @@ const DISK: u8 = 15;
 impl MaintenanceRequest {
     /// As bytes: a byte for the kind, then its own encoding.
     pub fn encode(&self) -> Vec<u8> {
-        let number = |kind: u8, number: u64| [&[kind][..], &number.to_be_bytes()].concat();
+        let number = |kind: u8, number: u64| with_kind(kind, encode_numbers(&[number]));
         match self {
-            MaintenanceRequest::Vote(request) => kind(VOTE, request.encode()),
+            MaintenanceRequest::Vote(request) => with_kind(VOTE, request.encode()),
             MaintenanceRequest::Attest { incarnation } => number(ATTEST, *incarnation),
             MaintenanceRequest::Pull { version } => number(PULL, *version),
-            MaintenanceRequest::Tell(value) => kind(TELL, value.encode()),
+            MaintenanceRequest::Tell(value) => with_kind(TELL, value.encode()),
             MaintenanceRequest::Report { version } => number(REPORT, *version),
             MaintenanceRequest::Seal { version } => number(SEAL, *version),
-            MaintenanceRequest::Compare(request) => kind(COMPARE, request.encode()),
-            MaintenanceRequest::Roots(request) => kind(ROOTS, request.encode()),
+            MaintenanceRequest::Compare(request) => with_kind(COMPARE, request.encode()),
+            MaintenanceRequest::Roots(request) => with_kind(ROOTS, request.encode()),
             MaintenanceRequest::Boot(started) => {
                 let Started { incarnation, boot, nonce, found, durable } = *started;
-                kind(BOOT, words(&[incarnation, boot, nonce, found, durable]))
+                with_kind(BOOT, encode_numbers(&[incarnation, boot, nonce, found, durable]))
             }
-            MaintenanceRequest::Round(request) => kind(ROUND, request.encode()),
-            MaintenanceRequest::Held(items) => kind(HELD, items.encode()),
-            MaintenanceRequest::Collect(items) => kind(COLLECT, items.encode()),
-            MaintenanceRequest::Disk(report) => kind(DISK, report.encode().into()),
+            MaintenanceRequest::Round(request) => with_kind(ROUND, request.encode()),
+            MaintenanceRequest::Held(items) => with_kind(HELD, items.encode()),
+            MaintenanceRequest::Collect(items) => with_kind(COLLECT, items.encode()),
+            MaintenanceRequest::Disk(report) => with_kind(DISK, report.encode().into()),
         }
     }
 
@@ -187,15 +194,15 @@ impl MaintenanceRequest {
         let (kind, rest) = split(bytes)?;
         Ok(match kind {
             VOTE => MaintenanceRequest::Vote(register::RegisterRequest::decode(&rest).map_err(malformed)?),
-            ATTEST => MaintenanceRequest::Attest { incarnation: number(&rest)? },
-            PULL => MaintenanceRequest::Pull { version: number(&rest)? },
+            ATTEST => MaintenanceRequest::Attest { incarnation: decode_number(&rest)? },
+            PULL => MaintenanceRequest::Pull { version: decode_number(&rest)? },
             TELL => MaintenanceRequest::Tell(Value::decode(&rest).map_err(malformed)?),
-            REPORT => MaintenanceRequest::Report { version: number(&rest)? },
-            SEAL => MaintenanceRequest::Seal { version: number(&rest)? },
+            REPORT => MaintenanceRequest::Report { version: decode_number(&rest)? },
+            SEAL => MaintenanceRequest::Seal { version: decode_number(&rest)? },
             COMPARE => MaintenanceRequest::Compare(dynamo_transfer::SyncRequest::decode(&rest).map_err(malformed)?),
             ROOTS => MaintenanceRequest::Roots(RootsRequest::decode(&rest).map_err(malformed)?),
             BOOT => {
-                let [incarnation, boot, nonce, found, durable] = numbers(&rest)?;
+                let [incarnation, boot, nonce, found, durable] = decode_numbers(&rest)?;
                 MaintenanceRequest::Boot(Started { incarnation, boot, nonce, found, durable })
             }
             ROUND => MaintenanceRequest::Round(RoundRequest::decode(&rest)?),
@@ -211,22 +218,22 @@ impl MaintenanceResponse {
     /// As bytes.
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            MaintenanceResponse::Vote(reply) => kind(VOTE, reply.encode()),
-            MaintenanceResponse::Attested { incarnation } => kind(ATTEST, incarnation.to_be_bytes().to_vec()),
-            MaintenanceResponse::Newer(value) => kind(PULL, value.as_ref().map(Value::encode).unwrap_or_default()),
-            MaintenanceResponse::Report(report) => kind(REPORT, report.encode()),
-            MaintenanceResponse::Compare(response) => kind(COMPARE, response.encode()),
-            MaintenanceResponse::Roots(reply) => kind(ROOTS, reply.encode()),
+            MaintenanceResponse::Vote(reply) => with_kind(VOTE, reply.encode()),
+            MaintenanceResponse::Attested { incarnation } => with_kind(ATTEST, incarnation.to_be_bytes().to_vec()),
+            MaintenanceResponse::Newer(value) => with_kind(PULL, value.as_ref().map(Value::encode).unwrap_or_default()),
+            MaintenanceResponse::Report(report) => with_kind(REPORT, report.encode()),
+            MaintenanceResponse::Compare(response) => with_kind(COMPARE, response.encode()),
+            MaintenanceResponse::Roots(reply) => with_kind(ROOTS, reply.encode()),
             MaintenanceResponse::BootNoted { mark: None, newest_incarnation } => {
-                kind(UNHEARD, words(&[*newest_incarnation]))
+                with_kind(UNHEARD, encode_numbers(&[*newest_incarnation]))
             }
             MaintenanceResponse::BootNoted { mark: Some(Mark { boot, nonce, durable }), newest_incarnation } => {
-                kind(BOOT, words(&[*newest_incarnation, *boot, *nonce, *durable]))
+                with_kind(BOOT, encode_numbers(&[*newest_incarnation, *boot, *nonce, *durable]))
             }
-            MaintenanceResponse::Round(reply) => kind(ROUND, reply.encode()),
-            MaintenanceResponse::Held { version, same } => kind(HELD, encode_same(*version, same)),
-            MaintenanceResponse::Collected { changed } => kind(COLLECT, changed.to_be_bytes().to_vec()),
-            MaintenanceResponse::Disk(report) => kind(DISK, report.encode().into()),
+            MaintenanceResponse::Round(reply) => with_kind(ROUND, reply.encode()),
+            MaintenanceResponse::Held { version, same } => with_kind(HELD, encode_same(*version, same)),
+            MaintenanceResponse::Collected { changed } => with_kind(COLLECT, changed.to_be_bytes().to_vec()),
+            MaintenanceResponse::Disk(report) => with_kind(DISK, report.encode().into()),
             MaintenanceResponse::Unable => vec![UNABLE],
         }
     }
@@ -239,20 +246,20 @@ impl MaintenanceResponse {
         let (kind, rest) = split(bytes)?;
         Ok(match kind {
             VOTE => MaintenanceResponse::Vote(register::RegisterResponse::decode(&rest).map_err(malformed)?),
-            ATTEST => MaintenanceResponse::Attested { incarnation: number(&rest)? },
+            ATTEST => MaintenanceResponse::Attested { incarnation: decode_number(&rest)? },
             PULL if rest.is_empty() => MaintenanceResponse::Newer(None),
             PULL => MaintenanceResponse::Newer(Some(Value::decode(&rest).map_err(malformed)?)),
             REPORT => MaintenanceResponse::Report(Report::decode(&rest)?),
             COMPARE => MaintenanceResponse::Compare(dynamo_transfer::SyncResponse::decode(&rest).map_err(malformed)?),
             ROOTS => MaintenanceResponse::Roots(RootsReply::decode(&rest).map_err(malformed)?),
-            UNHEARD => MaintenanceResponse::BootNoted { mark: None, newest_incarnation: number(&rest)? },
+            UNHEARD => MaintenanceResponse::BootNoted { mark: None, newest_incarnation: decode_number(&rest)? },
             BOOT => {
-                let [newest_incarnation, boot, nonce, durable] = numbers(&rest)?;
+                let [newest_incarnation, boot, nonce, durable] = decode_numbers(&rest)?;
                 MaintenanceResponse::BootNoted { mark: Some(Mark { boot, nonce, durable }), newest_incarnation }
             }
             ROUND => MaintenanceResponse::Round(RoundReply::decode(&rest)?),
             HELD => decode_same(&rest).map(|(version, same)| MaintenanceResponse::Held { version, same })?,
-            COLLECT => MaintenanceResponse::Collected { changed: u32::from_be_bytes(number_of(&rest)?) },
+            COLLECT => MaintenanceResponse::Collected { changed: u32::from_be_bytes(exact_bytes(&rest)?) },
             DISK => MaintenanceResponse::Disk(disk_report(rest)?),
             UNABLE if rest.is_empty() => MaintenanceResponse::Unable,
             kind => return Err(Malformed(format!("an answer of kind {kind}, which this version does not know"))),
@@ -260,7 +267,7 @@ impl MaintenanceResponse {
     }
 }
 
-fn kind(kind: u8, body: Vec<u8>) -> Vec<u8> {
+fn with_kind(kind: u8, body: Vec<u8>) -> Vec<u8> {
     let mut out = Vec::with_capacity(1 + body.len());
     out.push(kind);
     out.extend_from_slice(&body);
@@ -272,19 +279,19 @@ fn split(bytes: &Bytes) -> Result<(u8, Bytes), Malformed> {
     Ok((kind, bytes.slice(1..)))
 }
 
-fn number(rest: &[u8]) -> Result<u64, Malformed> {
-    Ok(u64::from_be_bytes(number_of(rest)?))
+fn decode_number(rest: &[u8]) -> Result<u64, Malformed> {
+    Ok(u64::from_be_bytes(exact_bytes(rest)?))
 }
 
-fn number_of<const LENGTH: usize>(rest: &[u8]) -> Result<[u8; LENGTH], Malformed> {
+fn exact_bytes<const LENGTH: usize>(rest: &[u8]) -> Result<[u8; LENGTH], Malformed> {
     rest.try_into().map_err(|_| Malformed(format!("a number of another length than {LENGTH} bytes")))
 }
 
-fn words(numbers: &[u64]) -> Vec<u8> {
+fn encode_numbers(numbers: &[u64]) -> Vec<u8> {
     numbers.iter().flat_map(|number| number.to_be_bytes()).collect()
 }
 
-fn numbers<const N: usize>(rest: &[u8]) -> Result<[u64; N], Malformed> {
+fn decode_numbers<const N: usize>(rest: &[u8]) -> Result<[u64; N], Malformed> {
     let (numbers, []) = rest.as_chunks::<8>() else { return Err(Malformed("a number is cut short".into())) };
     let numbers: Vec<u64> = numbers.iter().map(|number| u64::from_be_bytes(*number)).collect();
     numbers.try_into().map_err(|_| Malformed(format!("not {N} numbers")))

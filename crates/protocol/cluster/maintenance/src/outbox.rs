@@ -15,21 +15,35 @@ use crate::{
 /// The purpose of a disk operation.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum PendingIo {
+    /// The voter's state, or the first incarnations.
     Registry(Write),
+    /// The fences for a ring configuration that is being adopted.
     LearntFence,
+    /// That configuration itself.
     LearntValue,
-    Sealed(u64, Vec<u16>),
+    /// The seal of these partitions, for the step that ends this epoch.
+    Sealed { epoch: u64, partitions: Vec<u16> },
+    /// The flags of the complete partitions.
     Complete,
-    Fenced,
+    /// A fence, or the removal of a damaged record. No part waits for it.
+    Unawaited,
+    /// A page of the scrubber.
     Scrubbed,
+    /// What this node remembers of the starts of other nodes.
     Marks,
+    /// That this incarnation has left its quarantine.
     Clear,
+    /// The nonces of this disk's starts.
     Nonces,
+    /// A read or a merge of a comparison.
     Job(Owner),
+    /// The deletion of records of this handed-off partition.
     Forgot(u16),
+    /// A step of tombstone collection.
     Round(RoundIo),
+    /// The list of hints, before a node that has left asks for its release.
     Release,
-    /// With the administrator's request that waits for it.
+    /// The loss ledger, with the administrator's request that waits for it.
     Losses(Option<u64>),
 }
 
@@ -38,12 +52,15 @@ pub(crate) enum PendingIo {
 pub(crate) enum PendingRequest {
     Vote,
     Attest,
+    /// A push or a pull of the register's value.
     Newer,
     Report,
+    /// With the comparison's id.
     Compare(u32),
     Roots,
     Boot,
     Round,
+    /// With the number of the collection round.
     Held(u64),
     Collect,
     Disk,
@@ -72,13 +89,14 @@ impl Outbox {
         self.effects.push(effect);
     }
 
-    pub(crate) fn ask(&mut self, to: NodeId, pending: PendingRequest, request: MaintenanceRequest) {
+    pub(crate) fn request(&mut self, to: NodeId, pending: PendingRequest, request: MaintenanceRequest) {
         self.next_number += 1;
         self.pending.insert(self.next_number, (to, pending));
         self.effects.push(Effect::Request { to, call: self.next_number, request });
     }
 
-    pub(crate) fn is_asked(&self, to: NodeId, what: PendingRequest) -> bool {
+    /// Whether such a request to this node is still open.
+    pub(crate) fn is_open(&self, to: NodeId, what: PendingRequest) -> bool {
         self.pending.values().any(|pending| *pending == (to, what))
     }
 
@@ -88,17 +106,18 @@ impl Outbox {
         self.effects.push(Effect::Store { io_id: self.next_number, what });
     }
 
+    /// Whether a seal is on its way to the disk.
     pub(crate) fn is_sealing(&self) -> bool {
-        self.pending_io.values().any(|pending| matches!(pending, PendingIo::Sealed(..)))
+        self.pending_io.values().any(|pending| matches!(pending, PendingIo::Sealed { .. }))
     }
 
     /// Closes a request. Returns the node that was asked, and the purpose.
-    pub(crate) fn answered(&mut self, call: u64) -> Option<(NodeId, PendingRequest)> {
+    pub(crate) fn close_request(&mut self, call: u64) -> Option<(NodeId, PendingRequest)> {
         self.pending.remove(&call)
     }
 
     /// Closes a disk operation. Returns its purpose.
-    pub(crate) fn stored(&mut self, io_id: u64) -> Option<PendingIo> {
+    pub(crate) fn close_io(&mut self, io_id: u64) -> Option<PendingIo> {
         self.pending_io.remove(&io_id)
     }
 

@@ -13,7 +13,7 @@ pub struct Limits {
     pub rate_min_bytes_per_s: u64,
     /// The rate that it never exceeds.
     pub rate_max_bytes_per_s: u64,
-    /// The target for the 99th percentile of the requests' latency.
+    /// The target for the 99th percentile of the requests' latency, in milliseconds.
     pub p99_target_ms: u64,
     /// How far background work may raise that latency, in percent of its value without such work.
     pub p99_bearable_percent: u32,

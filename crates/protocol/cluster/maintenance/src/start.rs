@@ -86,11 +86,18 @@ impl OnDisk {
         (now, random): (u64, u64),
     ) -> Result<Maintenance, String> {
         let Start { started, born, empty, replaces, wall_ms, .. } = *start;
+
+        let found = Found {
+            born,
+            empty,
+            starts: self.starts.as_ref(),
+            clear: self.clear.as_ref(),
+            nonces: self.nonces.as_ref(),
+            losses: self.losses.as_ref(),
+            replaces,
+            wall_ms,
+        };
         let mut maintenance = Maintenance::new(me, started.incarnation, first, &self.kept, settings, (now, random))?;
-        let starts = self.starts.as_ref();
-        let clear = self.clear.as_ref();
-        let nonces = self.nonces.as_ref();
-        let found = Found { born, empty, starts, clear, nonces, losses: self.losses.as_ref(), replaces, wall_ms };
         maintenance.started(started, found, now)?;
         Ok(maintenance)
     }
@@ -143,6 +150,9 @@ impl Departure {
         // A member with another incarnation has not left. Its disk is an old copy, which the other nodes will report.
         let has_left =
             ring_config.gone().contains(&Gone { id, incarnation }) && ring_config.ring().member(id).is_none();
-        has_left.then(|| if ring_config.leavers().contains(&id) { Departure::HandingOver } else { Departure::Final })
+        if !has_left {
+            return None;
+        }
+        Some(if ring_config.leavers().contains(&id) { Departure::HandingOver } else { Departure::Final })
     }
 }

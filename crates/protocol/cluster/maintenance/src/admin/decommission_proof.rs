@@ -38,11 +38,14 @@ impl DecommissionProof {
         let hints = known.info.load.hints_held;
         let incarnation = known.info.incarnation;
         let last_gone = ring_config.gone().iter().filter(|gone| gone.id == id).map(|gone| gone.incarnation).max();
+
+        // A silent node from which the members take nothing any more is judged by the register alone.
         if known.state != PeerState::Up && !ring_config.takes_from(id) && (last_gone.is_some() || incarnation > 0) {
             let left = last_gone.is_some_and(|last| last >= incarnation);
             let incarnation = incarnation.max(last_gone.unwrap_or(0));
             return DecommissionProof { incarnation, left, by_register: true, ..DecommissionProof::default() };
         }
+
         let left = ring_config.gone().contains(&Gone { id, incarnation });
         let mut proof = DecommissionProof {
             tokens,
@@ -62,27 +65,44 @@ impl DecommissionProof {
         self.missing.is_empty()
     }
 
+    /// Why the node may not be removed. `last_gone` is its last incarnation that has left, or 0.
     fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known, last_gone: u64) -> Vec<String> {
         let DecommissionProof { tokens, replicas, handed_off, hints, incarnation, left, .. } = *self;
         let id = known.info.id;
         let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
+
         let mut missing = Vec::new();
-        let mut lacks = |lacks: bool, what: String| missing.extend(lacks.then_some(what));
-        lacks(tokens + replicas > 0, format!("it is home of {replicas} partitions: let it leave first"));
-        lacks(joining, "the change under way gives it partitions".to_owned());
-        lacks(known.info.ring_version < version, "it has not said yet that it knows the present ring".to_owned());
-        lacks(handed_off > 0, format!("it still has records of {handed_off} partitions that it hands over"));
-        lacks(hints > 0, format!("it still holds {hints} hints for others"));
-        let waited_for = ring_config.leavers().contains(&id);
-        lacks(waited_for, "it has not yet told the register that it holds nothing for others".to_owned());
-        lacks(incarnation == 0, "it has not said yet who it is".to_owned());
-        // A disk whose incarnation began after the last one that left never was a member's. Of an older disk no node
-        // knows what it has.
-        lacks(
-            !left && incarnation < last_gone,
-            format!("it runs on an older disk (life {incarnation}) than the one that left (life {last_gone})"),
-        );
-        lacks(known.state == PeerState::Down, "it does not answer: what it last said may be old".to_owned());
+        if tokens + replicas > 0 {
+            missing.push(format!("it is home of {replicas} partitions: let it leave first"));
+        }
+        if joining {
+            missing.push("the change under way gives it partitions".to_owned());
+        }
+        if known.info.ring_version < version {
+            missing.push("it has not said yet that it knows the present ring".to_owned());
+        }
+        if handed_off > 0 {
+            missing.push(format!("it still has records of {handed_off} partitions that it hands over"));
+        }
+        if hints > 0 {
+            missing.push(format!("it still holds {hints} hints for others"));
+        }
+        if ring_config.leavers().contains(&id) {
+            missing.push("it has not yet told the register that it holds nothing for others".to_owned());
+        }
+        if incarnation == 0 {
+            missing.push("it has not said yet who it is".to_owned());
+        }
+        // A disk whose incarnation began after the last one that left was never a member's. But no node knows what an
+        // older disk holds.
+        if !left && incarnation < last_gone {
+            missing.push(format!(
+                "it runs on an older disk (life {incarnation}) than the one that left (life {last_gone})"
+            ));
+        }
+        if known.state == PeerState::Down {
+            missing.push("it does not answer: what it last said may be old".to_owned());
+        }
         missing
     }
 }

@@ -1,4 +1,5 @@
-//! The members of the ring that gossip has no word of, so that every list of nodes can have them.
+//! The members of the ring that gossip has never heard of, so that every list of nodes can include them (RING.md,
+//! "Gossip").
 //!
 //! A node that starts knows only the addresses of the founders. It learns those of later members from gossip. If a
 //! later member has been dead since before all others started, no node has its address, and no failure detector ever

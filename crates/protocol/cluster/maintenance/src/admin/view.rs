@@ -37,12 +37,15 @@ pub struct Moves {
 impl View<'_> {
     /// All nodes that the register names or gossip knows.
     pub fn ids(&self) -> BTreeSet<NodeId> {
-        let members = self.ring_config.ring().members().iter();
+        let registered = self.registered().map(|member| member.id).chain(self.ring_config.leavers().iter().copied());
+        registered.chain(self.known.iter().map(|known| known.info.id)).collect()
+    }
+
+    /// The members of the ring, and those before and after the change under way.
+    fn registered(&self) -> impl Iterator<Item = &Member> {
         let moving =
             self.ring_config.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
-        let registered =
-            members.chain(moving).map(|member| member.id).chain(self.ring_config.leavers().iter().copied());
-        registered.chain(self.known.iter().map(|known| known.info.id)).collect()
+        self.ring_config.ring().members().iter().chain(moving)
     }
 
     /// What gossip knows about a node.
@@ -52,13 +55,11 @@ impl View<'_> {
 
     /// A node's name, from the ring configuration or from gossip.
     pub fn name(&self, id: NodeId) -> Option<String> {
-        let moving =
-            self.ring_config.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
-        let registered = self.ring_config.ring().members().iter().chain(moving).find(|member| member.id == id);
+        let registered = self.registered().find(|member| member.id == id);
         registered.map(|member| member.name.clone()).or_else(|| self.known(id).map(|known| known.info.name.clone()))
     }
 
-    /// Whether a member has not said yet that it goes by this version of the ring.
+    /// Whether a member has not reported yet that it has adopted this version of the ring.
     pub fn is_behind(&self, id: NodeId) -> bool {
         let version = self.known(id).map_or(0, |known| known.info.ring_version);
         self.ring_config.ring().member(id).is_some() && version < self.version
@@ -89,13 +90,16 @@ impl View<'_> {
         };
         let joins = only(&change.members, &change.origin);
         let leaves = only(&change.origin, &change.members);
-        let lost = leaves.iter().copied().filter(|id| change.lost.contains(id));
-        let heirs: Vec<(NodeId, Option<NodeId>)> =
-            lost.map(|id| (id, heir(self.ring_config.ring(), change, id))).collect();
-        let replaces = heirs.iter().filter_map(|(node, with)| Some((*node, with.filter(|with| joins.contains(with))?)));
-        let replaces: Vec<(NodeId, NodeId)> = replaces.collect();
-        let removes = heirs.iter().map(|(node, _)| *node).filter(|id| replaces.iter().all(|(node, _)| node != id));
-        Some(Moves { removes: removes.collect(), replaces, joins, leaves })
+
+        let mut removes = Vec::new();
+        let mut replaces = Vec::new();
+        for &lost in leaves.iter().filter(|id| change.lost.contains(id)) {
+            match heir(self.ring_config.ring(), change, lost) {
+                Some(heir) if joins.contains(&heir) => replaces.push((lost, heir)),
+                _ => removes.push(lost),
+            }
+        }
+        Some(Moves { joins, leaves, removes, replaces })
     }
 }
 
@@ -105,5 +109,5 @@ fn heir(ring: &Ring, change: &ring_config::RingChange, lost: NodeId) -> Option<N
     let moved = change.undo.iter().flatten().filter(|step| step.to == lost).map(|step| ring.owner(step.partition).id);
     let ahead = change.steps.iter().flatten().filter(|step| ring.owner(step.partition).id == lost).map(|step| step.to);
     let heirs: BTreeSet<NodeId> = moved.chain(ahead).collect();
-    heirs.first().copied().filter(|_| heirs.len() == 1)
+    if heirs.len() == 1 { heirs.first().copied() } else { None }
 }

@@ -1,4 +1,5 @@
-//! Gives a vote back to a member, or to a joining node, whose disk was emptied.
+//! Gives a vote back to a member, or to a joining node, whose disk was emptied. A voter is one incarnation of a disk,
+//! so a change of the register has to admit the new one (RING.md, "The register").
 
 use dynamo_ring::ring_config::RingConfig;
 

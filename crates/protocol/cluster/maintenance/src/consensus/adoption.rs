@@ -1,5 +1,5 @@
 //! Adopts a newer ring configuration, in three steps. The node first refuses what belongs to the older epoch, then
-//! stores the new configuration, then uses it.
+//! stores the new configuration, then uses it (RING.md, "The register").
 //!
 //! Because of this order, a crash in between leaves a node that refuses too much, never one that serves two epochs.
 
@@ -20,30 +20,28 @@ const AHEAD_US: u64 = 2_000_000;
 const REFUSED_MIN_US: u64 = 100_000;
 const REFUSED_MAX_US: u64 = 2_000_000;
 
-/// What the disk refused to store. A full or failing disk is tried again after a pause, not with every message that
+/// The pause after the disk has refused a write. A full or failing disk is not tried again with every message that
 /// comes in.
 #[derive(Debug, Default)]
-struct Refused {
-    pause: u64,
+struct Backoff {
+    pause_us: u64,
     until: u64,
     /// The newest value that could not be stored.
     value: Option<Value>,
 }
 
-impl Refused {
-    /// Whether the node leaves the disk alone at present.
-    fn holds(&self, now: u64) -> bool {
+impl Backoff {
+    fn is_active(&self, now: u64) -> bool {
         now < self.until
     }
 
-    /// A write has ended.
-    fn ended(&mut self, done: bool, now: u64) {
-        if done {
-            self.pause = 0;
+    fn on_write_ended(&mut self, succeeded: bool, now: u64) {
+        if succeeded {
+            self.pause_us = 0;
             self.until = 0;
         } else {
-            self.pause = (2 * self.pause).clamp(REFUSED_MIN_US, REFUSED_MAX_US);
-            self.until = now.saturating_add(self.pause);
+            self.pause_us = (2 * self.pause_us).clamp(REFUSED_MIN_US, REFUSED_MAX_US);
+            self.until = now.saturating_add(self.pause_us);
         }
     }
 
@@ -56,17 +54,16 @@ impl Refused {
 
 /// A value that is being stored.
 #[derive(Debug)]
-struct Learning {
-    value: Value,
-
-    /// A value that is newer still.
-    next: Option<Value>,
+pub(crate) struct Learning {
+    pub value: Value,
+    /// A newer value that has come meanwhile. It is adopted next.
+    pub next: Option<Value>,
 }
 
 /// Takes chosen values to the disk, one at a time.
 pub(crate) struct Adoption {
     learning: Option<Learning>,
-    refused: Refused,
+    backoff: Backoff,
     /// The highest epoch for which this node has raised a fence.
     fenced_to: u64,
     /// Since when that epoch has been ahead of the ring.
@@ -76,7 +73,7 @@ pub(crate) struct Adoption {
 impl Adoption {
     pub(crate) fn new(fences: &[u64]) -> Self {
         let fenced_to = fences.iter().copied().max().unwrap_or(0);
-        Self { learning: None, refused: Refused::default(), fenced_to, ahead_since: None }
+        Self { learning: None, backoff: Backoff::default(), fenced_to, ahead_since: None }
     }
 
     /// Whether a value is on its way to the disk.
@@ -86,12 +83,12 @@ impl Adoption {
 
     /// Whether the node leaves the disk alone, because the disk refused a write.
     pub(crate) fn backs_off(&self, now: u64) -> bool {
-        self.refused.holds(now)
+        self.backoff.is_active(now)
     }
 
     /// The write of a seal has ended. A seal is a fence too, and shares the pause after a refusal.
     pub(crate) fn on_seal_written(&mut self, done: bool, now: u64) {
-        self.refused.ended(done, now);
+        self.backoff.on_write_ended(done, now);
     }
 
     /// A value is chosen. Returns it with its ring configuration if its adoption can begin now.
@@ -106,8 +103,8 @@ impl Adoption {
         if !value.is_newer(known) {
             return None;
         }
-        if self.refused.holds(now) {
-            self.refused.keep(value);
+        if self.backoff.is_active(now) {
+            self.backoff.keep(value);
             return None;
         }
         let ring_config = RingConfig::decode(value.payload()).ok()?;
@@ -116,7 +113,13 @@ impl Adoption {
 
     /// Fences, then stores the value.
     pub(crate) fn begin(&mut self, node: &NodeView, value: Value, ring_config: &RingConfig, out: &mut Outbox) {
-        let partitions = changed(node.ring_config.ring(), ring_config.ring(), node.me);
+        assert!(self.learning.is_none(), "a node adopts one configuration at a time");
+        assert!(
+            !node.quarantined || ring_config.last_barrier() == node.ring_config.last_barrier(),
+            "a quarantined disk passes no barrier"
+        );
+
+        let partitions = changing_hands(node.ring_config.ring(), ring_config.ring(), node.me);
         let watermark = new_watermark(&node.ring_config, ring_config, node.me);
         self.learning = Some(Learning { value, next: None });
         if partitions.is_empty() && watermark == 0 {
@@ -129,28 +132,31 @@ impl Adoption {
 
     /// The write of the fence has ended.
     pub(crate) fn on_fenced(&mut self, done: bool, now: u64, out: &mut Outbox) {
+        assert!(self.learning.is_some(), "a fence is raised before its configuration is stored");
         self.write_ended(done, now);
         self.store_value(out);
     }
 
-    /// The write of the value has ended. Returns the value if it is durable, and a newer one that came meanwhile.
-    pub(crate) fn on_value_stored(&mut self, done: bool, now: u64) -> Option<(Value, Option<Value>)> {
+    /// The write of the value has ended. Returns the value if it is durable.
+    pub(crate) fn on_value_stored(&mut self, done: bool, now: u64) -> Option<Learning> {
         self.write_ended(done, now);
-        self.learning.take().map(|Learning { value, next }| (value, next))
+        self.learning.take()
     }
 
     /// A failed write ends the adoption. Its values wait for [`Adoption::retry`].
     fn write_ended(&mut self, done: bool, now: u64) {
-        self.refused.ended(done, now);
-        if let Some(Learning { value, next }) = self.learning.take_if(|_| !done) {
-            self.refused.keep(value);
-            next.into_iter().for_each(|next| self.refused.keep(next));
+        self.backoff.on_write_ended(done, now);
+        if !done && let Some(Learning { value, next }) = self.learning.take() {
+            self.backoff.keep(value);
+            if let Some(next) = next {
+                self.backoff.keep(next);
+            }
         }
     }
 
     /// Returns the value that the disk refused, once it is time to try again.
     pub(crate) fn retry(&mut self, now: u64) -> Option<Value> {
-        if self.is_busy() || self.backs_off(now) { None } else { self.refused.value.take() }
+        if self.is_busy() || self.backs_off(now) { None } else { self.backoff.value.take() }
     }
 
     fn store_value(&self, out: &mut Outbox) {
@@ -178,22 +184,24 @@ impl Adoption {
     }
 }
 
-/// The epoch below which the node accepts nothing at all any more, or 0 if that stays the same. A node that has left
-/// accepts nothing older than the ring that it is not in. So when it says that it holds nothing for others, that
-/// remains true.
+/// The new epoch floor (BUCKETS.md, "Tombstones"), or 0 if it stays the same. The node accepts nothing at all below it.
+/// A node that has left accepts nothing older than the ring that it is not in. So when it says that it holds nothing
+/// for others, that remains true.
 fn new_watermark(before: &RingConfig, after: &RingConfig, me: NodeId) -> u64 {
     let epoch = after.ring().epoch();
     let outside = after.ring().member(me).is_none() && epoch > before.ring().epoch();
     let barrier = after.last_barrier().epoch;
-    match barrier > before.last_barrier().epoch {
-        _ if outside => epoch,
-        true => barrier,
-        false => 0,
+    if outside {
+        epoch
+    } else if barrier > before.last_barrier().epoch {
+        barrier
+    } else {
+        0
     }
 }
 
-/// Partitions with a changed preference list of which this node is or was a replica.
-fn changed(before: &Ring, after: &Ring, me: NodeId) -> Vec<u16> {
+/// The partitions whose replicas change, and of which this node is or was a replica.
+fn changing_hands(before: &Ring, after: &Ring, me: NodeId) -> Vec<u16> {
     let concerns = |partition: &Partition| before.is_replica(*partition, me) || after.is_replica(*partition, me);
     let differs = |partition: &Partition| {
         let mut old = before.preference_list(*partition);

@@ -84,6 +84,7 @@ impl BucketChange {
         matches!(self, Self::BeginDeletion { .. } | Self::FinishDeletion { .. })
     }
 
+    /// Applies the change to the table of the register's version `base_version`.
     fn apply(&self, table: &mut Option<BucketTable>, base_version: u64) -> BucketResult {
         match (self, table.as_mut()) {
             (Self::Import { merged, version }, None) if *version == base_version => {
@@ -111,6 +112,7 @@ impl BucketChange {
     }
 }
 
+/// Where a request stands. The stages follow each other in this order.
 enum Stage {
     /// Waits until all members have this node's version, so that a deletion does not begin while one is away.
     Gathering(Confirmation),
@@ -122,7 +124,7 @@ enum Stage {
     Spreading(BucketResult, Confirmation),
 }
 
-/// The nodes that have not said yet that they go by a version.
+/// The nodes that have not reported yet that they have adopted a version.
 struct Confirmation {
     version: u64,
     waits_for: BTreeSet<NodeId>,
@@ -176,6 +178,7 @@ impl Request {
             }
             Stage::Queued | Stage::Proposed(_) if waited_us >= VOTE_US => Some(Err(self.undecided())),
             Stage::Queued if !has_majority && waited_us >= PEERS_US => Some(Err(self.undecided())),
+            // This node has to adopt the version itself, because the client's next call may come here.
             Stage::Spreading(_, spread) if node.version < spread.version => {
                 (now >= spread.until && waited_us >= VOTE_US).then_some(Err(BucketError::Unknown))
             }
@@ -231,13 +234,17 @@ impl BucketChanges {
         if !is_free || !has_majority(node, peers) || !self.requests.values().any(is_queued) {
             return None;
         }
+
         let mut table = base.buckets().cloned();
         for request in self.requests.values_mut().filter(|request| is_queued(request)) {
+            // A bucket that an earlier proposal of this request has created counts as its change.
             let is_own = request.was_proposed && request.change.has_created(base.buckets());
             let result = request.change.apply(&mut table, node.version).map(|has_changed| has_changed || is_own);
             request.stage = Stage::Proposed(result);
         }
+
         let Some(table) = table.filter(|table| Some(table) != base.buckets()) else {
+            // Nothing changes, so the present version already has the result of each request.
             self.on_proposed(node, peers, Ok(node.version), now);
             return None;
         };
@@ -274,7 +281,7 @@ impl BucketChanges {
         }
     }
 
-    /// A node has said by which version it goes.
+    /// A node has reported which version it has adopted.
     pub(crate) fn on_report(&mut self, from: NodeId, version: u64) {
         for confirmation in self.requests.values_mut().filter_map(Request::confirmation) {
             if version >= confirmation.version {
@@ -283,12 +290,12 @@ impl BucketChanges {
         }
     }
 
-    /// Asks the nodes whose word is missing. The request also makes a node fetch this one's version.
+    /// Asks the nodes that have not confirmed yet. The request also makes a node fetch this one's version.
     pub(crate) fn poll(&mut self, node: &NodeView, peers: &Peers, out: &mut Outbox) {
         for confirmation in self.requests.values_mut().filter_map(Request::confirmation) {
             for id in confirmation.waits_for.intersection(peers.reachable()) {
-                if !out.is_asked(*id, PendingRequest::Report) {
-                    out.ask(*id, PendingRequest::Report, MaintenanceRequest::Report { version: node.version });
+                if !out.is_open(*id, PendingRequest::Report) {
+                    out.request(*id, PendingRequest::Report, MaintenanceRequest::Report { version: node.version });
                 }
             }
         }
@@ -308,6 +315,6 @@ impl BucketChanges {
 /// Without a majority that answers, a request is refused before any proposal. So it is certain that nothing changes.
 fn has_majority(node: &NodeView, peers: &Peers) -> bool {
     let members = node.ring_config.ring().members();
-    let responder = members.iter().filter(|member| member.id == node.me || peers.reachable().contains(&member.id));
-    2 * responder.count() > members.len()
+    let alive = members.iter().filter(|member| member.id == node.me || peers.reachable().contains(&member.id));
+    2 * alive.count() > members.len()
 }

@@ -1,5 +1,5 @@
 //! Quorum reads of the register: they tell a caller whether this node knows the newest value. Each read asks the
-//! voters. It writes nothing unless it finds a change that no node finishes.
+//! voters. It writes nothing unless it finds a change that no node finishes (RING.md, "The register").
 
 use dynamo_ring::{
     NodeId,
@@ -13,14 +13,14 @@ const TIMEOUT_US: u64 = 2_000_000;
 const AGAIN_US: u64 = 200_000;
 /// After this time a reader finishes a half-made change, in microseconds. Its proposer has died, in all likelihood.
 const HALF_DONE_US: u64 = 800_000;
-/// The most reads at once. Further callers are told that the response is not known.
+/// The most reads at once. Further ones fail.
 const READS_MAX: usize = 64;
 
-/// What the reads want to be done.
+/// What the registry has to do for the reads.
 #[derive(Debug, Default)]
-pub struct Wants {
+pub struct ReadEffects {
     /// Requests to send.
-    pub ask: Vec<RegisterRequest>,
+    pub requests: Vec<RegisterRequest>,
     /// A newer value to learn.
     pub learn: Option<Value>,
     /// Whether a half-made change has to be finished.
@@ -34,6 +34,7 @@ struct QuorumRead {
     reading: Reading,
     until: u64,
     again_at: u64,
+    /// Since when the voters' responses show a half-made change.
     half_done_since: Option<u64>,
 }
 
@@ -56,10 +57,10 @@ impl QuorumReads {
     }
 
     /// Begins a read.
-    pub fn begin(&mut self, request: u64, now: u64, wants: &mut Wants) {
+    pub fn begin(&mut self, request: u64, now: u64, read_effects: &mut ReadEffects) {
         if self.all.len() >= READS_MAX {
             let why = "too many ask at once whether this node knows the newest ring: ask again in a moment";
-            return wants.ended.push((request, Err(why.to_owned())));
+            return read_effects.ended.push((request, Err(why.to_owned())));
         }
         self.next += 1;
         // The counter tells this read from others. It is never used as an attempt's ballot.
@@ -76,44 +77,50 @@ impl QuorumReads {
     /// A voter's response.
     pub fn on_reply(&mut self, reply: &RegisterResponse) {
         // A reply belongs to one read only, because each read has its own name.
-        let _ = self.all.iter_mut().any(|read| read.reading.on_reply(reply.clone()));
+        for read in &mut self.all {
+            if read.reading.on_reply(reply.clone()) {
+                break;
+            }
+        }
     }
 
     /// Continues all reads.
-    pub fn advance(&mut self, known: &Value, now: u64, wants: &mut Wants) {
-        self.all.retain_mut(|read| !read.advance(known, now, wants));
+    pub fn advance(&mut self, known: &Value, now: u64, read_effects: &mut ReadEffects) {
+        self.all.retain_mut(|read| !read.advance(known, now, read_effects));
     }
 }
 
 impl QuorumRead {
     /// Continues the read. Returns whether it has ended.
-    fn advance(&mut self, known: &Value, now: u64, wants: &mut Wants) -> bool {
+    fn advance(&mut self, known: &Value, now: u64, read_effects: &mut ReadEffects) -> bool {
         let again = now >= self.again_at;
         if again {
             self.again_at = now.saturating_add(AGAIN_US);
-            wants.ask.extend(self.reading.ask_again(known));
+            read_effects.requests.extend(self.reading.ask_again(known));
         }
-        wants.ask.extend(self.reading.ask(known));
+        read_effects.requests.extend(self.reading.ask(known));
+
         let outcome = self.reading.outcome(known);
         if outcome != ReadOutcome::HalfDone {
             self.half_done_since = None;
         }
+        // A read that can't end now gets the reason with which it fails if its time is up.
         let why = match outcome {
             ReadOutcome::Newest => {
-                wants.ended.push((self.request, Ok(known.version())));
+                read_effects.ended.push((self.request, Ok(known.version())));
                 return true;
             }
             ReadOutcome::Chosen(value) => {
                 let version = value.version();
-                wants.learn = Some(value);
+                read_effects.learn = Some(value);
                 format!("this node has not taken over version {version} of the register yet")
             }
             ReadOutcome::HalfDone => {
                 let since = *self.half_done_since.get_or_insert(now);
-                wants.finish |= now >= since.saturating_add(HALF_DONE_US);
+                read_effects.finish |= now >= since.saturating_add(HALF_DONE_US);
                 if again {
                     self.reading.begin_again();
-                    wants.ask.extend(self.reading.ask(known));
+                    read_effects.requests.extend(self.reading.ask(known));
                 }
                 "a change of the ring is being made, and may or may not have been".to_owned()
             }
@@ -124,8 +131,10 @@ impl QuorumRead {
                 )
             }
         };
-        let over = now >= self.until;
-        wants.ended.extend(over.then_some((self.request, Err(why))));
-        over
+        let is_overdue = now >= self.until;
+        if is_overdue {
+            read_effects.ended.push((self.request, Err(why)));
+        }
+        is_overdue
     }
 }

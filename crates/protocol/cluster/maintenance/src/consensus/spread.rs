@@ -27,25 +27,26 @@ impl Spread {
     }
 
     /// If this node made the value, it tells all nodes that it can reach. Gossip reaches the others.
-    pub(crate) fn tell(&mut self, peers: &mut Peers, value: &Value, out: &mut Outbox) {
-        if !std::mem::take(&mut self.made) {
+    pub(crate) fn push(&mut self, peers: &mut Peers, value: &Value, out: &mut Outbox) {
+        if !self.made {
             return;
         }
+        self.made = false;
 
         let behind = |id: &&NodeId| peers.versions().get(id).is_none_or(|version| *version < value.version());
         let to: Vec<_> = peers.reachable().iter().filter(behind).copied().collect();
         for id in to {
             peers.set_version(id, value.version());
-            out.ask(id, PendingRequest::Newer, MaintenanceRequest::Tell(value.clone()));
+            out.request(id, PendingRequest::Newer, MaintenanceRequest::Tell(value.clone()));
         }
     }
 
     /// Asks other nodes for newer values that they seem to know.
-    pub(crate) fn pull(&mut self, node: &NodeView, peers: &Peers, at: &DriverContext<'_>, out: &mut Outbox) {
-        if at.now < self.next_pull || node.adopting {
+    pub(crate) fn pull(&mut self, node: &NodeView, peers: &Peers, context: &DriverContext<'_>, out: &mut Outbox) {
+        if context.now < self.next_pull || node.adopting {
             return;
         }
-        self.next_pull = at.now.saturating_add(PULL_US);
+        self.next_pull = context.now.saturating_add(PULL_US);
         let version = node.version;
         let newer = peers.versions().iter().filter(|(id, known)| **known > version && peers.reachable().contains(id));
         let Some((&from, _)) = newer.max_by_key(|(_, known)| **known) else { return };
@@ -55,14 +56,14 @@ impl Spread {
 
 /// Asks a node for a value newer than `version`, unless an exchange with that node is under way.
 pub(crate) fn pull_from(from: NodeId, version: u64, out: &mut Outbox) {
-    if !out.is_asked(from, PendingRequest::Newer) {
-        out.ask(from, PendingRequest::Newer, MaintenanceRequest::Pull { version });
+    if !out.is_open(from, PendingRequest::Newer) {
+        out.request(from, PendingRequest::Newer, MaintenanceRequest::Pull { version });
     }
 }
 
 /// Sends a value to a node, unless an exchange with that node is under way.
 pub(crate) fn tell_to(to: NodeId, value: &Value, out: &mut Outbox) {
-    if !out.is_asked(to, PendingRequest::Newer) {
-        out.ask(to, PendingRequest::Newer, MaintenanceRequest::Tell(value.clone()));
+    if !out.is_open(to, PendingRequest::Newer) {
+        out.request(to, PendingRequest::Newer, MaintenanceRequest::Tell(value.clone()));
     }
 }

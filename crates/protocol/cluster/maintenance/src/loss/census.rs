@@ -1,4 +1,5 @@
-//! What the members say about their disks in one round of requests, and what follows from it.
+//! A census: the members' reports about their disks in one round, and the losses that follow from them (RING.md,
+//! "Possible losses"). It has no state.
 
 use std::collections::BTreeMap;
 
@@ -73,23 +74,27 @@ impl Census<'_> {
     }
 
     fn replicas(&self, partition: Partition) -> impl Iterator<Item = (NodeId, &DiskReport)> {
-        self.config.ring().preference_list(partition).into_iter().filter_map(|id| Some((id, self.reports.get(&id)?)))
+        let replicas = self.config.ring().preference_list(partition);
+        replicas.into_iter().filter_map(|id| Some((id, self.reports.get(&id)?)))
     }
 
-    /// The refilling disks of a partition, if they are so many that no other replica need have had a write.
+    /// Case 1: the refilling disks of a partition, if they are a majority. A write may then have reached no other
+    /// replica.
     fn lost_replicas(&self, partition: Partition) -> Option<Vec<DiskId>> {
         let refilling = self.replicas(partition).filter(|(_, report)| report.provenance == Provenance::Refilling);
-        let disks: Vec<DiskId> = refilling.map(|(id, report)| (id, report.incarnation)).collect();
+        let disks: Vec<DiskId> =
+            refilling.map(|(node, report)| DiskId { node, incarnation: report.incarnation }).collect();
         (disks.len() >= self.majority()).then_some(disks)
     }
 
-    /// The replaced disks without a vote, if they are so many that the other members are no majority.
+    /// Case 2: the replaced disks without a vote, if they are so many that the other members are no majority.
     pub fn lost_voters(&self) -> Option<Vec<DiskId>> {
         let voters = self.config.voters();
         let lost = voters.iter().filter_map(|voter| {
             let report = self.reports.get(&voter.id)?;
             let replaced = matches!(report.provenance, Provenance::Refilling | Provenance::Refilled);
-            (replaced && report.voter != voter.incarnation).then_some((voter.id, report.incarnation))
+            (replaced && report.voter != voter.incarnation)
+                .then_some(DiskId { node: voter.id, incarnation: report.incarnation })
         });
         let disks: Vec<DiskId> = lost.collect();
         (2 * disks.len() >= voters.len()).then_some(disks)
@@ -104,8 +109,9 @@ impl Census<'_> {
         let mut found = BTreeMap::new();
         let blank = Entry { noticed_ms: now_ms, ..Entry::default() };
         for config in earlier.chain([self.config]) {
+            let census = Census { config, reports: self.reports };
             for partition in config.ring().partitions().iter() {
-                for disk in (Census { config, ..*self }).lost_replicas(partition).into_iter().flatten() {
+                for disk in census.lost_replicas(partition).into_iter().flatten() {
                     found.entry(disk).or_insert_with(|| blank.clone()).partitions.push(partition.0);
                 }
             }
@@ -138,8 +144,11 @@ impl Census<'_> {
         if !agreed || !disks.iter().all(|disk| ledger.is_accepted(*disk)) {
             return None;
         }
-        disks.into_iter().try_fold(self.config.clone(), |config, (id, incarnation)| {
-            config.admit(id, earlier(id, incarnation), self.reports[&id].voter).ok()
-        })
+
+        let mut config = self.config.clone();
+        for DiskId { node, incarnation } in disks {
+            config = config.admit(node, earlier(node, incarnation), self.reports[&node].voter).ok()?;
+        }
+        Some(config)
     }
 }

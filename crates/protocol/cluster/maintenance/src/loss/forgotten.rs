@@ -1,4 +1,4 @@
-//! What a recovery of the register means for a node that took no part in it.
+//! What a recovery of the register means for a node that took no part in it (RING.md, "The loss ledger").
 //!
 //! A recovery goes on from the members' ring, so it forgets a join that none of them knows. The new node's disk then
 //! has fences and ballots of epochs that will come again, and records that no collection waits for. It can't be used.
@@ -22,7 +22,10 @@ pub(super) struct Forgotten {
 impl Forgotten {
     /// `None` if the node may adopt the recovered ring.
     pub fn by(recovered: &RingConfig, node: &NodeView) -> Option<Self> {
-        is_forgotten(node, recovered).then(|| Self {
+        if !is_forgotten(node, recovered) {
+            return None;
+        }
+        Some(Self {
             serves_tables: node.ring_config.has_tables(),
             unrecorded: lost_partitions(node, recovered),
             members: recovered.ring().members().iter().map(|member| member.id).collect(),

@@ -9,8 +9,15 @@ use bytes::Bytes;
 use dynamo_item::{codec::Codec, struct_codec};
 use dynamo_ring::NodeId;
 
-/// A node, and an incarnation of its disk. A further loss on the same disk has its time in place of the incarnation.
-pub(super) type DiskId = (NodeId, u64);
+/// One incarnation of a node's disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct DiskId {
+    pub node: NodeId,
+    /// A further loss on the same disk has its time here instead.
+    pub incarnation: u64,
+}
+
+struct_codec!(DiskId { node, incarnation });
 
 /// What may be lost with one disk.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -59,6 +66,7 @@ impl Ledger {
         let is_accepted = known.accepted.is_some() || news.accepted.is_some();
         let accepted = BTreeSet::from_iter(known.accepted.iter().chain(&news.accepted).flatten().copied());
         let partitions = BTreeSet::from_iter(known.partitions.iter().chain(&news.partitions).copied());
+        // Each field merges in a way that does not depend on the order, and an accepted partition stays accepted.
         let merged = Entry {
             noticed_ms: known.noticed_ms.min(news.noticed_ms),
             partitions: partitions.difference(&accepted).copied().collect(),
@@ -79,7 +87,11 @@ impl Ledger {
 
     /// Takes everything from another ledger. Returns whether that was news.
     pub(super) fn merge(&mut self, other: &Ledger) -> bool {
-        other.0.iter().fold(false, |changed, (disk, entry)| self.add(*disk, entry) | changed)
+        let mut changed = false;
+        for (disk, entry) in &other.0 {
+            changed |= self.add(*disk, entry);
+        }
+        changed
     }
 
     /// A disk's partitions, accepted or not.
@@ -92,10 +104,12 @@ impl Ledger {
         self.0.get(&disk).is_some_and(|entry| entry.accepted.is_some())
     }
 
+    /// A number that grows with each acceptance.
     pub(super) fn accepted(&self) -> u64 {
         self.0.values().flat_map(|entry| &entry.accepted).map(|partitions| 1 + partitions.len() as u64).sum()
     }
 
+    /// The partitions of all entries together, accepted or not.
     pub(super) fn extent(&self) -> u64 {
         self.0.values().map(|entry| (entry.partitions.len() + entry.accepted.as_ref().map_or(0, Vec::len)) as u64).sum()
     }
@@ -112,7 +126,8 @@ impl Ledger {
         let noticed_ms = open().map(|(_, entry)| entry.noticed_ms).max()?;
         let disks: Vec<DiskId> = open().map(|(disk, _)| *disk).collect();
         let partitions: BTreeSet<u16> = open().flat_map(|(_, entry)| &entry.partitions).copied().collect();
-        let nodes = disks.iter().map(|(node, _)| *node).collect();
+        let nodes = disks.iter().map(|disk| disk.node).collect();
+        // The name is a hash of all that the administrator sees.
         let seen = (disks, Vec::from_iter(partitions.clone())).encode();
         Some(PossibleLoss {
             id: format!("loss-{:08x}", dynamo_ring::Position::of(&seen).0 as u32),
@@ -140,7 +155,10 @@ mod tests {
 
     fn ledger(node: u128, noticed_ms: u64, partitions: &[u16]) -> Ledger {
         let mut ledger = Ledger::default();
-        ledger.add((NodeId(node), 7), &Entry { noticed_ms, partitions: partitions.to_vec(), ..Entry::default() });
+        ledger.add(
+            DiskId { node: NodeId(node), incarnation: 7 },
+            &Entry { noticed_ms, partitions: partitions.to_vec(), ..Entry::default() },
+        );
         ledger
     }
 

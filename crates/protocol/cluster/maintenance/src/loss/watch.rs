@@ -1,4 +1,5 @@
-//! One node's watch for losses. It asks the other nodes about their disks in rounds, and stores what follows.
+//! One node's watch for losses. It asks the other nodes about their disks in rounds, and stores what follows (RING.md,
+//! "Possible losses").
 //!
 //! Only a node on a replaced disk asks again and again, and only until it is refilled and has its vote. Otherwise a
 //! node asks a peer when their connection opens, and when its ledger has changed.
@@ -48,6 +49,18 @@ struct Stored {
 
 struct_codec!(Stored { incarnation, provenance, unheard, ledger });
 
+impl Stored {
+    fn from_disk(bytes: &Bytes) -> Result<Stored, &'static str> {
+        let Some((FORMAT, stored)) = <(u8, Stored)>::decode(bytes.clone()) else {
+            return Err(
+                "what this disk has recorded about lost disks can't be read: nothing was changed; run the version that \
+                 wrote it, or move the data directory away and let the node be rebuilt from its replicas",
+            );
+        };
+        Ok(stored)
+    }
+}
+
 /// The parts that know something about disks.
 pub(crate) struct Witnesses<'a> {
     pub registry: &'a Registry,
@@ -56,6 +69,7 @@ pub(crate) struct Witnesses<'a> {
     pub has_records: bool,
 }
 
+/// One round of requests about the peers' disks.
 struct Round {
     version: u64,
     until: u64,
@@ -68,18 +82,22 @@ struct Round {
 #[derive(Default)]
 pub(crate) struct LossWatch {
     stored: Stored,
+    /// Whether `stored` has changed since it was last given to the store.
     unwritten: bool,
     /// The ledger's open loss.
     open: Option<Arc<PossibleLoss>>,
-    /// The wall clock and the monotonic one at the start.
-    started: (u64, u64),
+    /// The wall clock at the start.
+    started_wall_ms: u64,
+    /// The monotonic clock at the start.
+    started_at: u64,
+    /// Whether the disk's incarnation begins with this start. There is no old copy of it then.
     born: bool,
     /// Whether the configuration or a peer knows another disk of this node.
     had_other: bool,
     /// The peers that have answered since the start.
     answered: BTreeSet<NodeId>,
     /// The peers that have this node's ledger.
-    told: BTreeSet<NodeId>,
+    have_ledger: BTreeSet<NodeId>,
     /// The peers whose disks are known to be no old copies, since their connections opened.
     trusted: BTreeSet<NodeId>,
     /// Whether this node has the items of all its partitions, under the present ring configuration.
@@ -104,25 +122,24 @@ impl LossWatch {
     /// # Errors
     /// What the disk holds is damaged, or belongs to a newer version. The text says so.
     pub(crate) fn new(me: NodeId, incarnation: u64, found: Found<'_>, now: u64) -> Result<Self, String> {
-        let read = |bytes: &Bytes| <(u8, Stored)>::decode(bytes.clone()).filter(|(format, _)| *format == FORMAT);
-        let kept = found.losses.map(|bytes| read(bytes).map(|(_, stored)| stored)).map(|stored| {
-            stored.ok_or(
-                "what this disk has recorded about lost disks can't be read: nothing was changed; run the version that \
-                 wrote it, or move the data directory away and let the node be rebuilt from its replicas",
-            )
-        });
-        let mut stored = kept.transpose()?.unwrap_or(Stored { incarnation, ..Stored::default() });
+        let mut stored = match found.losses {
+            Some(bytes) => Stored::from_disk(bytes)?,
+            None => Stored { incarnation, ..Stored::default() },
+        };
+
         let unwritten = stored.incarnation != incarnation;
         if unwritten {
-            // An old copy may have served between its report and its stop.
-            stored.ledger.prolong((me, stored.incarnation), (me, incarnation), found.wall_ms);
+            // A new incarnation begins on this disk. The old copy may have served between its report and its stop.
+            let earlier = DiskId { node: me, incarnation: stored.incarnation };
+            stored.ledger.prolong(earlier, DiskId { node: me, incarnation }, found.wall_ms);
             stored = Stored { incarnation, provenance: Provenance::Refilling, unheard: Vec::new(), ..stored };
         }
         Ok(Self {
             open: stored.ledger.open().map(Arc::new),
             stored,
             unwritten,
-            started: (found.wall_ms, now),
+            started_wall_ms: found.wall_ms,
+            started_at: now,
             born: found.born,
             had_other: found.replaces,
             ..Self::default()
@@ -156,7 +173,7 @@ impl LossWatch {
 
     /// Whether each peer that answers has this node's ledger.
     pub(crate) fn is_spread(&self, peers: &Peers) -> bool {
-        peers.reachable().is_subset(&self.told)
+        peers.reachable().is_subset(&self.have_ledger)
     }
 
     /// Whether a peer may run on an old copy of its disk, for all that this node knows.
@@ -168,9 +185,12 @@ impl LossWatch {
         self.trusted.remove(&peer);
     }
 
-    /// The tables report. They have taken the verdict on the disk just before.
+    /// The tables report whether this node has all its items. They have just taken the verdict on the disk, so a
+    /// forgotten disk takes no more writes.
     pub(crate) fn on_items(&mut self, has_items: bool) {
-        self.forgotten.iter_mut().for_each(|forgotten| forgotten.serves_tables = false);
+        if let Some(forgotten) = &mut self.forgotten {
+            forgotten.serves_tables = false;
+        }
         self.has_items = has_items;
     }
 
@@ -190,7 +210,7 @@ impl LossWatch {
             let [old, new] = [config.ring(), next].map(|ring| ring.preference_list(Partition(*partition)));
             old.contains(&node.me) && BTreeSet::from_iter(old) != BTreeSet::from_iter(new)
         };
-        let moved = Vec::from_iter(self.stored.ledger.partitions((node.me, node.incarnation)).filter(has_moved));
+        let moved: Vec<u16> = self.stored.ledger.partitions(own_disk(node)).filter(has_moved).collect();
         if moved != self.moved {
             self.moved = moved;
             self.record_moved(node, now, out);
@@ -204,8 +224,9 @@ impl LossWatch {
             && let Some(forgotten) = Forgotten::by(recovered, node)
         {
             self.forgotten = Some(forgotten);
+            // An epoch floor above its own ring makes the store refuse every write.
             let epoch = node.ring_config.ring().epoch() + 1;
-            out.store(PendingIo::Fenced, StoreRequest::Fence { partitions: Vec::new(), epoch, watermark: epoch });
+            out.store(PendingIo::Unawaited, StoreRequest::Fence { partitions: Vec::new(), epoch, watermark: epoch });
         }
     }
 
@@ -214,19 +235,19 @@ impl LossWatch {
     }
 
     /// Whether the ledger would outlast this disk. `None` unless the disk is forgotten.
-    pub(crate) fn has_told_members(&self, peers: &Peers) -> Option<bool> {
+    pub(crate) fn members_have_ledger(&self, peers: &Peers) -> Option<bool> {
         let Forgotten { members, unrecorded, .. } = self.forgotten.as_ref()?;
-        Some(unrecorded.is_empty() && self.is_spread(peers) && !self.told.is_disjoint(members))
+        Some(unrecorded.is_empty() && self.is_spread(peers) && !self.have_ledger.is_disjoint(members))
     }
 
     /// Makes a new entry, because the disk's first one has an earlier time, and may be accepted.
     fn record_moved(&mut self, node: &NodeView, now: u64, out: &mut Outbox) {
         let entry = Entry { noticed_ms: self.wall_ms(now), partitions: self.moved.clone(), ..Entry::default() };
-        self.record((node.me, entry.noticed_ms), &entry, out);
+        self.record(DiskId { node: node.me, incarnation: entry.noticed_ms }, &entry, out);
     }
 
     pub(crate) fn on_new_ring(&mut self, node: &NodeView, now: u64, out: &mut Outbox) {
-        // The tables have gone by the old ring until now.
+        // The tables have used the old ring until now, so the loss lasts until now too.
         self.record_moved(node, now, out);
         self.moved.clear();
         self.has_items = false;
@@ -234,6 +255,7 @@ impl LossWatch {
         self.note_served(node);
     }
 
+    /// Remembers the ring configuration, if this disk serves tables under it without being intact.
     fn note_served(&mut self, node: &NodeView) {
         let config = &node.ring_config;
         if matches!(self.stored.provenance, Provenance::Original | Provenance::Refilled) {
@@ -245,7 +267,7 @@ impl LossWatch {
 
     /// A peer whose connection has closed may come back on another disk.
     pub(crate) fn on_reachable(&mut self, reachable: &BTreeSet<NodeId>) {
-        self.told.retain(|id| reachable.contains(id));
+        self.have_ledger.retain(|id| reachable.contains(id));
         self.trusted.retain(|id| reachable.contains(id));
     }
 
@@ -254,12 +276,16 @@ impl LossWatch {
         &mut self,
         node: &NodeView,
         witnesses: &Witnesses<'_>,
-        (from, theirs): (NodeId, &DiskReport),
+        from: NodeId,
+        theirs: &DiskReport,
         out: &mut Outbox,
     ) -> Option<DiskReport> {
         self.merge(&theirs.ledger);
         self.review(node, witnesses, theirs.provenance == Provenance::Refilling, out);
-        node.verified.then(|| DiskReport {
+        if !node.verified {
+            return None;
+        }
+        Some(DiskReport {
             other_disk: witnesses.rollback.other_incarnation(from, theirs.incarnation),
             noted: witnesses.rollback.is_noted_by(from) && self.stored.unheard.is_empty(),
             ..self.report(node, witnesses)
@@ -272,18 +298,23 @@ impl LossWatch {
             self.merge(&report.ledger);
             self.had_other |= report.other_disk.is_some();
             self.answered.insert(from);
-            self.told.extend((report.ledger == self.stored.ledger).then_some(from));
-            self.trusted.extend(report.noted.then_some(from));
+            if report.ledger == self.stored.ledger {
+                self.have_ledger.insert(from);
+            }
+            if report.noted {
+                self.trusted.insert(from);
+            }
         }
         if let Some(round) = &mut self.round
             && round.waits_for.remove(&from)
+            && let Some(report) = report
         {
-            round.reports.extend(report.map(|report| (from, report)));
+            round.reports.insert(from, report);
         }
     }
 
-    /// A member has found that this disk is an old copy. If other nodes have relied on the disk before that member
-    /// heard of it, they may have dropped writes that only the newer copy and that member had.
+    /// Case 3: a member has found that this disk is an old copy. If other nodes have relied on the disk before that
+    /// member heard of it, they may have dropped writes that only the newer copy and that member had.
     pub(crate) fn on_superseded(&mut self, node: &NodeView, by: NodeId, now: u64, out: &mut Outbox) {
         if self.stored.unheard.contains(&by) {
             self.record_own_disk(node, now, out);
@@ -303,12 +334,12 @@ impl LossWatch {
         let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, node.me));
         let partitions: Vec<u16> = replicas.map(|partition| partition.0).collect();
         let entry = Entry { noticed_ms: self.wall_ms(now), partitions, ..Entry::default() };
-        self.record((node.me, node.incarnation), &entry, out);
+        self.record(own_disk(node), &entry, out);
     }
 
     fn record(&mut self, disk: DiskId, entry: &Entry, out: &mut Outbox) {
         if !entry.partitions.is_empty() && self.stored.ledger.add(disk, entry) {
-            self.ledger_changed(true);
+            self.ledger_changed();
             self.store(None, out);
         }
     }
@@ -324,7 +355,7 @@ impl LossWatch {
             return out.push(Effect::Done { request, result: Err(ChangeError::Refused(why)) });
         }
         self.stored.ledger.accept_all();
-        self.ledger_changed(true);
+        self.ledger_changed();
         self.store(Some(request), out);
     }
 
@@ -341,8 +372,10 @@ impl LossWatch {
     pub(crate) fn review(&mut self, node: &NodeView, witnesses: &Witnesses<'_>, relied_on: bool, out: &mut Outbox) {
         self.set_provenance(self.next_provenance(node, witnesses));
         self.note_served(node);
+
         // Replicas of buckets merge, so there an old copy does harm only as the source of a refill.
         let serves = node.verified && !self.born && (relied_on || node.ring_config.has_tables());
+        // A member stays unheard until it has noted this start.
         let counts = |id: &NodeId| (serves || self.stored.unheard.contains(id)) && !witnesses.rollback.is_noted_by(*id);
         let unheard: Vec<NodeId> = other_members(node).filter(counts).collect();
         self.unwritten |= unheard != self.stored.unheard;
@@ -358,8 +391,10 @@ impl LossWatch {
             // A node that joins again under its old name owes nothing.
             (Provenance::Refilling, None) => Provenance::Unknown,
             (known @ (Provenance::Refilling | Provenance::Refilled), _) | (known, None) => known,
+            // The register has this very disk as the member's voter.
             (_, Some(voter)) if voter.incarnation == node.incarnation => Provenance::Original,
             _ if replaced => Provenance::Refilling,
+            // No member remembers another disk of this node.
             _ if other_members(node).all(|id| self.answered.contains(&id)) => Provenance::Original,
             (known, _) => known,
         }
@@ -375,12 +410,14 @@ impl LossWatch {
         now: u64,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
+        // A forgotten disk records its loss only when it takes no more writes.
         if let Some(forgotten) = self.forgotten.as_mut().filter(|forgotten| !forgotten.serves_tables) {
             self.moved = std::mem::take(&mut forgotten.unrecorded);
             self.record_moved(node, now, out);
         }
+
         let ended = self.round.take_if(|round| round.waits_for.is_empty() || now >= round.until);
-        let recovery = ended.and_then(|round| self.judge(node, witnesses, round, now));
+        let recovery = ended.and_then(|round| self.evaluate_round(node, witnesses, round, now));
         self.review(node, witnesses, false, out);
         if self.round.is_none() && now >= self.next_round {
             self.begin_round(node, peers, witnesses, now, out);
@@ -388,28 +425,26 @@ impl LossWatch {
         recovery
     }
 
-    fn is_judge(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> bool {
+    /// Whether this node has to look for losses: its disk replaces another, and is not refilled yet or has no vote.
+    fn must_search(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> bool {
         let lacks_vote = self.stored.provenance == Provenance::Refilled && witnesses.registry.to_admit().is_some();
         node.verified && (self.stored.provenance == Provenance::Refilling || lacks_vote)
     }
 
     fn begin_round(&mut self, node: &NodeView, peers: &Peers, witnesses: &Witnesses<'_>, now: u64, out: &mut Outbox) {
-        let judge = self.is_judge(node, witnesses);
+        let searches = self.must_search(node, witnesses);
         let is_member = |id: NodeId| node.ring_config.ring().member(id).is_some();
         let has_news = |id: &NodeId| {
-            !self.told.contains(id) || (is_member(node.me) && is_member(*id) && !self.trusted.contains(id))
+            !self.have_ledger.contains(id) || (is_member(node.me) && is_member(*id) && !self.trusted.contains(id))
         };
-        let due = peers
-            .reachable()
-            .iter()
-            .copied()
-            .filter(|id| (judge || has_news(id)) && !out.is_asked(*id, PendingRequest::Disk));
-        let waits_for: BTreeSet<NodeId> = due.collect();
-        if waits_for.is_empty() && !judge {
+        let is_due = |id: &NodeId| (searches || has_news(id)) && !out.is_open(*id, PendingRequest::Disk);
+        let waits_for: BTreeSet<NodeId> = peers.reachable().iter().copied().filter(is_due).collect();
+        if waits_for.is_empty() && !searches {
             return;
         }
+
         for id in &waits_for {
-            out.ask(*id, PendingRequest::Disk, MaintenanceRequest::Disk(self.report(node, witnesses)));
+            out.request(*id, PendingRequest::Disk, MaintenanceRequest::Disk(self.report(node, witnesses)));
         }
         let filled = witnesses.has_records && (self.has_items || !node.ring_config.has_tables());
         let version = node.version;
@@ -418,32 +453,39 @@ impl LossWatch {
         self.next_round = now.saturating_add(ROUND_US);
     }
 
-    fn judge(
+    /// Records the losses that a finished round shows. Returns the recovery to propose, if one is due.
+    fn evaluate_round(
         &mut self,
         node: &NodeView,
         witnesses: &Witnesses<'_>,
         Round { version, filled, mut reports, .. }: Round,
         now: u64,
     ) -> Option<RingConfig> {
-        if !self.is_judge(node, witnesses) || version != node.version {
+        if !self.must_search(node, witnesses) || version != node.version {
             return None;
         }
+
         reports.insert(node.me, self.report(node, witnesses));
         let census = Census { config: &node.ring_config, reports: &reports };
-        let current = census.is_current(version);
-        if current {
+        if census.is_current(version) {
             self.was_current = true;
             self.lacks_majority = census.lost_voters().is_some();
             for (disk, entry) in census.findings(self.served.values().map(Arc::as_ref), self.wall_ms(now)) {
-                let changed = self.stored.ledger.add(disk, &entry);
-                self.ledger_changed(changed);
+                if self.stored.ledger.add(disk, &entry) {
+                    self.ledger_changed();
+                }
+            }
+            // The disk counts as refilled only together with its findings. One write stores both.
+            if filled && census.settles(node.me) {
+                self.set_provenance(Provenance::Refilled);
             }
         }
-        if filled && current && census.settles(node.me) {
-            self.set_provenance(Provenance::Refilled);
+
+        if node.proposing {
+            return None;
         }
         let earlier = |id, incarnation| witnesses.rollback.other_incarnation(id, incarnation);
-        census.recovery(version, &self.stored.ledger, earlier).filter(|_| !node.proposing)
+        census.recovery(version, &self.stored.ledger, earlier)
     }
 
     fn report(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> DiskReport {
@@ -459,20 +501,22 @@ impl LossWatch {
     }
 
     fn set_provenance(&mut self, provenance: Provenance) {
-        self.unwritten |= std::mem::replace(&mut self.stored.provenance, provenance) != provenance;
+        if self.stored.provenance != provenance {
+            self.stored.provenance = provenance;
+            self.unwritten = true;
+        }
     }
 
     fn merge(&mut self, ledger: &Ledger) {
-        let changed = self.stored.ledger.merge(ledger);
-        self.ledger_changed(changed);
+        if self.stored.ledger.merge(ledger) {
+            self.ledger_changed();
+        }
     }
 
-    fn ledger_changed(&mut self, changed: bool) {
-        if changed {
-            self.open = self.stored.ledger.open().map(Arc::new);
-            self.unwritten = true;
-            self.told.clear();
-        }
+    fn ledger_changed(&mut self) {
+        self.open = self.stored.ledger.open().map(Arc::new);
+        self.unwritten = true;
+        self.have_ledger.clear();
     }
 
     fn store(&mut self, request: Option<u64>, out: &mut Outbox) {
@@ -483,8 +527,12 @@ impl LossWatch {
     }
 
     fn wall_ms(&self, now: u64) -> u64 {
-        self.started.0 + now.saturating_sub(self.started.1) / 1000
+        self.started_wall_ms + now.saturating_sub(self.started_at) / 1000
     }
+}
+
+fn own_disk(node: &NodeView) -> DiskId {
+    DiskId { node: node.me, incarnation: node.incarnation }
 }
 
 fn other_members(node: &NodeView) -> impl Iterator<Item = NodeId> {

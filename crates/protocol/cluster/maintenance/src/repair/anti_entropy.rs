@@ -1,6 +1,7 @@
 //! Anti-entropy (§4.7): the replicas of each partition compare what they have, all the time, and move what differs.
 //!
-//! Replicas exchange the roots of their Merkle trees. Where the roots differ, a comparison follows.
+//! Replicas exchange the roots of their Merkle trees. Where the roots differ, a comparison follows (BUCKETS.md,
+//! "Anti-entropy"). [`Schedule`] decides when. This module connects it with the ring and the trees.
 
 use std::collections::BTreeSet;
 
@@ -36,31 +37,37 @@ impl AntiEntropy {
         self.schedule.set_ring(ring.epoch(), replicas, now);
     }
 
-    pub(crate) fn compare_replicas(&mut self, node: &NodeView, at: &DriverContext<'_>) -> ScheduleEffects {
+    /// The requests and comparisons that are due.
+    pub(crate) fn due_work(&mut self, node: &NodeView, context: &DriverContext<'_>) -> ScheduleEffects {
+        // The records of a quarantined disk may be older than what was collected since.
         if node.quarantined {
             return ScheduleEffects::new();
         }
         let mut out = ScheduleEffects::new();
-        self.schedule.on_time(at.now, |partition| Some(with_tree(at.trees, partition, |tree| tree.root())), &mut out);
+        self.schedule.on_time(
+            context.now,
+            |partition| Some(with_tree(context.trees, partition, |tree| tree.root())),
+            &mut out,
+        );
         out
     }
 
-    pub(crate) fn roots_answered(
+    pub(crate) fn on_roots_reply(
         &mut self,
         from: NodeId,
         reply: RootsReply,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
     ) -> ScheduleEffects {
         let mut out = ScheduleEffects::new();
-        let root_of = |partition| Some(with_tree(at.trees, partition, |tree| tree.root()));
+        let root_of = |partition| Some(with_tree(context.trees, partition, |tree| tree.root()));
         // The schedule learns nothing from a reply that makes no sense. The next round asks again.
-        let _ = self.schedule.on_reply(from, reply, at.now, root_of, &mut out);
+        let _ = self.schedule.on_reply(from, reply, context.now, root_of, &mut out);
         out
     }
 
-    pub(crate) fn replicas_compared(&mut self, job: Job, ended: Ended, at: &DriverContext<'_>) -> ScheduleEffects {
+    pub(crate) fn replicas_compared(&mut self, job: Job, ended: Ended, context: &DriverContext<'_>) -> ScheduleEffects {
         let mut out = ScheduleEffects::new();
-        self.schedule.on_compared(job.partition, job.peer, &ended, at.now, &mut out);
+        self.schedule.on_compared(job.partition, job.peer, &ended, context.now, &mut out);
         out
     }
 
@@ -69,19 +76,19 @@ impl AntiEntropy {
         self.schedule.stalest().map_or(0, |(_, _, since)| now.saturating_sub(since))
     }
 
-    pub(crate) fn on_reachable(&mut self, before: &BTreeSet<NodeId>, now: &BTreeSet<NodeId>) {
-        for id in before.symmetric_difference(now) {
-            self.schedule.set_up(*id, now.contains(id));
+    pub(crate) fn on_reachable(&mut self, before: &BTreeSet<NodeId>, after: &BTreeSet<NodeId>) {
+        for id in before.symmetric_difference(after) {
+            self.schedule.set_up(*id, after.contains(id));
         }
     }
 
     /// A peer compares a partition with this node.
-    pub(crate) fn on_asked(&mut self, partition: u16, from: NodeId) {
+    pub(crate) fn on_peer_compares(&mut self, partition: u16, from: NodeId) {
         self.schedule.on_asked(partition, from);
     }
 
     /// Answers a peer's request about the roots.
-    pub(crate) fn answer(&mut self, from: NodeId, request: &RootsRequest, trees: &dyn Trees) -> RootsReply {
+    pub(crate) fn respond(&mut self, from: NodeId, request: &RootsRequest, trees: &dyn Trees) -> RootsReply {
         self.schedule.answer(from, request, |partition| Some(with_tree(trees, partition, Tree::root)))
     }
 }

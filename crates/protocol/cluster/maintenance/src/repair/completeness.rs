@@ -1,5 +1,5 @@
 //! Tracks which partitions are *complete* at this node: it has everything of them that it ever acknowledged. A replica
-//! refuses strict reads of an incomplete partition, and refills it from the other replicas.
+//! refuses strict reads of an incomplete partition, and refills it from the other replicas (RING.md, "Emptied disks").
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -24,7 +24,7 @@ pub const COMPLETE_KEY: &str = "whole";
 /// The complete partitions, and the refills of the others.
 pub(crate) struct Completeness {
     complete: Vec<bool>,
-    /// What the node says instead while it is not known whether its disk is an old copy.
+    /// All false. The node reports these instead while its disk may be an old copy.
     none: Vec<bool>,
     refills: BTreeMap<u16, Fill>,
 }
@@ -63,11 +63,12 @@ impl Completeness {
         let ring = ring_config.ring();
         let old = self.complete.clone();
         for partition in ring.partitions().iter() {
-            let at = usize::from(partition.0);
-            let replica = ring.is_replica(partition, node.me);
-            let was = before.is_replica(partition, node.me);
-
-            self.complete[at] = replica && if was { old[at] } else { filled(partition.0) };
+            let index = usize::from(partition.0);
+            if !ring.is_replica(partition, node.me) {
+                self.complete[index] = false;
+            } else if !before.is_replica(partition, node.me) {
+                self.complete[index] = filled(partition.0);
+            }
         }
         if self.complete != old {
             self.store_flags(node, out);
@@ -103,23 +104,24 @@ impl Completeness {
 
     /// A comparison that refills an emptied replica has ended. The replica is complete once it has everything from so
     /// many others that each write it acknowledged before reached one of them: see [`Fill::is_refilled`].
-    pub(crate) fn refilled(
+    pub(crate) fn on_ended(
         &mut self,
         node: &NodeView,
         peers: &Peers,
         job: Job,
         ended: Ended,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
         let Some(fill) = self.refills.get_mut(&job.partition) else { return };
-        fill.ended(job.peer, ended, at.now);
+        fill.ended(job.peer, ended, context.now);
         self.finish_refill(node, peers, job.partition, out);
     }
 
     fn finish_refill(&mut self, node: &NodeView, peers: &Peers, partition: u16, out: &mut Outbox) {
         let Some(fill) = self.refills.get(&partition) else { return };
         if fill.is_refilled(peers.needed()) {
+            assert!(!self.complete[usize::from(partition)], "only an incomplete partition is refilled");
             self.refills.remove(&partition);
             self.complete[usize::from(partition)] = true;
             self.store_flags(node, out);
@@ -130,12 +132,15 @@ impl Completeness {
     pub(crate) fn complete_unreplicated(&mut self, node: &NodeView, peers: &Peers, out: &mut Outbox) {
         let unreplicated: Vec<u16> =
             self.refills.values().filter(|fill| fill.sources() == 0).map(|fill| fill.partition).collect();
-        unreplicated.into_iter().for_each(|partition| self.finish_refill(node, peers, partition, out));
+        for partition in unreplicated {
+            self.finish_refill(node, peers, partition, out);
+        }
     }
 
     /// A record is about to be removed. Its partition is incomplete until it is refilled from `others`.
     pub(crate) fn on_loss(&mut self, node: &NodeView, partition: u16, others: Vec<NodeId>, out: &mut Outbox) {
-        if std::mem::take(&mut self.complete[usize::from(partition)]) {
+        if self.complete[usize::from(partition)] {
+            self.complete[usize::from(partition)] = false;
             self.store_flags(node, out);
         }
         self.refills.insert(partition, Fill::new(partition, others));
@@ -153,7 +158,7 @@ impl Completeness {
     }
 }
 
-/// `incarnation u64 | a bit for each partition`.
+/// `incarnation u64 | a bit for each partition`. The first partition has the lowest bit.
 fn encode_complete(incarnation: u64, complete: &[bool]) -> Bytes {
     let mut out = incarnation.to_be_bytes().to_vec();
     out.extend(complete.chunks(8).map(|bits| bits.iter().rev().fold(0, |byte, bit| byte << 1 | u8::from(*bit))));

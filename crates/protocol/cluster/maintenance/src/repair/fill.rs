@@ -20,18 +20,20 @@ const REFRESH_US: u64 = 3_000_000;
 /// microseconds. Its seal is on the way to its disk, and requests wait for the epoch switch meanwhile.
 const SEALING_US: u64 = 10_000;
 
-/// After this many failures in a row the trouble is reported.
-const ERROR: u32 = 4;
+/// After this many failures in a row the error is reported.
+const FAILURES_TO_REPORT: u32 = 4;
 
 /// A node from which a partition is copied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Source {
     node: NodeId,
+    /// Whether a comparison with it has run to its end.
     caught_up: bool,
     /// Whether the source was complete itself at that time.
     complete: bool,
     /// Whether this node has everything that the source applied before it sealed.
     drained: bool,
+    /// Whether a comparison with it is under way.
     busy: bool,
     not_before: u64,
 }
@@ -57,24 +59,21 @@ impl Fill {
         Fill { partition, sources: sources.into_iter().map(source).collect(), sealing: false, error: None, failures: 0 }
     }
 
-    /// The sources to compare with now: the next in turn, or, once the sources seal, all that have not given
+    /// The sources to compare with now. That is one at a time, but once the sources seal, it is all that have not given
     /// everything.
     pub fn next(&self, sealing: bool, reachable: &BTreeSet<NodeId>, now: u64) -> Vec<NodeId> {
         let ready = |source: &&Source| !source.busy && source.not_before <= now && reachable.contains(&source.node);
         if sealing {
-            return self
-                .sources
-                .iter()
-                .filter(ready)
-                .filter(|source| !source.drained)
-                .map(|source| source.node)
-                .collect();
+            let undrained = self.sources.iter().filter(ready).filter(|source| !source.drained);
+            return undrained.map(|source| source.node).collect();
         }
         if self.sources.iter().any(|source| source.busy) {
             return Vec::new();
         }
-        let fresh = self.sources.iter().filter(ready).find(|source| !source.caught_up);
-        fresh.or_else(|| self.sources.iter().find(ready)).map(|source| source.node).into_iter().collect()
+        // A source that was never copied goes before one that is only refreshed.
+        let uncopied = self.sources.iter().filter(ready).find(|source| !source.caught_up);
+        let next = uncopied.or_else(|| self.sources.iter().find(ready));
+        Vec::from_iter(next.map(|source| source.node))
     }
 
     /// The comparisons with the sources of [`Fill::next`].
@@ -143,7 +142,7 @@ impl Fill {
     /// Why the copy makes no progress, for people: the source with which it failed, and how. Occasional failures, as
     /// when an epoch switches, are not reported.
     pub fn error(&self) -> Option<(NodeId, Ended)> {
-        self.error.filter(|_| self.failures >= ERROR)
+        if self.failures >= FAILURES_TO_REPORT { self.error } else { None }
     }
 
     fn source(&mut self, node: NodeId) -> Option<&mut Source> {

@@ -1,5 +1,7 @@
 //! Keeps track of comparisons, both those that this node began and those that peers began with it. It knows which
-//! request, answer and disk operation belongs to which comparison.
+//! request, response and disk operation belongs to which comparison.
+//!
+//! The comparison itself is `dynamo_transfer`'s. Other parts decide when one is due, and `throttle` grants its bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +9,7 @@ use bytes::Bytes;
 use dynamo_merkle::LeafRead;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_transfer::{
-    Class, Comparison, ComparisonEffect, ComparisonEffects, ComparisonOutcome, ComparisonSettings, Ended, MergeRefusal,
+    Class, Comparison, ComparisonEffect, ComparisonEffects, ComparisonOutcome, ComparisonSettings, MergeRefusal,
     PartitionView, Purpose, ResponderEffect, ResponderEffects, StoreFailed, SyncRequest, SyncRequestBody,
     SyncResponder,
 };
@@ -72,13 +74,14 @@ pub enum Kind {
     Merge,
 }
 
-/// The comparison to which a disk operation belongs.
+/// The comparison to which a disk operation belongs. `io_id` is that comparison's own number for the operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the text above explains the fields")]
 pub enum Owner {
-    /// A comparison that this node began, with that comparison's own I/O id.
-    Asking(u32, Kind, u32),
+    /// The comparison `job`, which this node began.
+    Asking { job: u32, kind: Kind, io_id: u32 },
     /// A comparison that a peer began.
-    Responder(Kind, u32),
+    Responder { kind: Kind, io_id: u32 },
 }
 
 /// What maintenance has to do for the comparisons.
@@ -122,6 +125,7 @@ struct Running {
     job: Job,
     epoch: u64,
     comparison: Comparison,
+    /// Whether it has something to move, and waits for a grant of bytes.
     hungry: bool,
 }
 
@@ -130,8 +134,8 @@ pub struct Jobs {
     settings: ComparisonSettings,
     running: BTreeMap<u32, Running>,
     next: u32,
-    most: usize,
-    most_per_peer: usize,
+    jobs_max: usize,
+    jobs_per_peer_max: usize,
     responder: SyncResponder,
 }
 
@@ -142,26 +146,27 @@ impl Jobs {
             settings: settings.comparison,
             running: BTreeMap::new(),
             next: first,
-            most: settings.jobs_max,
-            most_per_peer: settings.jobs_per_peer_max,
+            jobs_max: settings.jobs_max,
+            jobs_per_peer_max: settings.jobs_per_peer_max,
             responder: SyncResponder::new(settings.responder),
         }
     }
 
     /// Whether as many comparisons run as may while nothing is sealed.
     pub fn is_full(&self) -> bool {
-        self.len() >= self.most
+        self.len() >= self.jobs_max
     }
 
     /// Whether a comparison may begin now. `sealing` says that the sources of the present step are sealed.
     pub fn has_room(&self, job: Job, sealing: bool) -> bool {
         // Clients wait while the sources are sealed, so all these comparisons run at once. There is next to nothing
         // left to move.
-        let (most, most_per_peer) = match sealing && job.why == Why::Fill {
-            true => (JOBS_SEALED_MAX, JOBS_SEALED_PER_PEER_MAX),
-            false => (self.most, self.most_per_peer),
+        let (jobs_max, jobs_per_peer_max) = if sealing && job.why == Why::Fill {
+            (JOBS_SEALED_MAX, JOBS_SEALED_PER_PEER_MAX)
+        } else {
+            (self.jobs_max, self.jobs_per_peer_max)
         };
-        self.len() < most && self.with_peer(job.peer) < most_per_peer && !self.has(job.partition, job.peer)
+        self.len() < jobs_max && self.with_peer(job.peer) < jobs_per_peer_max && !self.has(job.partition, job.peer)
     }
 
     /// How many comparisons are under way.
@@ -252,14 +257,16 @@ impl Jobs {
         let Incoming { from, call, request } = incoming;
         let ring = node.ring_config.ring();
         let partition = request.call.partition;
-        let known = u32::from(partition) < ring.partitions().get();
+        let exists = u32::from(partition) < ring.partitions().get();
         // A node outside of the ring may push records that are older than what was collected since it left.
-        let brings = matches!(request.body, SyncRequestBody::Push(_));
-        let taken = !brings || node.ring_config.takes_from(from);
-        let replica = known && taken && ring.is_replica(Partition(partition), node.me);
+        let is_push = matches!(request.body, SyncRequestBody::Push(_));
+        let is_allowed = !is_push || node.ring_config.takes_from(from);
+        let serves = exists && is_allowed && ring.is_replica(Partition(partition), node.me);
+
+        // Without a tree, the responder refuses the request.
         let view = PartitionView { epoch: ring.epoch(), sealed, whole: complete, tree: None };
         let mut out = Vec::new();
-        if replica {
+        if serves {
             with_tree(trees, partition, |tree| {
                 self.on_request(from, call, request, PartitionView { tree: Some(tree), ..view }, &mut out);
             });
@@ -289,7 +296,7 @@ impl Jobs {
             let response = dynamo_transfer::SyncResponse { call: asked, epoch, sealed, whole: complete, body: reply };
             effects.push(JobEffect::Response { call, response });
         }
-        answered(out, effects);
+        carry_out_responder(out, effects);
     }
 
     /// The store has done what was asked for `owner`.
@@ -302,7 +309,7 @@ impl Jobs {
         effects: &mut Vec<JobEffect>,
     ) {
         match owner {
-            Owner::Asking(id, kind, io_id) => self.step(id, effects, |running, out| {
+            Owner::Asking { job, kind, io_id } => self.step(job, effects, |running, out| {
                 let comparison = &mut running.comparison;
                 with_tree(trees, running.job.partition, |tree| match (kind, done.clone()) {
                     (Kind::Leaf, StoreDone::Leaf { entries, end }) => {
@@ -317,7 +324,7 @@ impl Jobs {
                     (Kind::Merge, _) => comparison.on_merged(io_id, Err(MergeRefusal::Failed), tree, now, out),
                 });
             }),
-            Owner::Responder(kind, io_id) => {
+            Owner::Responder { kind, io_id } => {
                 let mut out = ResponderEffects::new();
                 let responder = &mut self.responder;
                 match (kind, done) {
@@ -332,7 +339,7 @@ impl Jobs {
                     (Kind::Merge, StoreDone::Merged(merged)) => responder.on_merged(io_id, merged, &mut out),
                     (Kind::Merge, _) => responder.on_merged(io_id, Err(MergeRefusal::Failed), &mut out),
                 }
-                answered(out, effects);
+                carry_out_responder(out, effects);
             }
         }
     }
@@ -366,6 +373,7 @@ impl Jobs {
         self.running.keys().copied().collect()
     }
 
+    /// Gives a running comparison an event, and carries out its effects.
     fn step(&mut self, id: u32, effects: &mut Vec<JobEffect>, step: impl FnOnce(&mut Running, &mut ComparisonEffects)) {
         let Some(running) = self.running.get_mut(&id) else { return };
         let mut out = ComparisonEffects::new();
@@ -380,18 +388,19 @@ impl Jobs {
             match effect {
                 ComparisonEffect::Request(request) => effects.push(JobEffect::Request { to: peer, job: id, request }),
                 ComparisonEffect::ReadLeaf(read) => {
-                    let owner = Owner::Asking(id, Kind::Leaf, read.io_id);
+                    let owner = Owner::Asking { job: id, kind: Kind::Leaf, io_id: read.io_id };
                     effects.push(JobEffect::Store { owner, what: leaf(partition, read) });
                 }
                 ComparisonEffect::ReadRecords { io_id, keys, bytes_max } => {
                     let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
                     let what = StoreRequest::Records { partition, keys, bytes_max: bytes_max as usize };
-                    effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Records, io_id), what });
+                    effects
+                        .push(JobEffect::Store { owner: Owner::Asking { job: id, kind: Kind::Records, io_id }, what });
                 }
                 ComparisonEffect::Merge { io_id, records } => {
                     let epoch = running.epoch;
                     let what = StoreRequest::Merge { partition, epoch, records };
-                    effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Merge, io_id), what });
+                    effects.push(JobEffect::Store { owner: Owner::Asking { job: id, kind: Kind::Merge, io_id }, what });
                 }
                 ComparisonEffect::Hungry => running.hungry = true,
                 ComparisonEffect::Finished(outcome) => {
@@ -405,31 +414,28 @@ impl Jobs {
     }
 }
 
-/// Whether the way in which a comparison ended means trouble. If not, it may begin again at once.
-pub fn is_error(ended: Ended) -> bool {
-    !matches!(ended, Ended::Complete { .. } | Ended::Outdated | Ended::Refused { .. })
-}
-
-fn answered(out: ResponderEffects, effects: &mut Vec<JobEffect>) {
+/// Translates the effects of the comparisons that peers began.
+fn carry_out_responder(out: ResponderEffects, effects: &mut Vec<JobEffect>) {
     for effect in out {
         effects.push(match effect {
             ResponderEffect::Reply { call_id, response, .. } => JobEffect::Response { call: call_id, response },
-            ResponderEffect::ReadLeaf { partition, read } => {
-                JobEffect::Store { owner: Owner::Responder(Kind::Leaf, read.io_id), what: leaf(partition, read) }
-            }
+            ResponderEffect::ReadLeaf { partition, read } => JobEffect::Store {
+                owner: Owner::Responder { kind: Kind::Leaf, io_id: read.io_id },
+                what: leaf(partition, read),
+            },
             ResponderEffect::ReadRecords { io_id, partition, keys, bytes_max } => {
                 let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
                 let what = StoreRequest::Records { partition, keys, bytes_max: bytes_max as usize };
-                JobEffect::Store { owner: Owner::Responder(Kind::Records, io_id), what }
+                JobEffect::Store { owner: Owner::Responder { kind: Kind::Records, io_id }, what }
             }
             ResponderEffect::ReadPage { io_id, partition, after, bytes_max } => {
                 let after = after.map(|key| Bytes::from(key.into_vec()));
                 let what = StoreRequest::Page { partition, after, bytes_max: bytes_max as usize };
-                JobEffect::Store { owner: Owner::Responder(Kind::Page, io_id), what }
+                JobEffect::Store { owner: Owner::Responder { kind: Kind::Page, io_id }, what }
             }
             ResponderEffect::Merge { io_id, partition, epoch, records } => {
                 let what = StoreRequest::Merge { partition, epoch, records };
-                JobEffect::Store { owner: Owner::Responder(Kind::Merge, io_id), what }
+                JobEffect::Store { owner: Owner::Responder { kind: Kind::Merge, io_id }, what }
             }
         });
     }

@@ -1,5 +1,5 @@
-//! The scrubber: it reads the whole disk again and again to find damage before a record is needed (§4.7). It removes a
-//! damaged record and fetches it again from another replica.
+//! The scrubber: a background task that reads the whole disk in small steps, to find damaged records early (BUCKETS.md,
+//! "Damage"). It removes a damaged record and fetches it again from another replica.
 //!
 //! Without that record the node no longer has everything that it acknowledged. So the partition stops being complete
 //! before the record is removed, and the node refuses strict reads of it until it is filled again.
@@ -21,6 +21,8 @@ use crate::{
 const PAGE_BYTES: usize = 256 << 10;
 /// The shortest rest between the end of a pass and the next one, in microseconds: an hour.
 const REST_US: u64 = 3_600_000_000;
+/// The scrubber rests so many times as long as its last pass took.
+const REST_PER_PASS: u64 = 6;
 /// The pause after a page could not be read, in microseconds.
 const RETRY_US: u64 = 10_000_000;
 
@@ -59,20 +61,21 @@ impl Scrub {
         &mut self,
         node: &NodeView,
         slices: &mut Slices,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
-        if self.reading || at.now < self.not_before {
+        if self.reading || context.now < self.not_before {
             return;
         }
-        if !slices.take(Class::Scrub, PAGE_BYTES as u64, at.now) {
+        if !slices.take(Class::Scrub, PAGE_BYTES as u64, context.now) {
             return;
         }
         if self.position().is_none() {
-            self.began_at = at.now;
+            self.began_at = context.now;
         }
         self.reading = true;
-        let random = if deadlines::begins_anywhere(self.stored_bytes) { at.random as u16 } else { 0 };
+        // The first pass of this run chooses the partition with which all its passes begin.
+        let random = if deadlines::begins_anywhere(self.stored_bytes) { context.random as u16 } else { 0 };
         let first = u32::from(*self.first.get_or_insert(random));
         let partition = ((first + u32::from(self.done)) % node.ring_config.ring().partitions().get()) as u16;
         let after = self.after.clone();
@@ -80,41 +83,46 @@ impl Scrub {
     }
 
     /// A page was read, or could not be read. Returns the keys of its damaged records.
-    pub(crate) fn scrubbed(
+    pub(crate) fn on_page(
         &mut self,
         node: &NodeView,
         slices: &mut Slices,
         done: StoreDone,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
     ) -> Vec<Bytes> {
         self.reading = false;
         let StoreDone::Scrubbed { go_on, damaged, bytes } = done else {
-            self.not_before = at.now.saturating_add(RETRY_US);
+            self.not_before = context.now.saturating_add(RETRY_US);
             return Vec::new();
         };
         slices.give_back(Class::Scrub, (PAGE_BYTES as u64).saturating_sub(bytes));
 
         self.after = go_on;
         if self.after.is_none() {
-            let partitions = node.ring_config.ring().partitions().get();
-            let next = u32::from(self.done) + 1;
-            if next < partitions {
-                self.done = next as u16;
-            } else {
-                self.done = 0;
-                self.passes += 1;
-                // A large disk is not read all the time, as long as the next pass ends by its deadline.
-                let took_us = at.now.saturating_sub(self.began_at);
-                let rest_us = (6 * took_us).min((deadlines::SCRUB_S * 1_000_000).saturating_sub(took_us));
-                self.not_before = at.now.saturating_add(rest_us.max(REST_US));
-            }
+            self.next_partition(node, context.now);
         }
         damaged
+    }
+
+    fn next_partition(&mut self, node: &NodeView, now: u64) {
+        let next = u32::from(self.done) + 1;
+        if next < node.ring_config.ring().partitions().get() {
+            self.done = next as u16;
+            return;
+        }
+
+        self.done = 0;
+        self.passes += 1;
+        // A large disk is not read all the time, as long as the next pass ends by its deadline.
+        let took_us = now.saturating_sub(self.began_at);
+        let rest_us = (REST_PER_PASS * took_us).min((deadlines::SCRUB_S * 1_000_000).saturating_sub(took_us));
+        self.not_before = now.saturating_add(rest_us.max(REST_US));
     }
 
     /// A record is damaged. The node removes it, and gets it again from the other replicas. If there are no other
     /// replicas the record stays, because a person may still make use of what is left.
     pub(crate) fn mend(&mut self, node: &NodeView, completeness: &mut Completeness, key: Bytes, out: &mut Outbox) {
+        // A storage key begins with its partition.
         let Some(partition) = key.first_chunk::<2>().map(|bytes| u16::from_be_bytes(*bytes)) else { return };
         let ring_config = &node.ring_config;
         let ring = ring_config.ring();
@@ -127,10 +135,12 @@ impl Scrub {
         if others.is_empty() {
             return;
         }
+
         self.damaged += 1;
+        // The store applies changes in order, so the partition is marked as incomplete before the record goes.
         if replica {
             completeness.on_loss(node, partition, others, out);
         }
-        out.store(PendingIo::Fenced, StoreRequest::Mend { key });
+        out.store(PendingIo::Unawaited, StoreRequest::Mend { key });
     }
 }

@@ -1,13 +1,12 @@
-//! Makes background work yield to requests (§6.5). What this node moves for itself, and what it reads and merges for
-//! others, comes out of one rate. A peer's controller does not see this node's clients, so each node looks after its
-//! own.
+//! Makes background work yield to requests (§6.5; BUCKETS.md, "Background work yields").
+//!
+//! What this node moves for itself, and what it reads and merges for peers, comes out of one rate. A peer does not see
+//! this node's clients, so this node delays the peer's requests itself.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use dynamo_ring::NodeId;
-use dynamo_transfer::{
-    Class, Refused, Slices, SyncRequest, SyncRequestBody, SyncResponse as Compared, SyncResponseBody,
-};
+use dynamo_transfer::{Class, Refused, Slices, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody};
 
 use crate::{
     cluster::NodeView,
@@ -18,12 +17,15 @@ use crate::{
     topology::handover::Handover,
 };
 
-/// How many requests of other nodes may wait for their turn. Further ones are refused, and asked again later.
+/// How many requests of peers may wait. Further ones are refused, and the peers repeat them later.
 const HELD_MAX: usize = 256;
 /// How long a request waits, in microseconds. This is well below the time after which the asking node gives up.
 const HELD_US: u64 = 3_500_000;
-/// The smallest and largest piece that a comparison is granted at once, in bytes.
-const PIECE_BYTES: (u64, u64) = (16 << 10, 32 << 10);
+/// A comparison gets this fraction of a second's bytes at once, within these bounds. Most partitions are small, and a
+/// large one must not hold up all others.
+const GRANTS_PER_S: u64 = 32;
+const GRANT_BYTES_MIN: u64 = 16 << 10;
+const GRANT_BYTES_MAX: u64 = 32 << 10;
 
 /// A request of a peer that compares a partition with this node.
 #[derive(Debug)]
@@ -42,18 +44,28 @@ impl Incoming {
 /// A pass over the waiting requests.
 #[derive(Default)]
 pub(crate) struct Pass {
-    place: usize,
+    /// The index of the next request to look at.
+    next: usize,
     /// Classes whose share is used up. Requests that wait for another class are not held up behind them.
     spent: BTreeSet<Class>,
 }
 
-/// The waiting requests with their times of arrival, the oldest first.
+/// The requests of peers that wait for their share of the rate.
 #[derive(Debug, Default)]
-pub(crate) struct Waiting(VecDeque<(u64, Incoming)>);
+pub(crate) struct Waiting {
+    /// The oldest first.
+    queue: VecDeque<HeldRequest>,
+}
+
+#[derive(Debug)]
+struct HeldRequest {
+    since: u64,
+    incoming: Incoming,
+}
 
 impl Waiting {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.queue.is_empty()
     }
 
     /// Returns the request if it may be answered now. Otherwise it waits, or is refused.
@@ -66,17 +78,18 @@ impl Waiting {
         now: u64,
         out: &mut Outbox,
     ) -> Option<Incoming> {
-        // Steps down the tree cost next to nothing, and do not count as a demand. Other requests do not overtake those
-        // that wait for the same share.
-        let free =
+        // Steps down the tree cost next to nothing, and clients wait for a sealed partition.
+        let is_free =
             matches!(incoming.request.body, SyncRequestBody::Tree { .. }) || handover.has_sealed(incoming.partition());
+        // Other requests do not overtake those that wait for the same share.
         let class = handover.class_of(incoming.partition());
-        let first = || self.0.iter().all(|(_, held)| handover.class_of(held.partition()) != class);
-        if free || (first() && slices.take(class, 0, now)) {
+        let is_first = || self.queue.iter().all(|held| handover.class_of(held.incoming.partition()) != class);
+        if is_free || (is_first() && slices.take(class, 0, now)) {
             return Some(incoming);
         }
-        if self.0.len() < HELD_MAX {
-            self.0.push_back((now, incoming));
+
+        if self.queue.len() < HELD_MAX {
+            self.queue.push_back(HeldRequest { since: now, incoming });
         } else {
             refuse(node, &incoming, out);
         }
@@ -94,17 +107,18 @@ impl Waiting {
         out: &mut Outbox,
     ) -> Option<Incoming> {
         loop {
-            let (since, held) = self.0.get(pass.place)?;
-            let class = handover.class_of(held.partition());
-            if handover.has_sealed(held.partition()) || !pass.spent.contains(&class) && slices.take(class, 0, now) {
-                return self.0.remove(pass.place).map(|(_, held)| held);
+            let HeldRequest { since, incoming } = self.queue.get(pass.next)?;
+            let class = handover.class_of(incoming.partition());
+            if handover.has_sealed(incoming.partition()) || (!pass.spent.contains(&class) && slices.take(class, 0, now))
+            {
+                return self.queue.remove(pass.next).map(|held| held.incoming);
             }
             if now.saturating_sub(*since) > HELD_US {
-                refuse(node, held, out);
-                self.0.remove(pass.place);
+                refuse(node, incoming, out);
+                self.queue.remove(pass.next);
             } else {
                 pass.spent.insert(class);
-                pass.place += 1;
+                pass.next += 1;
             }
         }
     }
@@ -119,7 +133,7 @@ pub(crate) fn charge_push(slices: &mut Slices, handover: &Handover, incoming: &I
 }
 
 /// What was read for a peer counts like this node's own work. What the peer pushed was counted when it came.
-pub(crate) fn charge_response(slices: &mut Slices, handover: &Handover, response: &Compared, now: u64) {
+pub(crate) fn charge_response(slices: &mut Slices, handover: &Handover, response: &SyncResponse, now: u64) {
     let bytes: u64 = match &response.body {
         SyncResponseBody::Fetched(found) => found.iter().map(|stored| stored.set_bytes()).sum(),
         SyncResponseBody::Page(page) => page.records.iter().map(|record| record.bytes()).sum(),
@@ -137,17 +151,15 @@ pub(crate) fn grant(slices: &mut Slices, jobs: &mut Jobs, sealing: bool, now: u6
     if hungry.is_empty() {
         return Vec::new();
     }
-    // A small part of what a second allows. Most partitions are small, and one must not hold up all others while it
-    // is answered.
-    let piece = (slices.state(now).rate_bytes_per_s / 32).clamp(PIECE_BYTES.0, PIECE_BYTES.1);
+    let bytes = (slices.state(now).rate_bytes_per_s / GRANTS_PER_S).clamp(GRANT_BYTES_MIN, GRANT_BYTES_MAX);
     let mut out = Vec::new();
     for (job, why) in hungry {
         let urgent = sealing && why == Why::Fill;
         if urgent {
-            slices.owe(why.class(), piece, now);
+            slices.owe(why.class(), bytes, now);
         }
-        if urgent || slices.take(why.class(), piece, now) {
-            jobs.grant(job, piece, now, &mut out);
+        if urgent || slices.take(why.class(), bytes, now) {
+            jobs.grant(job, bytes, now, &mut out);
         }
     }
     out
@@ -156,7 +168,7 @@ pub(crate) fn grant(slices: &mut Slices, jobs: &mut Jobs, sealing: bool, now: u6
 fn refuse(node: &NodeView, incoming: &Incoming, out: &mut Outbox) {
     let epoch = node.ring_config.ring().epoch();
     let reply = SyncResponseBody::Refused(Refused::Busy);
-    let response = MaintenanceResponse::Compare(Compared {
+    let response = MaintenanceResponse::Compare(SyncResponse {
         call: incoming.request.call,
         epoch,
         sealed: false,

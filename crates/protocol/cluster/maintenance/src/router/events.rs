@@ -1,11 +1,11 @@
-//! Passes each event from the driver to the part that it concerns.
+//! Passes each event from the driver to the part that it concerns. An event ends by handing the parts' effects to the
+//! driver.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use dynamo_gossip::Founding;
 use dynamo_ring::{NodeId, ring_config::RingConfig};
-use dynamo_transfer::Class;
 
 use crate::{
     BucketChange, TableReport,
@@ -22,35 +22,43 @@ use crate::{
 
 impl Maintenance {
     /// Time has passed. Call this some ten times a second, and more often while a change is under way.
-    pub fn on_time(&mut self, at: &DriverContext<'_>, effects: &mut Effects) {
+    pub fn on_time(&mut self, context: &DriverContext<'_>, effects: &mut Effects) {
+        // The register, and the verdict on this disk. The other parts depend on both.
         let mut out = Vec::new();
-        self.registry.on_time(at.now, at.random, &mut out);
-        self.registered(out, at);
-        self.detect_rollback(at);
-        self.review_quarantine(at);
-        self.watch_for_losses(at);
+        self.registry.on_time(context.now, context.random, &mut out);
+        self.carry_out_registry(out, context);
+        self.detect_rollback(context);
+        self.review_quarantine(context);
+        self.watch_for_losses(context);
+
+        // Comparisons under way, and newer ring configurations.
         let mut out = Vec::new();
-        self.jobs.on_time(at.now, &mut out);
-        self.job_effects(out, at);
-        if let Some(value) = self.adoption.retry(at.now) {
-            self.learn(value, at);
+        self.jobs.on_time(context.now, &mut out);
+        self.carry_out_jobs(out, context);
+        if let Some(value) = self.adoption.retry(context.now) {
+            self.learn(value, context);
         }
-        if !self.adoption.backs_off(at.now) {
-            self.spread.pull(&self.view(), &self.peers, at, &mut self.outbox);
+        if !self.adoption.backs_off(context.now) {
+            self.spread.pull(&self.view(), &self.peers, context, &mut self.outbox);
         }
-        let due = self.anti_entropy.compare_replicas(&self.view(), at);
-        self.scheduled(due, at);
-        self.scrub.read_next_page(&self.view(), &mut self.slices, at, &mut self.outbox);
-        self.handed_off.scan(&self.view(), &self.handover, at);
+
+        // Background work that begins by itself.
+        let due = self.anti_entropy.due_work(&self.view(), context);
+        self.carry_out_schedule(due, context);
+        self.scrub.read_next_page(&self.view(), &mut self.slices, context, &mut self.outbox);
+        self.handed_off.scan(&self.view(), &self.handover, context);
         self.completeness.complete_unreplicated(&self.view(), &self.peers, &mut self.outbox);
+
+        // The changes of the register that this node proposes for itself.
         let admissible = self.completeness.refilling() == 0 && !self.losses.lacks_majority();
-        let admission = self.admission.proposal(&self.view(), &self.registry, admissible, at.now);
-        self.propose_own(admission, at);
-        self.release.ask_to_be_released(&self.view(), &self.handed_off, at, &mut self.outbox);
-        let renewal = self.adoption.recover_fenced_ring(&self.view(), at.now);
-        self.propose_own(renewal, at);
+        let admission = self.admission.proposal(&self.view(), &self.registry, admissible, context.now);
+        self.propose_own(admission, context);
+        self.release.ask_to_be_released(&self.view(), &self.handed_off, context, &mut self.outbox);
+        let renewal = self.adoption.recover_fenced_ring(&self.view(), context.now);
+        self.propose_own(renewal, context);
         self.bucket_changes.poll(&self.view(), &self.peers, &mut self.outbox);
-        self.advance(at);
+
+        self.advance(context);
         self.outbox.flush(effects);
     }
 
@@ -60,9 +68,10 @@ impl Maintenance {
         from: NodeId,
         call: u64,
         request: MaintenanceRequest,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
+        // The registry's effects.
         let mut out = Vec::new();
         match request {
             // An old copy must not answer these requests, and this disk may be one. It does answer requests that help
@@ -95,26 +104,26 @@ impl Maintenance {
             }
             MaintenanceRequest::Seal { version } => {
                 self.peers.set_version(from, version);
-                self.seal(version, at.now);
+                self.seal(version, context.now);
                 self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Report(self.report()) });
             }
             MaintenanceRequest::Compare(request) => {
-                self.anti_entropy.on_asked(request.call.partition, from);
+                self.anti_entropy.on_peer_compares(request.call.partition, from);
                 let incoming = Incoming { from, call, request };
                 let admitted = self.waiting.admit(
                     &self.view(),
                     &self.handover,
                     &mut self.slices,
                     incoming,
-                    at.now,
+                    context.now,
                     &mut self.outbox,
                 );
                 if let Some(incoming) = admitted {
-                    self.answer_comparison(incoming, at);
+                    self.answer_comparison(incoming, context);
                 }
             }
             MaintenanceRequest::Roots(request) => {
-                let reply = self.anti_entropy.answer(from, &request, at.trees);
+                let reply = self.anti_entropy.respond(from, &request, context.trees);
                 self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Roots(reply) });
             }
             MaintenanceRequest::Round(request) => {
@@ -123,19 +132,19 @@ impl Maintenance {
                     &mut self.participant,
                     &mut self.removal,
                     request,
-                    at.now,
+                    context.now,
                     &mut self.outbox,
                 );
                 self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Round(reply) });
             }
-            MaintenanceRequest::Held(items) => listing::asked_what_is_held(&self.view(), call, items, &mut self.outbox),
+            MaintenanceRequest::Held(items) => listing::on_held_request(&self.view(), call, items, &mut self.outbox),
             MaintenanceRequest::Collect(items) => {
-                removal::asked_to_collect(&self.view(), from, call, items, &mut self.outbox)
+                removal::on_collect_request(&self.view(), from, call, items, &mut self.outbox)
             }
             MaintenanceRequest::Disk(theirs) => self.report_disk(from, call, &theirs),
         }
-        self.registered(out, at);
-        self.advance(at);
+        self.carry_out_registry(out, context);
+        self.advance(context);
         self.outbox.flush(effects);
     }
 
@@ -144,32 +153,35 @@ impl Maintenance {
         &mut self,
         call: u64,
         response: Option<MaintenanceResponse>,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
-        let Some((from, pending)) = self.outbox.answered(call) else { return };
+        let Some((from, pending)) = self.outbox.close_request(call) else { return };
         let mut out = Vec::new();
         match (pending, response) {
             (PendingRequest::Compare(job), response) => {
-                let reply = if let Some(MaintenanceResponse::Compare(answer)) = response { Some(answer) } else { None };
+                let response = match response {
+                    Some(MaintenanceResponse::Compare(response)) => Some(response),
+                    _ => None,
+                };
                 let mut out = Vec::new();
-                self.jobs.on_response(job, reply, at.trees, at.now, &mut out);
-                self.job_effects(out, at);
+                self.jobs.on_response(job, response, context.trees, context.now, &mut out);
+                self.carry_out_jobs(out, context);
             }
             (PendingRequest::Roots, Some(MaintenanceResponse::Roots(reply))) => {
-                let due = self.anti_entropy.roots_answered(from, reply, at);
-                self.scheduled(due, at);
+                let due = self.anti_entropy.on_roots_reply(from, reply, context);
+                self.carry_out_schedule(due, context);
             }
             (PendingRequest::Vote, Some(MaintenanceResponse::Vote(reply))) => {
-                self.registry.on_voted(reply, at.now, at.random, &mut out)
+                self.registry.on_voted(reply, context.now, context.random, &mut out)
             }
             (PendingRequest::Attest, Some(MaintenanceResponse::Attested { incarnation })) => {
                 self.registry.on_attested(from, incarnation, &mut out);
             }
             (PendingRequest::Boot, Some(MaintenanceResponse::BootNoted { mark, newest_incarnation })) => {
                 let others = self.quarantine.other_members(&self.view());
-                if self.rollback.on_boot_noted(from, mark, newest_incarnation, at.now, &others) {
-                    self.verdict_changed(at);
+                if self.rollback.on_boot_noted(from, mark, newest_incarnation, context.now, &others) {
+                    self.verdict_changed(context);
                 }
             }
             (PendingRequest::Newer, Some(MaintenanceResponse::Newer(Some(value)))) => {
@@ -177,104 +189,97 @@ impl Maintenance {
             }
             (PendingRequest::Report, Some(MaintenanceResponse::Report(report))) => {
                 self.peers.set_version(from, report.version);
-                self.quarantine.heard(from, report.version);
+                self.quarantine.on_report(from, report.version);
                 self.bucket_changes.on_report(from, report.version);
                 self.change_driver.on_report(from, report);
             }
             (PendingRequest::Round, Some(MaintenanceResponse::Round(reply))) => {
-                self.rounds.round_replied(from, reply, at)
+                self.rounds.on_reply(from, reply, context)
             }
             (PendingRequest::Held(round), response) => {
-                let held = if let Some(MaintenanceResponse::Held { version, same }) = response {
-                    Some((version, same))
-                } else {
-                    None
-                };
                 if let Some(listing) = self.participant.listing_of(round) {
-                    listing.held(from, held);
+                    listing.on_held_response(from, response);
                 }
             }
             (PendingRequest::Collect, Some(MaintenanceResponse::Collected { changed })) => {
-                self.removal.swept(from, Some(changed))
+                self.removal.on_swept(from, Some(changed))
             }
-            (PendingRequest::Collect, _) => self.removal.swept(from, None),
-            (PendingRequest::Disk, response) => {
-                let report = if let Some(MaintenanceResponse::Disk(report)) = response { Some(report) } else { None };
-                if let Some(earlier) = report.as_ref().and_then(|report| report.other_disk) {
-                    self.registry.on_earlier_disk(earlier, &mut out);
-                }
-                let is_behind = report.as_ref().is_some_and(|report| report.version < self.version());
-                self.losses.on_response(from, report);
-                // Only lost disks may have known that this node has joined. Then no member asks it for its ring.
-                if is_behind && self.losses.open().is_some() {
-                    spread::tell_to(from, self.registry.known(), &mut self.outbox);
-                }
-                self.watch_for_losses(at);
+            (PendingRequest::Collect, _) => self.removal.on_swept(from, None),
+            (PendingRequest::Disk, Some(MaintenanceResponse::Disk(report))) => {
+                self.on_disk_report(from, Some(report), &mut out, context)
             }
+            (PendingRequest::Disk, _) => self.on_disk_report(from, None, &mut out, context),
+            // The other parts repeat a request that got no usable response.
             _ => {}
         }
-        self.registered(out, at);
-        self.advance(at);
+        self.carry_out_registry(out, context);
+        self.advance(context);
         self.outbox.flush(effects);
     }
 
     /// The store has done what [`Effect::Store`] asked for.
-    pub fn on_stored(&mut self, io_id: u64, done: StoreDone, at: &DriverContext<'_>, effects: &mut Effects) {
-        let Some(owner) = self.outbox.stored(io_id) else { return };
+    pub fn on_stored(&mut self, io_id: u64, done: StoreDone, context: &DriverContext<'_>, effects: &mut Effects) {
+        let Some(owner) = self.outbox.close_io(io_id) else { return };
         let kept = done == StoreDone::Kept;
         match owner {
             PendingIo::Registry(write) => {
                 let mut out = Vec::new();
-                self.registry.on_kept(write, kept, at.now, &mut out);
-                self.registered(out, at);
+                self.registry.on_kept(write, kept, context.now, &mut out);
+                self.carry_out_registry(out, context);
             }
-            PendingIo::LearntFence => self.adoption.on_fenced(kept, at.now, &mut self.outbox),
-            PendingIo::LearntValue => self.adopt(kept, at),
-            PendingIo::Sealed(epoch, partitions) => {
-                self.adoption.on_seal_written(kept, at.now);
+            PendingIo::LearntFence => self.adoption.on_fenced(kept, context.now, &mut self.outbox),
+            PendingIo::LearntValue => self.adopt(kept, context),
+            PendingIo::Sealed { epoch, partitions } => {
+                self.adoption.on_seal_written(kept, context.now);
                 if kept {
                     self.handover.on_sealed(&self.view(), epoch, partitions);
                 }
             }
-            // After a failure this is stored again with its next change.
-            PendingIo::Complete | PendingIo::Fenced => {}
-            PendingIo::Marks => self.rollback.marks_kept(kept, &mut self.outbox),
-            PendingIo::Clear => self.quarantine.clear_kept(kept),
-            PendingIo::Nonces => self.rollback.nonces_kept(kept),
+            // After a failure the flags are stored again with their next change.
+            PendingIo::Complete | PendingIo::Unawaited => {}
+            PendingIo::Marks => self.rollback.on_marks_stored(kept, &mut self.outbox),
+            PendingIo::Clear => self.quarantine.on_clear_stored(kept),
+            PendingIo::Nonces => self.rollback.on_nonce_stored(kept),
             PendingIo::Losses(request) => self.losses.on_stored(request, kept, self.version(), &mut self.outbox),
             PendingIo::Job(owner) => {
                 let mut out = Vec::new();
-                self.jobs.on_stored(owner, done, at.trees, at.now, &mut out);
-                self.job_effects(out, at);
+                self.jobs.on_stored(owner, done, context.trees, context.now, &mut out);
+                self.carry_out_jobs(out, context);
             }
-            PendingIo::Forgot(partition) => self.handed_off.forgot(&self.view(), &self.handover, partition, done, at),
-            PendingIo::Round(pending) => self.round_stored(pending, done, at),
-            PendingIo::Release => self.propose_own(release::proposal(&self.view(), &self.handed_off, &done, at), at),
+            PendingIo::Forgot(partition) => {
+                self.handed_off.on_deleted(&self.view(), &self.handover, partition, done, context)
+            }
+            PendingIo::Round(pending) => self.round_stored(pending, done, context),
+            PendingIo::Release => {
+                self.propose_own(release::proposal(&self.view(), &self.handed_off, &done, context), context)
+            }
             PendingIo::Scrubbed => {
-                for key in self.scrub.scrubbed(&self.view(), &mut self.slices, done, at) {
+                for key in self.scrub.on_page(&self.view(), &mut self.slices, done, context) {
                     self.scrub.mend(&self.view(), &mut self.completeness, key, &mut self.outbox);
                 }
             }
         }
-        self.advance(at);
+        self.advance(context);
         self.outbox.flush(effects);
     }
 
-    fn round_stored(&mut self, pending: RoundIo, done: StoreDone, at: &DriverContext<'_>) {
+    fn round_stored(&mut self, pending: RoundIo, done: StoreDone, context: &DriverContext<'_>) {
         let node = &self.view();
         match pending {
             RoundIo::Page(round) => {
                 let page = listing::page(done, &mut self.slices);
                 if let Some(listing) = self.participant.listing_of(round) {
-                    listing.listed(node, page, &mut self.outbox);
+                    listing.on_page(node, page, &mut self.outbox);
                 }
             }
-            RoundIo::Held { call, version, partition, digests } => {
-                listing::held_here(node, call, (version, partition, digests), done, &mut self.outbox);
+            RoundIo::Held(query) => listing::on_digests_read(node, query, done, &mut self.outbox),
+            RoundIo::Promise(round) => {
+                self.participant.on_hints_before_barrier(node, &self.handed_off, round, done, context)
             }
-            RoundIo::Promise(round) => self.participant.promised(node, &self.handed_off, round, done, at),
-            RoundIo::Passed(round) => self.participant.passed(node, &self.handed_off, round, done, at),
-            RoundIo::Removed(call) => self.removal.removed(node, call, done, &mut self.outbox),
+            RoundIo::Passed(round) => {
+                self.participant.on_hints_after_barrier(node, &self.handed_off, round, done, context)
+            }
+            RoundIo::Removed(call) => self.removal.on_removed(node, call, done, &mut self.outbox),
         }
     }
 
@@ -285,10 +290,10 @@ impl Maintenance {
         request: u64,
         expected: u64,
         ring_config: RingConfig,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
-        self.propose(request, expected, ring_config, at);
+        self.propose(request, expected, ring_config, context);
         self.outbox.flush(effects);
     }
 
@@ -297,11 +302,11 @@ impl Maintenance {
         &mut self,
         request: u64,
         change: BucketChange,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
-        self.bucket_changes.begin(&self.view(), &self.peers, request, change, at.now);
-        self.drive_bucket_changes(at);
+        self.bucket_changes.begin(&self.view(), &self.peers, request, change, context.now);
+        self.drive_bucket_changes(context);
         self.outbox.flush(effects);
     }
 
@@ -310,12 +315,12 @@ impl Maintenance {
         self.founding = founding;
     }
 
-    /// Asks whether the ring by which this node goes is the newest. [`Effect::QuorumRead`] tells the result within some
-    /// two seconds.
-    pub fn quorum_read(&mut self, request: u64, at: &DriverContext<'_>, effects: &mut Effects) {
+    /// Asks whether the ring that this node has adopted is the newest. [`Effect::QuorumRead`] tells the result within
+    /// some two seconds.
+    pub fn quorum_read(&mut self, request: u64, context: &DriverContext<'_>, effects: &mut Effects) {
         let mut out = Vec::new();
-        self.registry.quorum_read(request, at.now, &mut out);
-        self.registered(out, at);
+        self.registry.quorum_read(request, context.now, &mut out);
+        self.carry_out_registry(out, context);
         self.outbox.flush(effects);
     }
 
@@ -325,7 +330,7 @@ impl Maintenance {
         &mut self,
         reachable: BTreeSet<NodeId>,
         needed: usize,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
         self.anti_entropy.on_reachable(self.peers.reachable(), &reachable);
@@ -333,7 +338,7 @@ impl Maintenance {
         self.peers.set_reachable(reachable, needed);
         let mut out = Vec::new();
         self.jobs.on_reachable(self.peers.reachable(), &mut out);
-        self.job_effects(out, at);
+        self.carry_out_jobs(out, context);
         self.outbox.flush(effects);
     }
 
@@ -348,13 +353,13 @@ impl Maintenance {
         self.change_driver.watch(until);
     }
 
-    /// Another node goes by a newer ring than this one.
+    /// Another node has a newer ring than this one.
     pub fn pull_from(&mut self, from: NodeId, effects: &mut Effects) {
         spread::pull_from(from, self.version(), &mut self.outbox);
         self.outbox.flush(effects);
     }
 
-    /// Another node goes by an older ring than this one.
+    /// Another node has an older ring than this one.
     pub fn tell_to(&mut self, to: NodeId, effects: &mut Effects) {
         spread::tell_to(to, self.registry.known(), &mut self.outbox);
         self.outbox.flush(effects);
@@ -372,65 +377,9 @@ impl Maintenance {
         self.rollback.on_durable(durable);
     }
 
-    /// Reports how the foreground fares (§6.5): its 99th percentile latency since the last call, in microseconds. None
-    /// if there were no requests.
-    pub fn on_foreground(&mut self, p99_us: Option<u64>, now: u64) {
-        self.slices.on_sample(p99_us, None, now);
-    }
-
-    /// Says how long a round trip to the most distant zone takes.
-    pub fn on_distance(&mut self, round_trip_us: u64) {
-        self.slices.on_distance(round_trip_us);
-    }
-
     /// Says how far the items of tables have moved under the present ring configuration, and for which partitions a
     /// leader has filled this disk.
     pub fn on_tables(&mut self, report: TableReport, with_items: BTreeSet<u16>) {
         self.handover.on_tables(report, with_items);
-    }
-
-    /// This many bytes of items were copied since the last call, and there are more to copy. Returns how many bytes may
-    /// be copied in a second.
-    pub fn items_moved(&mut self, bytes: u64, now: u64) -> u64 {
-        self.slices.paced_items(Class::Transfers, bytes, now)
-    }
-
-    /// The same for handed-off items that were deleted.
-    pub fn items_deleted(&mut self, bytes: u64, now: u64) -> u64 {
-        self.slices.paced_items(Class::Forget, bytes, now)
-    }
-
-    /// Says how much this node stores, and how much the fullest member does. An empty disk is about to get as much.
-    pub fn on_stored_bytes(&mut self, own: u64, fullest: u64, now: u64) {
-        self.scrub.stored_bytes = own;
-        self.slices.require(own.max(fullest) / crate::deadlines::REFILL_S, now);
-    }
-
-    /// Says whether the store's merges are late. Background work then nearly rests.
-    pub fn on_merges(&mut self, are_late: bool, now: u64) {
-        self.slices.on_merges(are_late, now);
-    }
-
-    /// What this node stores.
-    pub fn stored_bytes(&self) -> u64 {
-        self.scrub.stored_bytes
-    }
-
-    /// The scrubber of tables has read this many bytes, and found this many damaged items. Returns how many bytes both
-    /// scrubbers may read in a second.
-    pub fn items_scrubbed(&mut self, bytes: u64, damaged: u64, now: u64) -> u64 {
-        self.scrub.damaged += damaged;
-        self.slices.paced(Class::Scrub, bytes, now)
-    }
-
-    /// This many bytes of hints were delivered since the last call, and there are more to deliver. Returns how many
-    /// bytes may be delivered in a second.
-    pub fn hints_moved(&mut self, bytes: u64, now: u64) -> u64 {
-        self.slices.paced(Class::Hints, bytes, now)
-    }
-
-    /// The same for the bytes that scans have read.
-    pub fn scans_moved(&mut self, bytes: u64, now: u64) -> u64 {
-        self.slices.paced(Class::Scans, bytes, now)
     }
 }

@@ -6,6 +6,7 @@ use dynamo_ring::NodeId;
 
 use super::{Maintenance, wiring::OWN_REQUEST};
 use crate::{
+    consensus::{registry::RegistryEffect, spread},
     effect::{Effect, Effects},
     input::DriverContext,
     loss::{DiskReport, PossibleLoss, Provenance, Witnesses},
@@ -36,8 +37,8 @@ impl Maintenance {
 
     /// The verdict on a disk that a recovery has forgotten. It waits until the members know what is lost with it.
     pub(crate) fn verdict_if_forgotten(&self) -> Option<Verdict> {
-        let is_told = self.losses.has_told_members(&self.peers)?;
-        Some(if is_told { Verdict::Forgotten } else { Verdict::Pending })
+        let is_known = self.losses.members_have_ledger(&self.peers)?;
+        Some(if is_known { Verdict::Forgotten } else { Verdict::Pending })
     }
 
     /// Where the data of this node's disk comes from.
@@ -51,7 +52,7 @@ impl Maintenance {
         members.filter(|id| *id != self.me && self.losses.doubts(*id))
     }
 
-    /// False while a replaced disk may still go by the ring of the copy from which it began. It must not serve tables
+    /// False while a replaced disk may still use the ring of the copy from which it began. It must not serve tables
     /// then: their writes would go to former replicas.
     pub fn knows_its_ring(&self) -> bool {
         self.losses.knows_its_ring()
@@ -73,29 +74,51 @@ impl Maintenance {
         self.losses.on_items(has_items);
     }
 
+    /// Answers a peer's request about this node's disk.
     pub(super) fn report_disk(&mut self, from: NodeId, call: u64, theirs: &DiskReport) {
         let node = self.view();
         let has_records = self.completeness.refilling() == 0;
         let witnesses = Witnesses { registry: &self.registry, rollback: &self.rollback, has_records };
-        let report = self.losses.on_request(&node, &witnesses, (from, theirs), &mut self.outbox);
+        let report = self.losses.on_request(&node, &witnesses, from, theirs, &mut self.outbox);
         self.outbox.push(Effect::Response {
             call,
             response: report.map_or(MaintenanceResponse::Unable, MaintenanceResponse::Disk),
         });
     }
 
-    pub(super) fn watch_for_losses(&mut self, at: &DriverContext<'_>) {
+    /// A peer has reported on its disk, or will not.
+    pub(super) fn on_disk_report(
+        &mut self,
+        from: NodeId,
+        report: Option<DiskReport>,
+        out: &mut Vec<RegistryEffect>,
+        context: &DriverContext<'_>,
+    ) {
+        if let Some(earlier) = report.as_ref().and_then(|report| report.other_disk) {
+            self.registry.on_earlier_disk(earlier, out);
+        }
+        let is_behind = report.as_ref().is_some_and(|report| report.version < self.version());
+        self.losses.on_response(from, report);
+        // Only lost disks may have known that this node has joined. Then no member asks it for its ring.
+        if is_behind && self.losses.open().is_some() {
+            spread::tell_to(from, self.registry.known(), &mut self.outbox);
+        }
+        self.watch_for_losses(context);
+    }
+
+    /// Continues the watch, and proposes a recovery of the register if one is due.
+    pub(super) fn watch_for_losses(&mut self, context: &DriverContext<'_>) {
         let node = self.view();
         let has_records = self.completeness.refilling() == 0;
         if self.quarantine.is_to_be_emptied() {
-            self.losses.on_outlived(&node, at.now, &mut self.outbox);
+            self.losses.on_outlived(&node, context.now, &mut self.outbox);
         }
         let witnesses = Witnesses { registry: &self.registry, rollback: &self.rollback, has_records };
-        if let Some(recovered) = self.losses.on_time(&node, &self.peers, &witnesses, at.now, &mut self.outbox) {
-            let recovered = self.founded_if_due(recovered, at);
+        if let Some(recovered) = self.losses.on_time(&node, &self.peers, &witnesses, context.now, &mut self.outbox) {
+            let recovered = self.founded_if_due(recovered, context);
             let mut out = Vec::new();
-            self.registry.recover(OWN_REQUEST, recovered, at.now, &mut out);
-            self.registered(out, at);
+            self.registry.recover(OWN_REQUEST, recovered, context.now, &mut out);
+            self.carry_out_registry(out, context);
         }
     }
 }

@@ -1,10 +1,12 @@
 //! [`Maintenance`] holds the parts and routes between them. It has no protocol state of its own.
 //!
 //! This file creates the parts and answers queries. `events` passes the driver's events to the parts. `wiring` passes
-//! the results of one part to the next. `losses` has all that concerns possible losses.
+//! the results of one part to the next. `losses` has all that concerns possible losses, and `rates` the background
+//! rate.
 
 mod events;
 mod losses;
+mod rates;
 mod wiring;
 
 use std::sync::Arc;
@@ -165,12 +167,21 @@ impl Maintenance {
         }
     }
 
+    /// What holds between any two events (RING.md, "Stale disks"). All of it follows from this node's own steps.
+    fn assert_invariants(&self) {
+        let is_verified = self.rollback.is_verified();
+        assert!(is_verified || !self.mints(), "only a verified disk mints under its incarnation");
+        assert!(is_verified || !self.votes(), "only a verified disk votes");
+        assert!(!is_verified || self.superseded().is_none(), "an old copy is never verified again");
+        assert!(!self.is_to_be_emptied() || !self.votes(), "a disk that has to be emptied does not vote");
+    }
+
     /// The version of the register that this node knows.
     pub fn version(&self) -> u64 {
         self.registry.known().version()
     }
 
-    /// The ring configuration by which requests go.
+    /// The ring configuration that requests use.
     pub fn ring_config(&self) -> &Arc<RingConfig> {
         self.registry.ring_config()
     }

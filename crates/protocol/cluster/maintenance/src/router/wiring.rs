@@ -5,7 +5,7 @@ use dynamo_ring::{ClusterId, Ring, register::Value, ring_config::RingConfig};
 use dynamo_transfer::{ComparisonOutcome, Ended, Purpose, ScheduleEffect, ScheduleEffects};
 
 use crate::{
-    consensus::{registry::RegistryEffect, spread},
+    consensus::{adoption::Learning, registry::RegistryEffect, spread},
     effect::{ChangeError, Effect, StoreRequest},
     input::DriverContext,
     message::{MaintenanceRequest, MaintenanceResponse},
@@ -31,36 +31,47 @@ const BUCKETS_REQUEST: u64 = u64::MAX - 2;
 const OWN_CALL: u64 = u64::MAX;
 
 impl Maintenance {
-    /// Continues everything that can continue.
-    pub(super) fn advance(&mut self, at: &DriverContext<'_>) {
-        self.drive_step(at);
-        self.drive_bucket_changes(at);
-        self.begin_jobs(at);
-        let deleting = self.handed_off.delete_next(&self.view(), &self.peers, &mut self.slices, at, &mut self.outbox);
+    /// Lets each part do what an event may have made possible.
+    pub(super) fn advance(&mut self, context: &DriverContext<'_>) {
+        self.drive_step(context);
+        self.drive_bucket_changes(context);
+        self.begin_jobs(context);
+        let deleting =
+            self.handed_off.delete_next(&self.view(), &self.peers, &mut self.slices, context, &mut self.outbox);
         if let Some(partition) = deleting {
-            self.participant.forgets(partition);
+            self.participant.on_deleting(partition);
         }
-        self.collect_tombstones(at);
-        self.answer_waiting(at);
-        let granted = throttle::grant(&mut self.slices, &mut self.jobs, self.handover.is_sealing(), at.now);
-        self.job_effects(granted, at);
+
+        self.collect_tombstones(context);
+        self.answer_waiting(context);
+        let granted = throttle::grant(&mut self.slices, &mut self.jobs, self.handover.is_sealing(), context.now);
+        self.carry_out_jobs(granted, context);
+        self.assert_invariants();
     }
 
     /// Proposes what a part wants as the next ring configuration, if it wants one.
-    pub(super) fn propose_own(&mut self, proposal: Option<RingConfig>, at: &DriverContext<'_>) {
+    pub(super) fn propose_own(&mut self, proposal: Option<RingConfig>, context: &DriverContext<'_>) {
         if let Some(ring_config) = proposal {
-            self.propose(OWN_REQUEST, self.version(), ring_config, at);
+            self.propose(OWN_REQUEST, self.version(), ring_config, context);
         }
     }
 
-    pub(super) fn propose(&mut self, request: u64, expected: u64, ring_config: RingConfig, at: &DriverContext<'_>) {
+    /// Asks the register to make `ring_config` its value after version `expected`.
+    pub(super) fn propose(
+        &mut self,
+        request: u64,
+        expected: u64,
+        ring_config: RingConfig,
+        context: &DriverContext<'_>,
+    ) {
         if self.version() == 1 && self.founding == Founding::Unknown {
             // A first change without an id would leave a new cluster without one for ever.
             let why = "this node has not heard of most first members yet: nothing was changed".to_owned();
-            return self
-                .registered(vec![RegistryEffect::Done { request, result: Err(ChangeError::NoMajority(why)) }], at);
+            let failed = RegistryEffect::Done { request, result: Err(ChangeError::NoMajority(why)) };
+            return self.carry_out_registry(vec![failed], context);
         }
-        let ring_config = self.founded_if_due(ring_config, at);
+
+        let ring_config = self.founded_if_due(ring_config, context);
         let begins = ring_config.change().is_some_and(|change| change.id > expected);
         let ring_config = match ring_config.clone().with_incarnations(|id| self.rollback.newest_incarnation(id)) {
             Ok(ring_config) => ring_config,
@@ -71,33 +82,35 @@ impl Maintenance {
             // The change has begun already. Its end must not depend on what this node remembers.
             Err(_) => ring_config,
         };
+
         let mut out = Vec::new();
-        self.registry.change(request, expected, ring_config, at.now, &mut out);
-        self.registered(out, at);
+        self.registry.change(request, expected, ring_config, context.now, &mut out);
+        self.carry_out_registry(out, context);
     }
 
     /// The first change of a new cluster also founds it, whatever that change is.
-    pub(super) fn founded_if_due(&self, ring_config: RingConfig, at: &DriverContext<'_>) -> RingConfig {
+    pub(super) fn founded_if_due(&self, ring_config: RingConfig, context: &DriverContext<'_>) -> RingConfig {
         if self.version() == 1 && self.founding == Founding::Due {
-            ring_config.founded(ClusterId::from_random(at.random))
+            ring_config.founded(ClusterId::from_random(context.random))
         } else {
             ring_config
         }
     }
 
-    pub(super) fn drive_bucket_changes(&mut self, at: &DriverContext<'_>) {
+    pub(super) fn drive_bucket_changes(&mut self, context: &DriverContext<'_>) {
         if self.bucket_changes.is_idle() {
             return;
         }
         let node = self.view();
-        let base = self.founded_if_due(node.ring_config.as_ref().clone(), at);
-        if let Some(ring_config) = self.bucket_changes.proposal(&node, &self.peers, &base, at.now) {
-            self.propose(BUCKETS_REQUEST, node.version, ring_config, at);
+        let base = self.founded_if_due(node.ring_config.as_ref().clone(), context);
+        if let Some(ring_config) = self.bucket_changes.proposal(&node, &self.peers, &base, context.now) {
+            self.propose(BUCKETS_REQUEST, node.version, ring_config, context);
         }
-        self.bucket_changes.advance(&self.view(), &self.peers, at.now, &mut self.outbox);
+        self.bucket_changes.advance(&self.view(), &self.peers, context.now, &mut self.outbox);
     }
 
-    pub(super) fn registered(&mut self, mut out: Vec<RegistryEffect>, at: &DriverContext<'_>) {
+    /// Carries out the registry's effects. This node's requests to itself add further ones to the list.
+    pub(super) fn carry_out_registry(&mut self, mut out: Vec<RegistryEffect>, context: &DriverContext<'_>) {
         let mut next = 0;
         while next < out.len() {
             let effect = out[next].clone();
@@ -107,17 +120,17 @@ impl Maintenance {
                     self.registry.on_vote(OWN_CALL, request, &mut out);
                 }
                 RegistryEffect::Voted { call: OWN_CALL, reply } => {
-                    self.registry.on_voted(reply, at.now, at.random, &mut out);
+                    self.registry.on_voted(reply, context.now, context.random, &mut out);
                 }
                 RegistryEffect::Vote(request) => {
-                    self.outbox.ask(request.to.id, PendingRequest::Vote, MaintenanceRequest::Vote(request))
+                    self.outbox.request(request.to.id, PendingRequest::Vote, MaintenanceRequest::Vote(request))
                 }
                 RegistryEffect::Voted { call, reply } => {
                     self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Vote(reply) });
                 }
                 RegistryEffect::Attest(to) => {
                     let request = MaintenanceRequest::Attest { incarnation: self.incarnation };
-                    self.outbox.ask(to, PendingRequest::Attest, request);
+                    self.outbox.request(to, PendingRequest::Attest, request);
                 }
                 RegistryEffect::Attested { call, incarnation } => {
                     self.outbox
@@ -129,86 +142,94 @@ impl Maintenance {
                 RegistryEffect::QuorumRead { request, result } => {
                     self.outbox.push(Effect::QuorumRead { request, result })
                 }
-                RegistryEffect::Learnt(value) => self.learn(value, at),
+                RegistryEffect::Learnt(value) => self.learn(value, context),
                 RegistryEffect::Done { request, result } => {
-                    self.spread.on_proposed(result.is_ok());
-                    match (request, result) {
-                        (OWN_REQUEST, _) | (QUARANTINE_REQUEST, Err(_)) => {}
-                        (QUARANTINE_REQUEST, Ok(version)) => self.quarantine.is_newest(version),
-                        (BUCKETS_REQUEST, result) => {
-                            self.bucket_changes.on_proposed(&self.view(), &self.peers, result, at.now);
-                        }
-                        (request, result) => self.outbox.push(Effect::Done { request, result }),
-                    }
+                    self.on_proposal_ended(request, result, context.now);
                 }
             }
         }
     }
 
+    fn on_proposal_ended(&mut self, request: u64, result: Result<u64, ChangeError>, now: u64) {
+        self.spread.on_proposed(result.is_ok());
+        match (request, result) {
+            // These parts propose again if they still have to.
+            (OWN_REQUEST, _) | (QUARANTINE_REQUEST, Err(_)) => {}
+            (QUARANTINE_REQUEST, Ok(version)) => self.quarantine.on_newest(version),
+            (BUCKETS_REQUEST, result) => self.bucket_changes.on_proposed(&self.view(), &self.peers, result, now),
+            (request, result) => self.outbox.push(Effect::Done { request, result }),
+        }
+    }
+
     /// A value is chosen. Its adoption begins if the quarantine allows it.
-    pub(super) fn learn(&mut self, value: Value, at: &DriverContext<'_>) {
-        let Some((value, ring_config)) = self.adoption.offer(value, self.registry.known(), at.now) else { return };
+    pub(super) fn learn(&mut self, value: Value, context: &DriverContext<'_>) {
+        let Some((value, ring_config)) = self.adoption.offer(value, self.registry.known(), context.now) else { return };
         if value.is_recovered_since(self.version()) {
             self.losses.on_recovered_ring(&self.view(), &ring_config, &mut self.outbox);
         }
         if !self.losses.is_forgotten() && self.quarantine.may_adopt(&self.view(), &value, &ring_config) {
-            self.losses.on_next_ring(&self.view(), ring_config.ring(), at.now, &mut self.outbox);
+            self.losses.on_next_ring(&self.view(), ring_config.ring(), context.now, &mut self.outbox);
             self.adoption.begin(&self.view(), value, &ring_config, &mut self.outbox);
         } else {
+            // The disk may have to be emptied now.
             self.update_vote();
         }
     }
 
-    /// The write of a chosen value has ended. If the value is durable, all parts go by it.
-    pub(super) fn adopt(&mut self, kept: bool, at: &DriverContext<'_>) {
-        let Some((value, next)) = self.adoption.on_value_stored(kept, at.now) else { return };
+    /// The write of a chosen value has ended. If the value is durable, all parts use it from now on.
+    pub(super) fn adopt(&mut self, kept: bool, context: &DriverContext<'_>) {
+        let Some(Learning { value, next }) = self.adoption.on_value_stored(kept, context.now) else { return };
         let before = self.ring_config().clone();
         if self.registry.on_known(value) == Ok(true) {
-            self.adopted(before.ring(), at);
+            self.adopted(before.ring(), context);
         }
         if let Some(next) = next {
-            self.learn(next, at);
+            self.learn(next, context);
         }
     }
 
-    fn adopted(&mut self, before: &Ring, at: &DriverContext<'_>) {
+    fn adopted(&mut self, before: &Ring, context: &DriverContext<'_>) {
         let epoch = self.ring_config().ring().epoch();
         let switched = epoch != before.epoch();
         self.outbox.push(Effect::Adopt { version: self.version(), ring_config: self.ring_config().clone() });
         if switched {
             self.handover.on_epoch_switch();
+            // The fills of the step that has ended say which partitions are complete. `begin_step` drops them.
             let filled = |partition| self.handover.has_filled(partition, self.peers.needed());
             self.completeness.switch_epoch(&self.view(), before, filled, &mut self.outbox);
             let mut out = Vec::new();
             self.jobs.on_epoch(epoch, &mut out);
-            self.job_effects(out, at);
+            self.carry_out_jobs(out, context);
         }
+
         self.handed_off.on_new_ring();
-        self.losses.on_new_ring(&self.view(), at.now, &mut self.outbox);
+        self.losses.on_new_ring(&self.view(), context.now, &mut self.outbox);
         self.begin_step();
         if switched {
-            self.anti_entropy.schedule_ring(&self.view(), at.now);
+            self.anti_entropy.schedule_ring(&self.view(), context.now);
         }
-        self.spread.tell(&mut self.peers, self.registry.known(), &mut self.outbox);
+        self.spread.push(&mut self.peers, self.registry.known(), &mut self.outbox);
     }
 
+    /// Works out this node's part in the present ring configuration.
     pub(super) fn begin_step(&mut self) {
         self.handover.begin_step(&self.view());
         self.change_driver.on_new_step();
         self.completeness.plan_refills(&self.view());
     }
 
-    fn drive_step(&mut self, at: &DriverContext<'_>) {
-        if !self.change_driver.is_active(&self.view(), &self.peers, &self.handover, at.now) {
+    /// Continues the present step of a ring change, if this node drives or watches it.
+    fn drive_step(&mut self, context: &DriverContext<'_>) {
+        if !self.change_driver.is_active(&self.view(), &self.peers, &self.handover, context.now) {
             return;
         }
         self.change_driver.on_report(self.me, self.report());
-        let (decision, proposal) = self.change_driver.decide(&self.view(), &self.peers, &self.handover, at.now);
-        self.propose_own(proposal, at);
+        let (decision, proposal) = self.change_driver.decide(&self.view(), &self.peers, &self.handover, context.now);
+        self.propose_own(proposal, context);
         if decision == Decision::Seal {
-            self.seal(self.version(), at.now);
+            self.seal(self.version(), context.now);
         }
-        self.change_driver.poll(&self.view(), &self.peers, &self.handover, &decision, at.now, &mut self.outbox);
+        self.change_driver.poll(&self.view(), &self.peers, &self.handover, &decision, context.now, &mut self.outbox);
     }
 
     pub(super) fn seal(&mut self, version: u64, now: u64) {
@@ -216,20 +237,21 @@ impl Maintenance {
     }
 
     /// Begins comparisons that are due, as many as are allowed at once.
-    fn begin_jobs(&mut self, at: &DriverContext<'_>) {
+    fn begin_jobs(&mut self, context: &DriverContext<'_>) {
         if self.adoption.is_busy() || (!self.handover.is_sealing() && self.jobs.is_full()) {
             return;
         }
-        let mut jobs = self.handover.due(&self.peers, at.now);
-        jobs.extend(self.completeness.due(&self.peers, at.now));
-        jobs.extend(self.handed_off.due_pushes(&self.view(), &self.peers, at.now));
+        let mut jobs = self.handover.due(&self.peers, context.now);
+        jobs.extend(self.completeness.due(&self.peers, context.now));
+        jobs.extend(self.handed_off.due_pushes(&self.view(), &self.peers, context.now));
         for job in jobs {
-            self.begin(job, at);
+            self.begin(job, context);
         }
     }
 
     /// Begins a comparison. Returns whether it did.
-    fn begin(&mut self, job: Job, at: &DriverContext<'_>) -> bool {
+    fn begin(&mut self, job: Job, context: &DriverContext<'_>) -> bool {
+        // What is compared during a deletion may be gone the next moment.
         if !self.jobs.has_room(job, self.handover.is_sealing()) || self.handed_off.is_deleting(job.partition) {
             return false;
         }
@@ -240,134 +262,140 @@ impl Maintenance {
         }
         let epoch = self.ring_config().ring().epoch();
         let mut out = Vec::new();
-        self.jobs.begin(job, epoch, at.trees, at.now, &mut out);
-        self.job_effects(out, at);
+        self.jobs.begin(job, epoch, context.trees, context.now, &mut out);
+        self.carry_out_jobs(out, context);
         true
     }
 
     /// A comparison has ended.
-    fn job_ended(&mut self, job: Job, outcome: ComparisonOutcome, at: &DriverContext<'_>) {
+    fn job_ended(&mut self, job: Job, outcome: ComparisonOutcome, context: &DriverContext<'_>) {
         if let Ended::Refused { epoch, .. } = outcome.ended
             && epoch > self.ring_config().ring().epoch()
         {
             spread::pull_from(job.peer, self.version(), &mut self.outbox);
         }
         match job.why {
-            Why::Fill => self.handover.on_ended(job, &outcome, at.now),
+            Why::Fill => self.handover.on_ended(job, &outcome, context.now),
             Why::Refill => {
-                self.completeness.refilled(&self.view(), &self.peers, job, outcome.ended, at, &mut self.outbox)
+                self.completeness.on_ended(&self.view(), &self.peers, job, outcome.ended, context, &mut self.outbox)
             }
-            Why::HandedOff => self.handed_off.handed_over(job, outcome.ended, at.now),
-            Why::AntiEntropy => self.replicas_compared(job, outcome.ended, at),
+            Why::HandedOff => self.handed_off.on_push_ended(job, outcome.ended, context.now),
+            Why::AntiEntropy => self.replicas_compared(job, outcome.ended, context),
         }
     }
 
-    pub(super) fn job_effects(&mut self, out: Vec<JobEffect>, at: &DriverContext<'_>) {
+    pub(super) fn carry_out_jobs(&mut self, out: Vec<JobEffect>, context: &DriverContext<'_>) {
         for effect in out {
             match effect {
                 JobEffect::Request { to, job, request } => {
-                    self.outbox.ask(to, PendingRequest::Compare(job), MaintenanceRequest::Compare(request));
+                    self.outbox.request(to, PendingRequest::Compare(job), MaintenanceRequest::Compare(request));
                 }
                 JobEffect::Response { call, response } => {
-                    throttle::charge_response(&mut self.slices, &self.handover, &response, at.now);
+                    throttle::charge_response(&mut self.slices, &self.handover, &response, context.now);
                     self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Compare(response) });
                 }
                 JobEffect::Store { owner, what } => self.outbox.store(PendingIo::Job(owner), what),
                 JobEffect::Ended { job, outcome, left } => {
                     self.slices.give_back(job.why.class(), left);
-                    self.job_ended(job, outcome, at);
+                    self.job_ended(job, outcome, context);
                 }
             }
         }
     }
 
-    pub(super) fn scheduled(&mut self, out: ScheduleEffects, at: &DriverContext<'_>) {
+    /// Carries out what anti-entropy finds due.
+    pub(super) fn carry_out_schedule(&mut self, out: ScheduleEffects, context: &DriverContext<'_>) {
         for effect in out {
             match effect {
                 ScheduleEffect::Request { peer, request } => {
-                    self.outbox.ask(peer, PendingRequest::Roots, MaintenanceRequest::Roots(request));
+                    self.outbox.request(peer, PendingRequest::Roots, MaintenanceRequest::Roots(request));
                 }
                 ScheduleEffect::Compare { partition, peer } => {
                     let job = Job { partition, peer, purpose: Purpose::Both, why: Why::AntiEntropy };
-                    if !self.begin(job, at) {
+                    if !self.begin(job, context) {
                         // There is no room now. The comparison begins some other time, like one that failed.
-                        self.replicas_compared(job, Ended::Unreachable, at);
+                        self.replicas_compared(job, Ended::Unreachable, context);
                     }
                 }
             }
         }
     }
 
-    fn replicas_compared(&mut self, job: Job, ended: Ended, at: &DriverContext<'_>) {
-        let due = self.anti_entropy.replicas_compared(job, ended, at);
-        self.scheduled(due, at);
+    fn replicas_compared(&mut self, job: Job, ended: Ended, context: &DriverContext<'_>) {
+        let due = self.anti_entropy.replicas_compared(job, ended, context);
+        self.carry_out_schedule(due, context);
     }
 
-    fn answer_waiting(&mut self, at: &DriverContext<'_>) {
+    fn answer_waiting(&mut self, context: &DriverContext<'_>) {
         let mut pass = Pass::default();
-        while let Some(incoming) =
-            self.waiting.next_ready(&self.view(), &self.handover, &mut self.slices, &mut pass, at.now, &mut self.outbox)
-        {
-            self.answer_comparison(incoming, at);
+        while let Some(incoming) = self.waiting.next_ready(
+            &self.view(),
+            &self.handover,
+            &mut self.slices,
+            &mut pass,
+            context.now,
+            &mut self.outbox,
+        ) {
+            self.answer_comparison(incoming, context);
         }
     }
 
-    pub(super) fn answer_comparison(&mut self, incoming: Incoming, at: &DriverContext<'_>) {
+    pub(super) fn answer_comparison(&mut self, incoming: Incoming, context: &DriverContext<'_>) {
         let node = &self.view();
         let complete = self.completeness.has(node, incoming.partition());
         let sealed = self.handover.gives_all(node, incoming.partition(), complete);
-        throttle::charge_push(&mut self.slices, &self.handover, &incoming, at.now);
-        let out = self.jobs.serve(node, incoming, sealed, complete, at.trees);
-        self.job_effects(out, at);
+        throttle::charge_push(&mut self.slices, &self.handover, &incoming, context.now);
+        let out = self.jobs.serve(node, incoming, sealed, complete, context.trees);
+        self.carry_out_jobs(out, context);
     }
 
-    fn collect_tombstones(&mut self, at: &DriverContext<'_>) {
+    fn collect_tombstones(&mut self, context: &DriverContext<'_>) {
         let barrier = self.rounds.call_round(
             &self.view(),
             &self.peers,
             &mut self.participant,
             &mut self.removal,
-            at,
+            context,
             &mut self.outbox,
         );
-        self.propose_own(barrier, at);
+        self.propose_own(barrier, context);
         let node = &self.view();
         if let Some(listing) = self.participant.listing() {
-            listing.read_next_page(node, &mut self.slices, at, &mut self.outbox);
+            listing.read_next_page(node, &mut self.slices, context, &mut self.outbox);
         }
-        self.removal.advance(node, at, &mut self.outbox);
+        self.removal.advance(node, context, &mut self.outbox);
     }
 
-    pub(super) fn detect_rollback(&mut self, at: &DriverContext<'_>) {
+    pub(super) fn detect_rollback(&mut self, context: &DriverContext<'_>) {
         let others = self.quarantine.other_members(&self.view());
         let away = others.iter().any(|id| !self.peers.reachable().contains(id));
         self.rollback.set_urgent(away && self.ring_config().has_tables());
-        self.rollback.flush_marks(at, &mut self.outbox);
-        if self.rollback.verify(&others, at.now) {
-            self.verdict_changed(at);
+        self.rollback.flush_marks(context, &mut self.outbox);
+        if self.rollback.verify(&others, context.now) {
+            self.verdict_changed(context);
         }
-        self.rollback.announce(&others, at, &mut self.outbox);
+        self.rollback.announce(&others, context, &mut self.outbox);
     }
 
-    pub(super) fn review_quarantine(&mut self, at: &DriverContext<'_>) {
+    pub(super) fn review_quarantine(&mut self, context: &DriverContext<'_>) {
         if !self.rollback.is_verified() || self.quarantine.is_to_be_emptied() {
             return;
         }
         if let Some(value) = self.quarantine.take_withheld() {
-            self.learn(value, at);
+            self.learn(value, context);
         }
-        if let Some(same) = self.quarantine.review(&self.view(), &self.peers, at, &mut self.outbox) {
-            self.propose(QUARANTINE_REQUEST, self.version(), same, at);
+        if let Some(same) = self.quarantine.review(&self.view(), &self.peers, context, &mut self.outbox) {
+            self.propose(QUARANTINE_REQUEST, self.version(), same, context);
         }
     }
 
     /// Rollback detection has verified the disk, or has found that it is an old copy.
-    pub(super) fn verdict_changed(&mut self, at: &DriverContext<'_>) {
+    pub(super) fn verdict_changed(&mut self, context: &DriverContext<'_>) {
         self.update_vote();
         if let Some(by) = self.rollback.superseded().map(|superseded| superseded.by) {
-            self.losses.on_superseded(&self.view(), by, at.now, &mut self.outbox);
+            self.losses.on_superseded(&self.view(), by, context.now, &mut self.outbox);
         }
-        self.watch_for_losses(at);
+        self.watch_for_losses(context);
         self.completeness.publish(self.rollback.is_verified(), &mut self.outbox);
     }
 

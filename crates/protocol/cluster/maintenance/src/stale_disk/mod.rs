@@ -1,5 +1,6 @@
 //! Protects the cluster from a disk that went back in time, such as a restored snapshot.
 //!
+//! The rules are in docs/internals/RING.md, "Stale disks".
 //! `rollback` detects such a disk, with the help of `nonces`. `quarantine` keeps its records from bringing deleted keys
 //! back.
 

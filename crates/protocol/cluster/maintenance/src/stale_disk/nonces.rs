@@ -38,7 +38,7 @@ impl Nonces {
     }
 
     /// Whether the start that a peer remembers of this incarnation belongs to another copy of the disk.
-    pub(crate) fn lack(&self, mark: &Mark) -> bool {
+    pub(crate) fn contradict(&self, mark: &Mark) -> bool {
         self.drawn.get(&mark.boot).is_some_and(|nonce| *nonce != mark.nonce)
     }
 
@@ -76,12 +76,14 @@ mod tests {
         let mark = |boot, nonce| Mark { boot, nonce, durable: 0 };
         let first = Nonces::of(&started(7, 2, 20), None).encode();
         let nonces = Nonces::of(&started(7, 3, 30), Some(&first));
-        assert!(nonces.lack(&mark(2, 21)) && nonces.lack(&mark(3, 31)));
-        assert!(!nonces.lack(&mark(2, 20)) && !nonces.lack(&mark(3, 30)) && !nonces.lack(&mark(1, 99)));
+        assert!(nonces.contradict(&mark(2, 21)) && nonces.contradict(&mark(3, 31)));
+        assert!(
+            !nonces.contradict(&mark(2, 20)) && !nonces.contradict(&mark(3, 30)) && !nonces.contradict(&mark(1, 99))
+        );
         let another_incarnation = Nonces::of(&started(8, 3, 30), Some(&first));
-        assert!(!another_incarnation.lack(&mark(2, 21)));
+        assert!(!another_incarnation.contradict(&mark(2, 21)));
         let again = Nonces::of(&started(7, 2, 22), Some(&nonces.encode()));
-        assert!(again.lack(&mark(2, 20)) && !again.lack(&mark(3, 30)));
+        assert!(again.contradict(&mark(2, 20)) && !again.contradict(&mark(3, 30)));
     }
 
     #[test]

@@ -33,7 +33,7 @@ use crate::{
 /// The key under which the store keeps which incarnation of the disk is cleared.
 pub const CLEAR_KEY: &str = "clear";
 
-/// How often members are asked which version they go by, in microseconds.
+/// How often members are asked which version they have adopted, in microseconds.
 const ASK_US: u64 = 200_000;
 /// How long the node relies on the members' responses before it asks the register, and how often it asks then, in
 /// microseconds.
@@ -49,8 +49,8 @@ pub(crate) struct Quarantine {
     unwritten: bool,
     /// A ring configuration beyond another barrier. It waits until it is known whether this disk is an old copy.
     withheld: Option<Value>,
-    /// The versions by which the other members go, as they said since this start.
-    heard: BTreeMap<NodeId, u64>,
+    /// The versions that the other members have reported since this start.
+    reported_versions: BTreeMap<NodeId, u64>,
     /// The newest version, as a majority of the register said since this start.
     newest: Option<u64>,
     next_ask: u64,
@@ -76,13 +76,13 @@ impl Quarantine {
         self.withheld.as_ref().and_then(|value| RingConfig::decode(value.payload()).ok())
     }
 
-    /// A member has said by which version of the register it goes.
-    pub(crate) fn heard(&mut self, from: NodeId, version: u64) {
-        self.heard.insert(from, version);
+    /// A member has reported which version of the register it has adopted.
+    pub(crate) fn on_report(&mut self, from: NodeId, version: u64) {
+        self.reported_versions.insert(from, version);
     }
 
     /// The register has said that this version is the newest.
-    pub(crate) fn is_newest(&mut self, version: u64) {
+    pub(crate) fn on_newest(&mut self, version: u64) {
         self.newest = Some(version);
     }
 
@@ -91,7 +91,7 @@ impl Quarantine {
         self.suspect
     }
 
-    /// Gives up the withheld value. Call this once the disk is verified.
+    /// Returns the withheld value. Call this once the disk is verified.
     pub(crate) fn take_withheld(&mut self) -> Option<Value> {
         self.withheld.take()
     }
@@ -121,8 +121,8 @@ impl Quarantine {
             }
             return false;
         }
+        // The records are of an earlier incarnation, and something was collected since.
         self.to_be_emptied = true;
-
         false
     }
 
@@ -131,32 +131,35 @@ impl Quarantine {
         &mut self,
         node: &NodeView,
         peers: &Peers,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
         if self.suspect && !self.to_be_emptied {
             self.clear_if_current(node);
         }
-        if std::mem::take(&mut self.unwritten) {
+        if self.unwritten {
+            self.unwritten = false;
             let value = Bytes::copy_from_slice(&node.incarnation.to_be_bytes());
             out.store(PendingIo::Clear, StoreRequest::Put { key: CLEAR_KEY, value });
         }
         if self.suspect && !self.to_be_emptied {
-            return self.ask_what_is_newest(node, peers, at, out);
+            return self.find_newest(node, peers, context, out);
         }
         None
     }
 
-    /// It could not be stored that this incarnation is cleared.
-    pub(crate) fn clear_kept(&mut self, kept: bool) {
+    /// It is stored that this incarnation is cleared, or the write has failed.
+    pub(crate) fn on_clear_stored(&mut self, kept: bool) {
         self.unwritten |= !kept;
     }
 
+    /// Ends the quarantine if neither the register nor any other member has a newer version than this node.
     fn clear_if_current(&mut self, node: &NodeView) {
         let version = node.version;
-        let said = |id: &NodeId| self.heard.get(id).is_some_and(|said| *said <= version);
-        let all = self.other_members(node).iter().all(said);
-        if all || self.newest.is_some_and(|newest| newest <= version) {
+        let has_nothing_newer =
+            |id: &NodeId| self.reported_versions.get(id).is_some_and(|reported| *reported <= version);
+        let members_agree = self.other_members(node).iter().all(has_nothing_newer);
+        if members_agree || self.newest.is_some_and(|newest| newest <= version) {
             self.suspect = false;
             self.unwritten = true;
         }
@@ -164,26 +167,27 @@ impl Quarantine {
 
     /// Asks the members, and after a while the register. The latter is done by a change that writes the same
     /// configuration again.
-    fn ask_what_is_newest(
+    fn find_newest(
         &mut self,
         node: &NodeView,
         peers: &Peers,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
         let version = node.version;
-        if at.now >= self.next_ask {
-            self.next_ask = at.now.saturating_add(ASK_US);
+        if context.now >= self.next_ask {
+            self.next_ask = context.now.saturating_add(ASK_US);
             for id in self.other_members(node) {
-                if peers.reachable().contains(&id) && !out.is_asked(id, PendingRequest::Report) {
-                    out.ask(id, PendingRequest::Report, MaintenanceRequest::Report { version });
+                if peers.reachable().contains(&id) && !out.is_open(id, PendingRequest::Report) {
+                    out.request(id, PendingRequest::Report, MaintenanceRequest::Report { version });
                 }
             }
         }
-        let member = node.ring_config.ring().member(node.me).is_some();
-        let free = !node.adopting && !node.proposing;
-        if member && free && at.now >= self.next_register {
-            self.next_register = at.now.saturating_add(REGISTER_US + at.random % REGISTER_US);
+
+        let is_member = node.ring_config.ring().member(node.me).is_some();
+        if is_member && !node.adopting && !node.proposing && context.now >= self.next_register {
+            // The pause is random, so that several quarantined nodes do not keep preempting each other.
+            self.next_register = context.now.saturating_add(REGISTER_US + context.random % REGISTER_US);
             return Some(node.ring_config.as_ref().clone());
         }
         None

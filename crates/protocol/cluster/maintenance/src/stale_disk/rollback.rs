@@ -1,5 +1,5 @@
 //! Rollback detection: finds disks that are old copies of themselves, because they were rolled back to a snapshot, or
-//! were copied and started beside the original.
+//! were copied and started beside the original (RING.md, "Rollbacks").
 //!
 //! Such a disk cannot tell by itself, but its peers can. Each start of an incarnation has a boot number,
 //! which is raised durably before anything else, and a random start nonce. The node also counts what is durable
@@ -98,7 +98,7 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// Whether the node that reports `started` is neither what this remembers, nor what followed from it.
+    /// Whether the start that a node reports is neither the remembered one, nor can have followed from it.
     fn supersedes(&self, started: &Started) -> bool {
         let another = self.nonce != started.nonce || self.boot != started.boot;
         another && (self.boot >= started.boot || self.durable > started.found)
@@ -139,27 +139,52 @@ impl std::fmt::Display for Superseded {
     }
 }
 
+/// How far the own start nonce is on its way to the disk. Other nodes hear of it only when it is durable.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum NonceWrite {
+    #[default]
+    Due,
+    Submitted,
+    Durable,
+}
+
+/// What a peer's report of its start has changed.
+#[derive(PartialEq, Eq)]
+enum Noted {
+    /// A new start. It has to be durable before the peer gets its response.
+    NewStart,
+    /// At most the count of a known start.
+    NoNewStart,
+    /// Nothing, because too much is remembered already.
+    NoRoom,
+}
+
 /// This node's own start, and what it remembers of other nodes' starts.
 #[derive(Debug, Default)]
 pub(crate) struct RollbackDetector {
+    /// `None` if the driver reports no start.
     own: Option<Started>,
     /// Whether this node may do what an old copy must not do.
     verified: bool,
     /// Whether a majority has confirmed that, or no confirmation is needed.
-    sure: bool,
+    is_confirmed: bool,
+    /// The time of the start.
     since: u64,
     nonces: Nonces,
-    /// Whether the own nonce is durable. Other nodes hear of it only then. None means that it is not being written.
-    nonce_kept: Option<bool>,
+    nonce_write: NonceWrite,
+    /// The members that have noted this start, and have not objected.
     noted_by: BTreeSet<NodeId>,
     superseded: Option<Superseded>,
+    /// The highest incarnation of this node that a member remembers.
     newest_incarnation: u64,
     next_ask: u64,
     /// The durable amount that was last reported.
-    told: u64,
+    reported_durable: u64,
+    /// What this node remembers of others, by node and incarnation.
     marks: BTreeMap<(NodeId, u64), Mark>,
-    /// Answers that wait until the marks are durable.
+    /// The responses that wait until the marks are durable, each with its call.
     waiting: Vec<(u64, MaintenanceResponse)>,
+    /// Whether a count has risen since the marks were last given to the store.
     unwritten: bool,
     next_flush: u64,
     /// Whether counts are told and written without delay. See [`RollbackDetector::set_urgent`].
@@ -191,26 +216,22 @@ impl RollbackDetector {
         self.own.is_none() || self.noted_by.contains(&member)
     }
 
-    /// What is remembered of this incarnation, and the newest incarnation of the node.
-    fn of(&self, node: NodeId, incarnation: u64) -> (Option<Mark>, u64) {
-        (self.marks.get(&(node, incarnation)).copied(), self.newest_incarnation(node))
-    }
-
-    /// Notes a start that a node reports. Returns whether this is news that has to be durable before the node gets its
-    /// answer. None if too much is remembered already.
-    fn note(&mut self, node: NodeId, started: &Started) -> Option<bool> {
+    /// Notes a start that a node reports.
+    fn note(&mut self, node: NodeId, started: &Started) -> Noted {
+        // A node that keeps nothing has no count that a later start must reach.
         let durable = if started.found == u64::MAX { 0 } else { started.durable };
         let mark = Mark { boot: started.boot, nonce: started.nonce, durable };
         let full = self.marks.len() >= ALL_MAX;
         match self.marks.get_mut(&(node, started.incarnation)) {
-            Some(known) if known.supersedes(started) => return Some(false),
+            // The reporting disk is an old copy. The mark stays, and the response tells that node so.
+            Some(known) if known.supersedes(started) => return Noted::NoNewStart,
             Some(known) if known.nonce == mark.nonce && known.boot == mark.boot => {
                 self.unwritten |= mark.durable > known.durable;
                 known.durable = known.durable.max(mark.durable);
-                return Some(false);
+                return Noted::NoNewStart;
             }
             Some(known) => *known = Mark { durable: known.durable.max(mark.durable), ..mark },
-            None if full => return None,
+            None if full => return Noted::NoRoom,
             None => {
                 self.marks.insert((node, started.incarnation), mark);
                 let incarnations = self.marks.range((node, 0)..=(node, u64::MAX));
@@ -220,7 +241,7 @@ impl RollbackDetector {
                 }
             }
         }
-        Some(true)
+        Noted::NewStart
     }
 
     /// The state at a start, from what the disk holds.
@@ -236,14 +257,13 @@ impl RollbackDetector {
             )?,
             None => BTreeMap::new(),
         };
-        let told = started.durable;
         Ok(RollbackDetector {
             own: Some(started),
             verified: born,
-            sure: born,
+            is_confirmed: born,
             since: now,
             nonces: Nonces::of(&started, nonces),
-            told,
+            reported_durable: started.durable,
             marks,
             next_ask: now,
             ..RollbackDetector::default()
@@ -267,7 +287,7 @@ impl RollbackDetector {
     /// remember nothing to the contrary. If a name were given twice, a write would be lost. A node that reaches only a
     /// few members does not need the incarnation's name: each start has a name of its own.
     pub(crate) fn mints(&self) -> bool {
-        self.own.is_none() || self.sure
+        self.own.is_none() || self.is_confirmed
     }
 
     /// Set if this node's disk is an old copy. Then it has to begin a new incarnation.
@@ -277,14 +297,16 @@ impl RollbackDetector {
 
     /// A node reports its start, and asks what this one remembers.
     pub(crate) fn on_peer_boot(&mut self, from: NodeId, call: u64, started: Started, out: &mut Outbox) {
-        let (mark, newest_incarnation) = self.of(from, started.incarnation);
-        let response = MaintenanceResponse::BootNoted { mark, newest_incarnation };
+        // The response has what was remembered before this start.
+        let mark = self.marks.get(&(from, started.incarnation)).copied();
+        let response = MaintenanceResponse::BootNoted { mark, newest_incarnation: self.newest_incarnation(from) };
         match self.note(from, &started) {
-            None => out.push(Effect::Response { call, response: MaintenanceResponse::Unable }),
-            Some(false) if self.waiting.is_empty() => out.push(Effect::Response { call, response }),
-            Some(news) => {
+            Noted::NoRoom => out.push(Effect::Response { call, response: MaintenanceResponse::Unable }),
+            Noted::NoNewStart if self.waiting.is_empty() => out.push(Effect::Response { call, response }),
+            // A known start waits too, because the write that is under way may be its own.
+            noted => {
                 self.waiting.push((call, response));
-                if news {
+                if noted == Noted::NewStart {
                     self.store_marks(out);
                 }
             }
@@ -292,7 +314,7 @@ impl RollbackDetector {
     }
 
     /// The marks are durable, or could not be written.
-    pub(crate) fn marks_kept(&mut self, kept: bool, out: &mut Outbox) {
+    pub(crate) fn on_marks_stored(&mut self, kept: bool, out: &mut Outbox) {
         for (call, response) in std::mem::take(&mut self.waiting) {
             let reply = if kept { response } else { MaintenanceResponse::Unable };
             out.push(Effect::Response { call, response: reply });
@@ -302,8 +324,8 @@ impl RollbackDetector {
     }
 
     /// The own nonce is durable, or could not be written.
-    pub(crate) fn nonces_kept(&mut self, kept: bool) {
-        self.nonce_kept = kept.then_some(true);
+    pub(crate) fn on_nonce_stored(&mut self, kept: bool) {
+        self.nonce_write = if kept { NonceWrite::Durable } else { NonceWrite::Due };
     }
 
     /// A member's response: what it remembers. Returns whether the verdict on the disk has changed.
@@ -317,15 +339,20 @@ impl RollbackDetector {
     ) -> bool {
         let Some(started) = self.own else { return false };
         self.newest_incarnation = self.newest_incarnation.max(newest_incarnation);
-        // An incarnation is over once another one followed it, however much of it there is.
-        let over = (newest_incarnation > started.incarnation).then(|| mark.unwrap_or_default());
-        let another = |mark: &Mark| mark.supersedes(&started) || self.nonces.lack(mark);
-        if let Some(mark) = mark.filter(another).or(over) {
-            let newest_incarnation = self.newest_incarnation;
-            self.superseded = Some(Superseded { by: from, started, mark, newest_incarnation });
+
+        // An incarnation is over once another one has followed it, however much of it this disk has.
+        let is_over = newest_incarnation > started.incarnation;
+        let is_other_copy = mark.is_some_and(|mark| mark.supersedes(&started) || self.nonces.contradict(&mark));
+        if is_over || is_other_copy {
+            self.superseded = Some(Superseded {
+                by: from,
+                started,
+                mark: mark.unwrap_or_default(),
+                newest_incarnation: self.newest_incarnation,
+            });
             // The node does nothing more under this incarnation, whatever was known before.
             self.verified = false;
-            self.sure = false;
+            self.is_confirmed = false;
             return true;
         }
         self.noted_by.insert(from);
@@ -333,50 +360,59 @@ impl RollbackDetector {
     }
 
     /// Writes the counts that have risen, if it is time.
-    pub(crate) fn flush_marks(&mut self, at: &DriverContext<'_>, out: &mut Outbox) {
-        if self.unwritten && (self.urgent || at.now >= self.next_flush) {
-            self.next_flush = at.now.saturating_add(FLUSH_US);
+    pub(crate) fn flush_marks(&mut self, context: &DriverContext<'_>, out: &mut Outbox) {
+        if self.unwritten && (self.urgent || context.now >= self.next_flush) {
+            self.next_flush = context.now.saturating_add(FLUSH_US);
             self.store_marks(out);
         }
     }
 
     /// Stores the start nonce, then reports this start to the other members.
-    pub(crate) fn announce(&mut self, others: &[NodeId], at: &DriverContext<'_>, out: &mut Outbox) {
-        let Some(own) = self.own.filter(|_| self.superseded.is_none()) else { return };
+    pub(crate) fn announce(&mut self, others: &[NodeId], context: &DriverContext<'_>, out: &mut Outbox) {
+        let Some(own) = self.own else { return };
+        if self.superseded.is_some() {
+            return;
+        }
 
-        if self.nonce_kept.is_none() {
-            self.nonce_kept = Some(false);
+        if self.nonce_write == NonceWrite::Due {
+            self.nonce_write = NonceWrite::Submitted;
             let value = self.nonces.encode();
             out.store(PendingIo::Nonces, StoreRequest::Put { key: NONCES_KEY, value });
         }
-        // Commits of marks don't count, or two idle nodes would keep each other writing.
-        let hurries =
-            self.urgent && own.durable > self.told + self.flushes && at.now + ASK_US >= self.next_ask + HURRY_US;
-        if (at.now < self.next_ask && !hurries) || self.nonce_kept != Some(true) {
+        if self.nonce_write != NonceWrite::Durable {
             return;
         }
+
+        // Commits of marks don't count, or two idle nodes would keep each other writing.
+        let has_new_writes = own.durable > self.reported_durable + self.flushes;
+        // The last report was `ASK_US` before `next_ask`.
+        let hurries = self.urgent && has_new_writes && context.now + ASK_US >= self.next_ask + HURRY_US;
+        if context.now < self.next_ask && !hurries {
+            return;
+        }
+
         self.flushes = 0;
-        self.next_ask = at.now.saturating_add(ASK_US);
-        let grown = own.durable > self.told;
-        self.told = own.durable;
+        self.next_ask = context.now.saturating_add(ASK_US);
+        let grown = own.durable > self.reported_durable;
+        self.reported_durable = own.durable;
         for &id in others {
             let ask = grown || !self.noted_by.contains(&id);
-            if ask && !out.is_asked(id, PendingRequest::Boot) {
-                out.ask(id, PendingRequest::Boot, MaintenanceRequest::Boot(own));
+            if ask && !out.is_open(id, PendingRequest::Boot) {
+                out.request(id, PendingRequest::Boot, MaintenanceRequest::Boot(own));
             }
         }
     }
 
     /// Counts the members that have noted this start. Returns whether that has just verified the disk.
     pub(crate) fn verify(&mut self, others: &[NodeId], now: u64) -> bool {
-        if self.own.is_none() || self.sure || self.superseded.is_some() {
+        if self.own.is_none() || self.is_confirmed || self.superseded.is_some() {
             return false;
         }
 
         let noted = others.iter().filter(|id| self.noted_by.contains(id)).count();
         let late = now >= self.since.saturating_add(TIMEOUT_US);
-        self.sure = others.is_empty() || noted > others.len() / 2;
-        if !self.verified && (self.sure || (late && noted > 0)) {
+        self.is_confirmed = others.is_empty() || noted > others.len() / 2;
+        if !self.verified && (self.is_confirmed || (late && noted > 0)) {
             self.verified = true;
             return true;
         }

@@ -52,15 +52,18 @@ pub enum StoreOperation {
 #[derive(Debug)]
 pub struct Task {
     what: What,
+    /// The operations that have not finished.
     left: usize,
     /// Of a merge: records that could not be merged. Of a collection: operations that failed.
     refused: u32,
+    /// Why the store has refused a merge as a whole.
     stopped: Option<MergeRefusal>,
     /// Of a collection: tombstones that were removed, and records that lost names of actors.
     gone: u32,
     pruned: u32,
 }
 
+/// How a task's results are read.
 #[derive(Debug, Clone)]
 enum What {
     Simple,
@@ -137,10 +140,15 @@ impl Task {
                 Ok(_) => {}
                 Err(_) => self.refused += 1,
             },
-            what => return Some(result.map_or(StoreDone::Failed, |outcome| responses::one(what, outcome))),
+            what => {
+                return Some(result.map_or(StoreDone::Failed, |outcome| responses::of_single_operation(what, outcome)));
+            }
         }
         self.left -= 1;
-        (self.left == 0).then(|| if matches!(self.what, What::Merge) { self.merged() } else { self.collected() })
+        if self.left > 0 {
+            return None;
+        }
+        Some(if matches!(self.what, What::Merge) { self.merged() } else { self.collected() })
     }
 
     fn merged(&self) -> StoreDone {
@@ -153,9 +161,7 @@ impl Task {
 
     /// If an operation failed, the asking node tries again later, because the record is still there.
     fn collected(&self) -> StoreDone {
-        let gone = self.gone;
-        let pruned = self.pruned;
-        if self.refused > 0 { StoreDone::Failed } else { StoreDone::Collected { gone, pruned } }
+        if self.refused > 0 { StoreDone::Failed } else { StoreDone::Collected { gone: self.gone, pruned: self.pruned } }
     }
 }
 
@@ -211,7 +217,7 @@ fn merge(partition: u16, epoch: u64, record: Record, mode_of: &impl Fn(&str) -> 
 
 fn collect(partition: u16, items: &[Item], retired: &Arc<[(u128, u64)]>) -> Vec<StoreOperation> {
     let keys = items.iter().filter_map(|item| Some((key_of(partition, &item.key)?, item.digest)));
-    // If the state is not deleted, it has names of actors to lose.
+    // A spent record is a tombstone to remove, or else has actors to prune. So each gets both operations.
     let both = |(key, digest): (RecordKey, u64)| {
         let prune = Op::Prune { key: key.clone(), digest, actors: retired.clone() };
         [StoreOperation::Op(Op::Collect { key, digest }), StoreOperation::Op(prune)]

@@ -10,7 +10,7 @@ use super::What;
 use crate::{StoreDone, tombstones::Item};
 
 /// The result of a task that is one operation.
-pub(crate) fn one(what: &What, outcome: OpOutcome) -> StoreDone {
+pub(crate) fn of_single_operation(what: &What, outcome: OpOutcome) -> StoreDone {
     match (what, outcome) {
         (_, OpOutcome::MetaSet | OpOutcome::Fenced | OpOutcome::Mended(_)) => StoreDone::Kept,
         (_, OpOutcome::Forgot { left }) => StoreDone::Forgot { left },
@@ -51,13 +51,16 @@ fn stored(found: Result<Option<(Bytes, u64)>, StoreError>) -> Stored {
 }
 
 /// The last record that was read. None if the end was reached.
-fn up_to(entries: &[ScanEntry], end: bool) -> Option<Bytes> {
-    entries.last().map(|last| last.key.as_bytes().clone()).filter(|_| !end)
+fn resume_after(entries: &[ScanEntry], end: bool) -> Option<Bytes> {
+    if end {
+        return None;
+    }
+    entries.last().map(|last| last.key.as_bytes().clone())
 }
 
 fn page(after: Option<Bytes>, entries: Vec<ScanEntry>, end: bool) -> Page {
     // If a page has no record and is not the last one, the next page begins where this one began.
-    let go_on = up_to(&entries, end).or(after.filter(|_| !end));
+    let go_on = if end { None } else { resume_after(&entries, end).or(after) };
     let mut page = Page { go_on: go_on.map(|key| key.to_vec().into()), ..Page::default() };
     for ScanEntry { key, state } in entries {
         match state {
@@ -69,7 +72,7 @@ fn page(after: Option<Bytes>, entries: Vec<ScanEntry>, end: bool) -> Page {
 }
 
 fn scrubbed(entries: Vec<ScanEntry>, end: bool) -> StoreDone {
-    let go_on = up_to(&entries, end);
+    let go_on = resume_after(&entries, end);
     let size = |entry: &ScanEntry| entry.key.as_bytes().len() + entry.state.as_ref().map_or(0, |(set, _)| set.len());
     let bytes = entries.iter().map(|entry| size(entry) as u64).sum();
     let damaged = entries.into_iter().filter(|entry| entry.state.is_err()).map(|entry| entry.key.as_bytes().clone());
@@ -78,7 +81,7 @@ fn scrubbed(entries: Vec<ScanEntry>, end: bool) -> StoreDone {
 
 /// A damaged record is not listed. The scrubber takes care of it.
 fn spent(entries: Vec<ScanEntry>, end: bool, retired: &[(u128, u64)]) -> StoreDone {
-    let go_on = up_to(&entries, end);
+    let go_on = resume_after(&entries, end);
     let mut items = Vec::new();
     let mut bytes = 0;
     for ScanEntry { key, state } in entries {

@@ -1,4 +1,5 @@
-//! The caller of a round: it asks all members, stage by stage, and switches the epoch in between.
+//! The *caller* of a collection round: the member that asks all others, stage by stage, and raises the barrier in
+//! between. The steps are those of BUCKETS.md, "Tombstones".
 //!
 //! Nothing here is stored. If the caller fails, its round has done nothing, or has switched the epoch in vain.
 
@@ -32,15 +33,19 @@ struct Caller {
     stage: Stage,
     /// Whether the register has been asked to switch the epoch.
     switching: bool,
+    /// The members that have finished the present stage.
     replies: BTreeMap<NodeId, RoundReply>,
+    /// The run of each member's process that first replied in this round.
     boots: BTreeMap<NodeId, u64>,
     next_ask: u64,
-    /// When each member was last heard.
-    heard: BTreeMap<NodeId, u64>,
+    /// When each member last replied.
+    replied_at: BTreeMap<NodeId, u64>,
+    /// When the present stage, or the epoch switch, began.
     since: u64,
     /// First the partitions in which something was found, then those of them that are free of hints, then those that
     /// stayed so.
     partitions: BTreeSet<u16>,
+    /// Whether an owner has found more than fits into a round.
     more: bool,
 }
 
@@ -65,13 +70,14 @@ impl Caller {
             replies: BTreeMap::new(),
             boots: BTreeMap::new(),
             next_ask: 0,
-            heard: BTreeMap::new(),
+            replied_at: BTreeMap::new(),
             since: now,
             partitions: BTreeSet::new(),
             more: false,
         }
     }
 
+    /// The present stage in words, for people.
     fn stage(&self) -> &'static str {
         match self.stage {
             Stage::Open => "asking who is there",
@@ -86,13 +92,14 @@ impl Caller {
     /// Takes a reply, if it belongs to this stage. Returns false if the member's process was restarted: everything that
     /// it said is void.
     fn on_reply(&mut self, from: NodeId, reply: RoundReply, now: u64) -> bool {
-        self.heard.insert(from, now);
+        self.replied_at.insert(from, now);
         if reply.round != self.round || reply.stage != self.stage {
             return true;
         }
         if *self.boots.entry(from).or_insert(reply.boot) != reply.boot {
             return false;
         }
+        // What has passed the barrier may be removed under any later version.
         if reply.done && (reply.version == self.version || self.stage == Stage::Collect) {
             self.replies.insert(from, reply);
         }
@@ -109,26 +116,34 @@ impl Caller {
     /// The partitions that all members have named.
     fn common(&self) -> BTreeSet<u16> {
         let mut common = self.partitions.clone();
-        self.replies.values().for_each(|reply| common.retain(|partition| reply.partitions.contains(partition)));
+        for reply in self.replies.values() {
+            common.retain(|partition| reply.partitions.contains(partition));
+        }
         common
     }
 
+    /// Whether a member has not replied for too long in this stage.
+    fn is_silent(&self, member: NodeId, now: u64) -> bool {
+        let replied_at = self.replied_at.get(&member).copied().unwrap_or(0);
+        now.saturating_sub(replied_at.max(self.since)) > TIMEOUT_US
+    }
+
+    /// Decides what follows. A stage ends only when every member has finished it.
     fn next(&mut self, members: &[NodeId], now: u64) -> Next {
-        let missing = |id: &&NodeId| !self.replies.contains_key(*id);
-        if let Some(silent) = members.iter().filter(missing).find(|id| {
-            let heard = self.heard.get(*id).copied().unwrap_or(0).max(self.since);
-            now.saturating_sub(heard) > TIMEOUT_US
-        }) {
+        let missing = || members.iter().filter(|id| !self.replies.contains_key(id));
+        if let Some(silent) = missing().find(|id| self.is_silent(**id, now)) {
             return Next::GiveUp([*silent].into());
         }
-        if members.iter().any(|id| missing(&id)) {
+        if missing().next().is_some() {
             return Next::Request;
         }
+
         match self.stage {
             Stage::Open => Next::Stage(Stage::List),
             Stage::List => {
                 self.partitions = self.replies.values().flat_map(|reply| reply.partitions.iter().copied()).collect();
                 self.more = self.replies.values().any(|reply| reply.more);
+                // With nothing to collect the round ends here, so an idle cluster never switches its epoch.
                 if self.partitions.is_empty() { Next::End } else { Next::Stage(Stage::Promise) }
             }
             Stage::Promise | Stage::Passed => {
@@ -145,7 +160,7 @@ impl Caller {
         }
     }
 
-    fn ask(&self) -> RoundRequest {
+    fn request(&self) -> RoundRequest {
         let partitions = if self.stage == Stage::Collect { self.partitions.clone() } else { BTreeSet::new() };
         RoundRequest { round: self.round, version: self.version, stage: self.stage, partitions }
     }
@@ -195,7 +210,7 @@ impl Rounds {
         out: &mut Outbox,
     ) -> RoundReply {
         let before = participant.round();
-        let reply = participant.round_part(node, removal, request, out);
+        let reply = participant.on_request(node, removal, request, out);
         if participant.round() != before {
             self.not_before = now.saturating_add(self.collect_every_us);
         }
@@ -209,50 +224,40 @@ impl Rounds {
         peers: &Peers,
         participant: &mut Participant,
         removal: &mut Removal,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
         let Some(mut caller) = self.caller.take() else {
-            self.begin_round_if_due(node, peers, at);
+            self.begin_round_if_due(node, peers, context);
             return None;
         };
         let members: Vec<NodeId> = node.ring_config.ring().members().iter().map(|member| member.id).collect();
         if caller.switching {
-            self.wait_for_switch(node, caller, at);
+            self.wait_for_switch(node, caller, context);
             return None;
         }
+        // Any other change of the register voids the round, unless only the removal is left.
         if caller.stage != Stage::Collect && (node.version != caller.version || node.adopting) {
-            self.give_up_round(&caller, BTreeSet::new(), at.now);
+            self.give_up_round(&caller, BTreeSet::new(), context.now);
             return None;
         }
-        let own = self.take_part(node, participant, removal, caller.ask(), at.now, out);
-        caller.on_reply(node.me, own, at.now);
-        match caller.next(&members, at.now) {
-            Next::Request => self.ask_members(node, peers, &mut caller, &members, at, out),
+
+        // This node is a member too, and has no link to itself.
+        let own = self.take_part(node, participant, removal, caller.request(), context.now, out);
+        caller.on_reply(node.me, own, context.now);
+        match caller.next(&members, context.now) {
+            Next::Request => self.ask_members(node, peers, &mut caller, &members, context, out),
             Next::Stage(stage) => {
-                caller.begin(stage, at.now);
-                self.ask_members(node, peers, &mut caller, &members, at, out);
+                caller.begin(stage, context.now);
+                self.ask_members(node, peers, &mut caller, &members, context, out);
             }
-            Next::SwitchEpoch => {
-                let Some(ring_config) = node.ring_config.raise_barrier(caller.round).filter(|_| !node.proposing) else {
-                    self.give_up_round(&caller, BTreeSet::new(), at.now);
-                    return None;
-                };
-                caller.switching = true;
-                caller.since = at.now;
-                self.caller = Some(caller);
-                return Some(ring_config);
-            }
+            Next::SwitchEpoch => return self.raise_barrier(node, caller, &members, context.now),
             Next::End => {
-                self.rounds += u64::from(caller.stage == Stage::Collect);
-                self.waiting_for.clear();
-                let every = self.collect_every_us;
-                let pause = if caller.more { every.min(MORE_US) } else { every };
-                self.not_before = at.now.saturating_add(pause);
+                self.end_round(&caller, context.now);
                 return None;
             }
             Next::GiveUp(on) => {
-                self.give_up_round(&caller, on, at.now);
+                self.give_up_round(&caller, on, context.now);
                 return None;
             }
         }
@@ -260,8 +265,43 @@ impl Rounds {
         None
     }
 
-    fn begin_round_if_due(&mut self, node: &NodeView, peers: &Peers, at: &DriverContext<'_>) {
-        let due = self.collect_every_us > 0 && at.now >= self.not_before;
+    /// Step 4. Returns the ring configuration with this round's barrier.
+    fn raise_barrier(
+        &mut self,
+        node: &NodeView,
+        mut caller: Caller,
+        members: &[NodeId],
+        now: u64,
+    ) -> Option<RingConfig> {
+        assert_eq!(caller.stage, Stage::Promise, "the barrier follows the promises");
+        assert!(
+            members.iter().all(|id| caller.replies.contains_key(id)),
+            "every member has promised before the barrier"
+        );
+        // Another proposal of this node would void the round.
+        let barrier = if node.proposing { None } else { node.ring_config.raise_barrier(caller.round) };
+        if barrier.is_none() {
+            self.give_up_round(&caller, BTreeSet::new(), now);
+            return None;
+        }
+        caller.switching = true;
+        caller.since = now;
+        self.caller = Some(caller);
+        barrier
+    }
+
+    fn end_round(&mut self, caller: &Caller, now: u64) {
+        if caller.stage == Stage::Collect {
+            self.rounds += 1;
+        }
+        self.waiting_for.clear();
+        let every = self.collect_every_us;
+        let pause = if caller.more { every.min(MORE_US) } else { every };
+        self.not_before = now.saturating_add(pause);
+    }
+
+    fn begin_round_if_due(&mut self, node: &NodeView, peers: &Peers, context: &DriverContext<'_>) {
+        let due = self.collect_every_us > 0 && context.now >= self.not_before;
         if !due || !peers.leads(node) || node.quarantined {
             return;
         }
@@ -269,30 +309,32 @@ impl Rounds {
         if ring_config.change().is_some() || node.proposing || node.adopting {
             return;
         }
+
+        // A member that is down, or a node that has left and is not released, may hold an older state.
         let alive = peers.alive(node.me);
         let absent = ring_config.ring().members().iter().map(|member| member.id).filter(|id| !alive.contains(id));
         self.waiting_for = absent.chain(ring_config.leavers().iter().copied()).collect();
         if self.waiting_for.is_empty() {
-            self.caller = Some(Caller::new(at.random, node.version, at.now));
+            self.caller = Some(Caller::new(context.random, node.version, context.now));
         } else {
-            self.not_before = at.now.saturating_add(CHECK_US.min(self.collect_every_us));
+            self.not_before = context.now.saturating_add(CHECK_US.min(self.collect_every_us));
         }
     }
 
     /// Waits for the epoch switch. The barrier is up once the register has this round's own switch: then all members
-    /// had agreed before any node went by it.
-    fn wait_for_switch(&mut self, node: &NodeView, mut caller: Caller, at: &DriverContext<'_>) {
+    /// had promised before any node adopted it.
+    fn wait_for_switch(&mut self, node: &NodeView, mut caller: Caller, context: &DriverContext<'_>) {
         let version = node.version;
         if version == caller.version {
-            if at.now.saturating_sub(caller.since) > TIMEOUT_US {
-                return self.give_up_round(&caller, BTreeSet::new(), at.now);
+            if context.now.saturating_sub(caller.since) > TIMEOUT_US {
+                return self.give_up_round(&caller, BTreeSet::new(), context.now);
             }
         } else if version == caller.version + 1 && node.ring_config.last_barrier().round == caller.round {
             caller.version = version;
             caller.switching = false;
-            caller.begin(Stage::Passed, at.now);
+            caller.begin(Stage::Passed, context.now);
         } else {
-            return self.give_up_round(&caller, BTreeSet::new(), at.now);
+            return self.give_up_round(&caller, BTreeSet::new(), context.now);
         }
         self.caller = Some(caller);
     }
@@ -303,27 +345,27 @@ impl Rounds {
         peers: &Peers,
         caller: &mut Caller,
         members: &[NodeId],
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
-        if at.now < caller.next_ask {
+        if context.now < caller.next_ask {
             return;
         }
-        caller.next_ask = at.now.saturating_add(self.ask_us);
+        caller.next_ask = context.now.saturating_add(self.ask_us);
         for id in members {
-            let asked = *id == node.me || caller.replies.contains_key(id) || out.is_asked(*id, PendingRequest::Round);
+            let asked = *id == node.me || caller.replies.contains_key(id) || out.is_open(*id, PendingRequest::Round);
             if !asked && peers.reachable().contains(id) {
-                out.ask(*id, PendingRequest::Round, MaintenanceRequest::Round(caller.ask()));
+                out.request(*id, PendingRequest::Round, MaintenanceRequest::Round(caller.request()));
             }
         }
     }
 
-    pub(crate) fn round_replied(&mut self, from: NodeId, reply: RoundReply, at: &DriverContext<'_>) {
+    pub(crate) fn on_reply(&mut self, from: NodeId, reply: RoundReply, context: &DriverContext<'_>) {
         let Some(mut caller) = self.caller.take() else { return };
-        if caller.on_reply(from, reply, at.now) {
+        if caller.on_reply(from, reply, context.now) {
             self.caller = Some(caller);
         } else {
-            self.give_up_round(&caller, [from].into(), at.now);
+            self.give_up_round(&caller, [from].into(), context.now);
         }
     }
 

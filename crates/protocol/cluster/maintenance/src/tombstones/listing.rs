@@ -1,5 +1,5 @@
-//! The first stage of a round. A token's owner finds the tombstones and unused actors in its partitions, and asks the
-//! other replicas whether they have exactly that.
+//! Step 2 of a collection round (BUCKETS.md, "Tombstones"). A token's owner finds the tombstones and unused actors in
+//! its partitions, and asks the other replicas whether they have exactly that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,7 +13,7 @@ use crate::{
     input::DriverContext,
     message::{MaintenanceRequest, MaintenanceResponse},
     outbox::{Outbox, PendingIo, PendingRequest},
-    tombstones::{Item, Items, RoundIo, RoundReply, retired},
+    tombstones::{HeldQuery, Item, Items, RoundIo, RoundReply, retired},
 };
 
 /// How many bytes of records are read at once. No request has more keys than such a page.
@@ -21,6 +21,8 @@ const PAGE_BYTES: usize = 256 << 10;
 
 /// How many bytes of keys an owner brings into one round. The rest comes with the next round.
 const ROUND_BYTES: usize = 8 << 20;
+/// The memory of a listed item, besides its key.
+const ITEM_BYTES: usize = 64;
 
 /// What an owner has found so far.
 #[derive(Debug, Default)]
@@ -34,6 +36,7 @@ pub(crate) struct Listing {
     asking: Option<PendingPage>,
     /// What all replicas have alike, in pages.
     agreed: BTreeMap<u16, Vec<Vec<Item>>>,
+    /// The number of these items, and their memory.
     found: u32,
     bytes: usize,
     /// Whether there is more than this round takes.
@@ -45,6 +48,7 @@ pub(crate) struct Listing {
 struct PendingPage {
     partition: u16,
     items: Vec<Item>,
+    /// For each item: whether all replicas that have answered have it alike.
     same: Vec<bool>,
     waiting: BTreeSet<NodeId>,
 }
@@ -66,7 +70,7 @@ impl Listing {
             return;
         }
         self.found += agreed.len() as u32;
-        self.bytes += agreed.iter().map(|item| item.key.len() + 64).sum::<usize>();
+        self.bytes += agreed.iter().map(|item| item.key.len() + ITEM_BYTES).sum::<usize>();
         self.agreed.entry(partition).or_default().push(agreed);
         if self.bytes >= ROUND_BYTES {
             self.more = true;
@@ -82,7 +86,7 @@ impl Listing {
         reply.partitions = self.agreed.keys().copied().collect();
     }
 
-    /// Gives up the pages that all replicas have alike, by partition.
+    /// Takes out the pages that all replicas have alike, by partition.
     pub(super) fn take_agreed(&mut self) -> BTreeMap<u16, Vec<Vec<Item>>> {
         std::mem::take(&mut self.agreed)
     }
@@ -92,7 +96,7 @@ impl Listing {
         &mut self,
         node: &NodeView,
         slices: &mut Slices,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
         if self.version != node.version {
@@ -103,7 +107,7 @@ impl Listing {
             return;
         }
         let Some(&partition) = self.todo.front() else { return };
-        if !slices.take(Class::Scrub, PAGE_BYTES as u64, at.now) {
+        if !slices.take(Class::Scrub, PAGE_BYTES as u64, context.now) {
             return;
         }
         let retired = retired(&node.ring_config);
@@ -114,7 +118,7 @@ impl Listing {
     }
 
     /// A page was read. Asks the other replicas about its spent records.
-    pub(crate) fn listed(&mut self, node: &NodeView, (items, go_on): Page, out: &mut Outbox) {
+    pub(crate) fn on_page(&mut self, node: &NodeView, Page { items, go_on }: Page, out: &mut Outbox) {
         let ring_config = &node.ring_config;
         let version = self.version;
         self.reading = false;
@@ -126,6 +130,7 @@ impl Listing {
         if items.is_empty() {
             return;
         }
+
         let replicas = ring_config.ring().preference_list(Partition(partition));
         let waiting: BTreeSet<NodeId> = replicas.into_iter().filter(|id| *id != node.me).collect();
         let same = vec![true; items.len()];
@@ -135,28 +140,39 @@ impl Listing {
         }
         for replica in waiting {
             let items = Items { version, partition, items: items.clone() };
-            out.ask(replica, PendingRequest::Held(self.round), MaintenanceRequest::Held(items));
+            out.request(replica, PendingRequest::Held(self.round), MaintenanceRequest::Held(items));
         }
     }
 
-    /// Another replica says which items it has exactly alike. None means that it does not answer.
-    pub(crate) fn held(&mut self, from: NodeId, response: Option<(u64, Vec<bool>)>) {
-        let version = self.version;
+    /// Another replica says which items it has exactly alike, or will not answer.
+    pub(crate) fn on_held_response(&mut self, from: NodeId, response: Option<MaintenanceResponse>) {
         let Some(asking) = self.asking.as_mut() else { return };
         if !asking.waiting.remove(&from) {
             return;
         }
-        let said = response.filter(|(known, same)| *known == version && same.len() == asking.same.len());
-        let same = said.map_or_else(|| vec![false; asking.same.len()], |(_, same)| same);
-        asking.same.iter_mut().zip(same).for_each(|(all, one)| *all &= one);
+        match response {
+            Some(MaintenanceResponse::Held { version, same })
+                if version == self.version && same.len() == asking.same.len() =>
+            {
+                for (at_all, at_this) in asking.same.iter_mut().zip(same) {
+                    *at_all &= at_this;
+                }
+            }
+            // Without this replica's confirmation, no item of the page is collected.
+            _ => asking.same.fill(false),
+        }
         if asking.waiting.is_empty() {
             self.settle();
         }
     }
 }
 
-/// The spent records of a page, and the key after which the next page begins.
-pub(crate) type Page = (Vec<Item>, Option<Bytes>);
+/// The spent records of a page.
+pub(crate) struct Page {
+    items: Vec<Item>,
+    /// The key after which the next page begins. `None` at the partition's end.
+    go_on: Option<Bytes>,
+}
 
 /// Takes the store's result for a page, and gives back the share that the read did not use.
 pub(crate) fn page(done: StoreDone, slices: &mut Slices) -> Page {
@@ -166,11 +182,11 @@ pub(crate) fn page(done: StoreDone, slices: &mut Slices) -> Page {
         _ => (Vec::new(), None, 0),
     };
     slices.give_back(Class::Scrub, (PAGE_BYTES as u64).saturating_sub(bytes));
-    (items, go_on)
+    Page { items, go_on }
 }
 
 /// Another replica asks whether this node has exactly these items.
-pub(crate) fn asked_what_is_held(node: &NodeView, call: u64, asked: Items, out: &mut Outbox) {
+pub(crate) fn on_held_request(node: &NodeView, call: u64, asked: Items, out: &mut Outbox) {
     let Items { version, partition, items } = asked;
     if !may_vouch_for(node, version, partition) {
         let response = MaintenanceResponse::Held { version: node.version, same: vec![] };
@@ -178,17 +194,13 @@ pub(crate) fn asked_what_is_held(node: &NodeView, call: u64, asked: Items, out: 
     }
     let keys = items.iter().map(|item| item.key.clone()).collect();
     let digests = items.iter().map(|item| item.digest).collect();
-    let pending = PendingIo::Round(RoundIo::Held { call, version, partition, digests });
+    let pending = PendingIo::Round(RoundIo::Held(HeldQuery { call, version, partition, digests }));
     out.store(pending, StoreRequest::Digests { partition, keys });
 }
 
-pub(crate) fn held_here(
-    node: &NodeView,
-    call: u64,
-    (version, partition, digests): (u64, u16, Vec<u64>),
-    done: StoreDone,
-    out: &mut Outbox,
-) {
+/// The store has read the digests of the items about which another replica has asked.
+pub(crate) fn on_digests_read(node: &NodeView, query: HeldQuery, done: StoreDone, out: &mut Outbox) {
+    let HeldQuery { call, version, partition, digests } = query;
     let same = match done {
         // The version may have changed while the store was read, so it is checked again.
         StoreDone::Digests(found) if may_vouch_for(node, version, partition) && found.len() == digests.len() => {
@@ -199,6 +211,7 @@ pub(crate) fn held_here(
     out.push(Effect::Response { call, response: MaintenanceResponse::Held { version: node.version, same } });
 }
 
+/// Whether this node may confirm a state: it is a replica under the round's version, and its records are not in doubt.
 fn may_vouch_for(node: &NodeView, version: u64, partition: u16) -> bool {
     let ring = node.ring_config.ring();
     version == node.version

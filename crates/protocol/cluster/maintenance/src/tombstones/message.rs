@@ -5,8 +5,11 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::message::Malformed;
-use crate::message::{Input, put_partitions, read_partitions};
+use crate::message::{Input, Malformed, put_partitions, read_partitions};
+
+/// The flags of a [`RoundReply`].
+const DONE: u8 = 1;
+const MORE: u8 = 2;
 
 /// The stages of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +44,7 @@ pub struct RoundRequest {
 pub struct RoundReply {
     /// The round's number.
     pub round: u64,
-    /// The register's version by which the member goes.
+    /// The register's version that the member has adopted.
     pub version: u64,
     /// The stage of which the reply speaks.
     pub stage: Stage,
@@ -113,7 +116,8 @@ impl RoundReply {
     /// As bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = [self.round.to_be_bytes(), self.version.to_be_bytes(), self.boot.to_be_bytes()].concat();
-        out.extend_from_slice(&[self.stage as u8, u8::from(self.done) | u8::from(self.more) << 1]);
+        let flags = if self.done { DONE } else { 0 } | if self.more { MORE } else { 0 };
+        out.extend_from_slice(&[self.stage as u8, flags]);
         out.extend_from_slice(&self.found.to_be_bytes());
         put_partitions(&mut out, &self.partitions);
         out
@@ -128,11 +132,11 @@ impl RoundReply {
         let [round, version, boot] = [input.u64()?, input.u64()?, input.u64()?];
         let stage = Stage::of(input.u8()?)?;
         let flags = input.u8()?;
-        if flags > 3 {
+        if flags & !(DONE | MORE) != 0 {
             return Err(Malformed("flags of a round that this version does not know".into()));
         }
-        let done = flags & 1 == 1;
-        let more = flags & 2 == 2;
+        let done = flags & DONE != 0;
+        let more = flags & MORE != 0;
         let found = input.u32()?;
         let partitions = read_partitions(&mut input)?;
         let read = RoundReply { round, version, stage, boot, done, found, more, partitions };

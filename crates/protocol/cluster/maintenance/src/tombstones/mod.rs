@@ -1,17 +1,18 @@
 //! Collects tombstones, and the names of actors that are gone, once it is proven that a deleted key cannot come back
 //! (§4.4).
 //!
-//! Collection goes in *rounds*. One member calls a round and asks all members, stage by stage (`caller.rs`):
-//! 1. The owner of each token lists the garbage in its partition, and asks the other replicas whether they have exactly
-//!    that (`listing.rs`).
-//! 2. All members say for which partitions they hold nothing for others (`participant.rs`).
-//! 3. The register switches the epoch and keeps all owners. This switch is the *barrier*. A node that uses the new
-//!    epoch takes nothing older any more, neither as a replica nor as a hint.
-//! 4. When all members use the new epoch and have held nothing in between, no state is left anywhere that is older
-//!    than what the replicas agreed on.
-//! 5. The owners have the replicas remove what they agreed on, at any later time (`removal.rs`).
+//! Collection goes in *rounds*. One member calls a round and asks all members, stage by stage (`caller.rs`). The steps
+//! and their proof are in docs/internals/BUCKETS.md, "Tombstones":
 //!
-//! The proof is in docs/internals/BUCKETS.md, "Tombstones".
+//! 1. **Open.** All members confirm the same ring configuration.
+//! 2. **List.** The owner of each token lists the spent records of its partition, and asks the other replicas whether
+//!    they have exactly those (`listing.rs`).
+//! 3. **Promise.** All members say for which partitions they hold nothing for others (`participant.rs`).
+//! 4. **Barrier.** The register switches the epoch and keeps all owners. A node that uses the new epoch takes nothing
+//!    older any more, neither as a replica nor as a hint.
+//! 5. **Confirm** ([`Stage::Passed`]). All members use the new epoch, and have held nothing in between. So no state is
+//!    left anywhere that is older than what the replicas agreed on.
+//! 6. **Collect.** The owners have the replicas remove what they agreed on, at any later time (`removal.rs`).
 //!
 //! No response in a round is stored on disk. If a member restarts, it is another process, and the round is void.
 
@@ -33,14 +34,23 @@ pub(crate) use self::message::{decode_same, encode_same};
 pub(crate) enum RoundIo {
     /// A page of the owner's listing, for this round.
     Page(u64),
-    /// A request of another replica: its call, the version, the partition and the digests.
-    Held { call: u64, version: u64, partition: u16, digests: Vec<u64> },
-    /// The first look at the hints, for this round.
+    /// The digests about which another replica has asked.
+    Held(HeldQuery),
+    /// The list of hints before the barrier, for this round.
     Promise(u64),
-    /// The second look, for this round.
+    /// The list of hints after the barrier, for this round.
     Passed(u64),
     /// A removal at this node, and the call to answer, if another node asked for it.
     Removed(Option<u64>),
+}
+
+/// Another replica's question whether this node has records with exactly these digests.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct HeldQuery {
+    call: u64,
+    version: u64,
+    partition: u16,
+    digests: Vec<u64>,
 }
 
 /// What collection has done since the start.
@@ -70,7 +80,7 @@ pub struct CollectStatus {
     pub waiting_for: BTreeSet<NodeId>,
 }
 
-/// Incarnations of disks that never write again.
+/// The incarnations of disks that never write again, each as the node's id and the incarnation.
 fn retired(ring_config: &RingConfig) -> Arc<[(u128, u64)]> {
     let incarnations = ring_config
         .gone()

@@ -1,4 +1,7 @@
-//! A member's part in a round: it answers the caller stage by stage, and promises that it holds nothing for others.
+//! A member's part in a collection round: it answers the caller stage by stage, and promises that it holds nothing for
+//! others (BUCKETS.md, "Tombstones").
+//!
+//! No reply waits. A stage that needs the store says that it is not done, and the caller asks again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,8 +36,8 @@ struct Part {
 /// This node's promise that it holds nothing for others.
 #[derive(Debug)]
 enum Promise {
-    Not,
-    Asked,
+    NotAsked,
+    ReadingHints,
     /// For keys of these partitions. `kept` says how often hints had been stored by then.
     Given {
         clear: BTreeSet<u16>,
@@ -45,10 +48,10 @@ enum Promise {
 /// Whether the promise still held after the epoch switch.
 #[derive(Debug)]
 enum Passed {
-    Not,
-    Asked,
+    NotAsked,
+    ReadingHints,
     /// It held for these partitions.
-    Said(BTreeSet<u16>),
+    Confirmed(BTreeSet<u16>),
 }
 
 impl Participant {
@@ -76,14 +79,14 @@ impl Participant {
     }
 
     /// Records of a partition are being deleted. So the node can no longer say that it never had any.
-    pub(crate) fn forgets(&mut self, partition: u16) {
+    pub(crate) fn on_deleting(&mut self, partition: u16) {
         if let Some(Part { promise: Promise::Given { clear, .. }, .. }) = &mut self.part {
             clear.remove(&partition);
         }
     }
 
-    /// This node's part in a stage, as far as it has come.
-    pub(crate) fn round_part(
+    /// Begins or continues a stage, and reports how far it has come.
+    pub(crate) fn on_request(
         &mut self,
         node: &NodeView,
         removal: &mut Removal,
@@ -113,57 +116,72 @@ impl Participant {
         reply
     }
 
+    /// Step 2.
     fn list(&mut self, node: &NodeView, round: u64, reply: &mut RoundReply) {
         if self.part.as_ref().is_none_or(|part| part.round != round) {
             let ring_config = &node.ring_config;
             let ring = ring_config.ring();
             let owned = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == node.me);
             let listing = Listing::new(round, node.version, owned.map(|partition| partition.0));
-            let promise = Promise::Not;
-            let passed = Passed::Not;
-            self.part = Some(Part { round, version: node.version, listing, promise, passed });
+            self.part = Some(Part {
+                round,
+                version: node.version,
+                listing,
+                promise: Promise::NotAsked,
+                passed: Passed::NotAsked,
+            });
         }
         if let Some(part) = &self.part {
             part.listing.describe(reply);
         }
     }
 
+    /// Step 3.
     fn promise(&mut self, round: u64, reply: &mut RoundReply, out: &mut Outbox) {
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
         match &part.promise {
-            Promise::Not => {
-                part.promise = Promise::Asked;
+            Promise::NotAsked => {
+                part.promise = Promise::ReadingHints;
                 out.store(PendingIo::Round(RoundIo::Promise(round)), StoreRequest::Hinted);
             }
-            Promise::Asked => {}
-            Promise::Given { clear, .. } => (reply.done, reply.partitions) = (true, clear.clone()),
+            Promise::ReadingHints => {}
+            Promise::Given { clear, .. } => {
+                reply.done = true;
+                reply.partitions = clear.clone();
+            }
         }
     }
 
+    /// Step 5. Only the barrier of this very round counts.
     fn pass(&mut self, node: &NodeView, round: u64, reply: &mut RoundReply, out: &mut Outbox) {
         if node.ring_config.last_barrier().round != round {
             return;
         }
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
         match &part.passed {
-            Passed::Not => {
-                part.passed = Passed::Asked;
-                // The watermark is durable by now, and what was applied before it is counted.
+            Passed::NotAsked => {
+                part.passed = Passed::ReadingHints;
+                // The epoch floor is durable by now, so no older hint can follow this count.
                 out.store(PendingIo::Round(RoundIo::Passed(round)), StoreRequest::Hinted);
             }
-            Passed::Asked => {}
-            Passed::Said(still) => (reply.done, reply.partitions) = (true, still.clone()),
+            Passed::ReadingHints => {}
+            Passed::Confirmed(still) => {
+                reply.done = true;
+                reply.partitions = still.clone();
+            }
         }
     }
 
+    /// Step 6, for the partitions that all members have confirmed.
     fn collect(&mut self, removal: &mut Removal, round: u64, partitions: &BTreeSet<u16>, reply: &mut RoundReply) {
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else {
             // This node was restarted since. What it had found waits for the next round.
             reply.done = true;
             return;
         };
-        if matches!(part.passed, Passed::Said(_)) {
-            part.passed = Passed::Not;
+        if matches!(part.passed, Passed::Confirmed(_)) {
+            // The caller repeats its request, and the removal begins only once.
+            part.passed = Passed::NotAsked;
             let agreed = part.listing.take_agreed();
             let passed = agreed.into_iter().filter(|(partition, _)| partitions.contains(partition));
             let pages = passed.flat_map(|(partition, pages)| pages.into_iter().map(move |page| (partition, page)));
@@ -172,15 +190,16 @@ impl Participant {
         reply.done = removal.is_done();
     }
 
-    pub(crate) fn promised(
+    /// The store has listed its hints for step 3.
+    pub(crate) fn on_hints_before_barrier(
         &mut self,
         node: &NodeView,
         handed_off: &HandedOffPartitions,
         round: u64,
         done: StoreDone,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
     ) {
-        let mut clear = empty_handed(node, handed_off, at);
+        let mut clear = without_foreign_records(node, handed_off, context);
         let version = node.version;
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
         part.promise = match done {
@@ -189,35 +208,41 @@ impl Participant {
                 clear.retain(|partition| !held.contains(partition));
                 Promise::Given { clear, kept }
             }
-            _ => Promise::Not,
+            _ => Promise::NotAsked,
         };
     }
 
-    pub(crate) fn passed(
+    /// The store has listed its hints for step 5.
+    pub(crate) fn on_hints_after_barrier(
         &mut self,
         node: &NodeView,
         handed_off: &HandedOffPartitions,
         round: u64,
         done: StoreDone,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
     ) {
-        let mut still = empty_handed(node, handed_off, at);
+        let mut still = without_foreign_records(node, handed_off, context);
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
         part.passed = match (done, &part.promise) {
             (StoreDone::Hinted { kept, .. }, Promise::Given { clear, kept: before }) => {
+                // With an equal count, no hint has come and gone in between.
                 still.retain(|partition| clear.contains(partition) && kept.get(partition) == before.get(partition));
-                Passed::Said(still)
+                Passed::Confirmed(still)
             }
-            _ => Passed::Not,
+            _ => Passed::NotAsked,
         };
     }
 }
 
 /// The partitions of which this node has nothing except what it has as a replica.
-fn empty_handed(node: &NodeView, handed_off: &HandedOffPartitions, at: &DriverContext<'_>) -> BTreeSet<u16> {
+fn without_foreign_records(
+    node: &NodeView,
+    handed_off: &HandedOffPartitions,
+    context: &DriverContext<'_>,
+) -> BTreeSet<u16> {
     let ring = node.ring_config.ring();
     let free = |partition: &Partition| {
-        let empty = || with_tree(at.trees, partition.0, |tree| tree.root() == 0);
+        let empty = || with_tree(context.trees, partition.0, |tree| tree.root() == 0);
         !handed_off.contains(partition.0) && (ring.is_replica(*partition, node.me) || empty())
     };
     ring.partitions().iter().filter(free).map(|partition| partition.0).collect()

@@ -1,4 +1,5 @@
-//! The last stage of a round: a token's owner has all replicas remove what has passed the barrier.
+//! Step 6 of a collection round (BUCKETS.md, "Tombstones"): a token's owner has all replicas remove what has passed the
+//! barrier.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,9 @@ const PASSES_MAX: u32 = 8;
 /// The removal of what was found, at all replicas.
 #[derive(Debug)]
 struct Sweep {
+    /// Each with its partition.
     pages: Vec<(u16, Vec<Item>)>,
+    /// The index of the next page in this pass.
     next: usize,
     /// Replicas that have not answered about the last page.
     waiting: BTreeSet<NodeId>,
@@ -63,18 +66,21 @@ impl Removal {
 
     /// Continues the removal page by page, until a pass finds nothing to remove. More than one pass may be needed: a
     /// replica that compared with one that still had a tombstone has it again.
-    pub(crate) fn advance(&mut self, node: &NodeView, at: &DriverContext<'_>, out: &mut Outbox) {
+    pub(crate) fn advance(&mut self, node: &NodeView, context: &DriverContext<'_>, out: &mut Outbox) {
         let Some(sweep) = &mut self.sweep else { return };
-        if sweep.done || !sweep.waiting.is_empty() || at.now < sweep.not_before {
+        if sweep.done || !sweep.waiting.is_empty() || context.now < sweep.not_before {
             return;
         }
         let Some((partition, items)) = sweep.pages.get(sweep.next).cloned() else {
+            // The pass is over.
             sweep.pass += 1;
-            sweep.done = !std::mem::take(&mut sweep.again) || sweep.pass >= PASSES_MAX;
+            sweep.done = !sweep.again || sweep.pass >= PASSES_MAX;
+            sweep.again = false;
             sweep.next = 0;
-            sweep.not_before = at.now.saturating_add(PASS_PAUSE_US);
+            sweep.not_before = context.now.saturating_add(PASS_PAUSE_US);
             return;
         };
+
         sweep.next += 1;
         let replicas = node.ring_config.ring().preference_list(Partition(partition));
         sweep.waiting = replicas.iter().copied().collect();
@@ -87,20 +93,21 @@ impl Removal {
                 out.store(PendingIo::Round(RoundIo::Removed(None)), request);
             } else {
                 let items = Items { version, partition, items };
-                out.ask(replica, PendingRequest::Collect, MaintenanceRequest::Collect(items));
+                out.request(replica, PendingRequest::Collect, MaintenanceRequest::Collect(items));
             }
         }
     }
 
     /// A replica has removed what it had of a page. None means that it does not answer.
-    pub(crate) fn swept(&mut self, from: NodeId, changed: Option<u32>) {
+    pub(crate) fn on_swept(&mut self, from: NodeId, changed: Option<u32>) {
         if let Some(sweep) = &mut self.sweep {
             sweep.waiting.remove(&from);
             sweep.again |= changed != Some(0);
         }
     }
 
-    pub(crate) fn removed(&mut self, node: &NodeView, call: Option<u64>, done: StoreDone, out: &mut Outbox) {
+    /// This node's store has removed a page. `call` is the request of the owner, unless this node is the owner.
+    pub(crate) fn on_removed(&mut self, node: &NodeView, call: Option<u64>, done: StoreDone, out: &mut Outbox) {
         let removed = match done {
             StoreDone::Collected { gone, pruned } => {
                 self.collected += u64::from(gone);
@@ -110,7 +117,7 @@ impl Removal {
             _ => None,
         };
         match call {
-            None => self.swept(node.me, removed),
+            None => self.on_swept(node.me, removed),
             Some(call) => {
                 let response =
                     removed.map_or(MaintenanceResponse::Unable, |changed| MaintenanceResponse::Collected { changed });
@@ -122,7 +129,7 @@ impl Removal {
 
 /// A token's owner asks this node to remove what has passed a round. This may be done at any time, as long as the
 /// stored state is still the named one.
-pub(crate) fn asked_to_collect(node: &NodeView, from: NodeId, call: u64, asked: Items, out: &mut Outbox) {
+pub(crate) fn on_collect_request(node: &NodeView, from: NodeId, call: u64, asked: Items, out: &mut Outbox) {
     let Items { partition, items, .. } = asked;
     let ring = node.ring_config.ring();
     let known = u32::from(partition) < ring.partitions().get();

@@ -3,7 +3,7 @@
 use dynamo_transfer::{Ended, Refused};
 
 /// How a comparison with `peer` ended that did not bring everything.
-pub fn words(peer: &str, ended: Ended) -> String {
+pub fn describe(peer: &str, ended: Ended) -> String {
     match ended {
         Ended::Complete { .. } => "nothing is wrong".to_owned(),
         Ended::Partial { keys } => format!("{keys} of its keys are damaged at {peer} or could not be stored here"),

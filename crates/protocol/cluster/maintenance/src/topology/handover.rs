@@ -1,5 +1,5 @@
-//! This node's part in the present step of a ring change. It copies the partitions that it gains, seals those that it
-//! is an old replica of, and reports how far it is.
+//! This node's part in the present step of a ring change (RING.md, "Joins and leaves"). It copies the partitions that
+//! it gains, seals those of which it is an old replica, and reports how far it is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,6 +34,7 @@ pub(crate) struct Handover {
     fills: BTreeMap<u16, Fill>,
     /// Bytes received for the step.
     fetched: u64,
+    /// How far the tables have moved their items.
     tables: TableReport,
     /// The partitions whose items this disk has got.
     with_items: BTreeSet<u16>,
@@ -65,18 +66,25 @@ impl Handover {
 
     /// Whether this node has everything of a gained partition from as many sources as needed.
     pub(crate) fn has_filled(&self, partition: u16, needed: usize) -> bool {
-        let affected =
-            self.step.iter().flat_map(|step| &step.affected).find(|affected| affected.partition == partition);
-        affected
-            .zip(self.fills.get(&partition))
-            .is_some_and(|(affected, fill)| fill.drained().len() >= affected.needed(needed))
+        let Some(fill) = self.fills.get(&partition) else { return false };
+        self.affected(partition).is_some_and(|affected| fill.drained().len() >= affected.needed(needed))
+    }
+
+    /// How the present step moves a partition, if it does.
+    fn affected(&self, partition: u16) -> Option<&Affected> {
+        self.step.as_ref()?.affected.iter().find(|affected| affected.partition == partition)
     }
 
     /// Works out what the ring configuration means for this node.
     pub(crate) fn begin_step(&mut self, node: &NodeView) {
         let ring_config = &node.ring_config;
         self.step = Step::of(node.version, ring_config);
-        (self.sealing, self.fetched, self.tables, self.with_items) = Default::default();
+        // The seals stay. Only an epoch switch lifts them.
+        self.sealing = false;
+        self.fetched = 0;
+        self.tables = TableReport::default();
+        self.with_items.clear();
+
         let me = node.me;
         let fill = |affected: &Affected| {
             // Each gained partition begins with another source, so that one source does not serve all of them.
@@ -98,22 +106,27 @@ impl Handover {
         self.sealed.clear();
     }
 
-    /// Stops serving the partitions that the step moves.
+    /// Step 2: stops serving the partitions that the step moves, by raising their fences to the next epoch.
     pub(crate) fn seal(&mut self, node: &NodeView, version: u64, disk_ready: bool, out: &mut Outbox) {
         if version != node.version || node.adopting {
             return;
         }
         let Some(step) = &self.step else { return };
+        assert_eq!(step.epoch, node.ring_config.ring().epoch(), "a node seals only for the step of its present ring");
         if !self.sealing {
             self.sealing = true;
-            self.fills.values_mut().for_each(Fill::sealing);
+            for fill in self.fills.values_mut() {
+                fill.sealing();
+            }
         }
+
+        // The driver repeats its request, so a seal that can't be written now follows later.
         let epoch = step.epoch;
         let mine = step.of_replica(node.me).map(|affected| affected.partition);
         let partitions: Vec<u16> = mine.filter(|partition| !self.sealed.contains(partition)).collect();
         if !partitions.is_empty() && !out.is_sealing() && disk_ready {
             let request = StoreRequest::Fence { partitions: partitions.clone(), epoch: epoch + 1, watermark: 0 };
-            out.store(PendingIo::Sealed(epoch, partitions), request);
+            out.store(PendingIo::Sealed { epoch, partitions }, request);
         }
     }
 
@@ -121,9 +134,8 @@ impl Handover {
     /// in any incarnation. That is so if the partition is sealed and complete. A damaged record makes the partition
     /// incomplete before it is removed.
     pub(crate) fn gives_all(&self, node: &NodeView, partition: u16, complete: bool) -> bool {
-        let loss = node.ring_config.change().is_some_and(|change| change.accept_loss);
-
-        node.verified && self.sealed.contains(&partition) && (loss || complete)
+        let accepts_loss = node.ring_config.change().is_some_and(|change| change.accept_loss);
+        node.verified && self.sealed.contains(&partition) && (accepts_loss || complete)
     }
 
     /// A seal is durable.
@@ -153,8 +165,7 @@ impl Handover {
 
     /// The class whose share pays for a peer's request. The request does not say why the peer asks.
     pub(crate) fn class_of(&self, partition: u16) -> Class {
-        let moving = self.step.iter().flat_map(|step| &step.affected).any(|affected| affected.partition == partition);
-        if moving { Class::Transfers } else { Class::AntiEntropy }
+        if self.affected(partition).is_some() { Class::Transfers } else { Class::AntiEntropy }
     }
 
     /// This node's part in the present step.
@@ -171,16 +182,16 @@ impl Handover {
             caught_up: fill.caught_up(),
             drained: if has_items(fill.partition) { fill.drained() } else { Vec::new() },
         };
-        let replicas = || self.step.iter().flat_map(|step| step.of_replica(node.me));
-        let mut mine = replicas().peekable();
-        let lacks = |partition: &u16| !completeness.has(node, *partition);
+        let as_old_replica =
+            || self.step.iter().flat_map(|step| step.of_replica(node.me)).map(|affected| affected.partition);
+        let has_sealed_all =
+            as_old_replica().next().is_some() && as_old_replica().all(|partition| self.has_sealed(partition));
         Report {
             version: node.version,
             incarnation: node.incarnation,
-            sealed: node.verified
-                && mine.peek().is_some()
-                && mine.all(|affected| self.sealed.contains(&affected.partition)),
-            lacking: replicas().map(|affected| affected.partition).filter(lacks).collect(),
+            // An old copy of the disk may lack writes from before its seal.
+            sealed: node.verified && has_sealed_all,
+            lacking: as_old_replica().filter(|partition| !completeness.has(node, *partition)).collect(),
             fills: self.fills.values().map(fill).collect(),
             bytes: self.fetched,
             handed_off: handed_off.len() as u32,
@@ -190,14 +201,16 @@ impl Handover {
         }
     }
 
+    /// Why a copy makes no progress. Empty if all do.
     fn error(&self, node: &NodeView) -> String {
-        let error =
-            self.fills.values().find_map(|fill| fill.error().map(|(peer, ended)| (fill.partition, peer, ended)));
-        error.map_or_else(String::new, |(partition, peer, ended)| {
+        for fill in self.fills.values() {
+            let Some((peer, ended)) = fill.error() else { continue };
+            let partition = fill.partition;
             let name =
                 node.ring_config.ring().member(peer).map_or_else(|| peer.to_string(), |member| member.name.clone());
-            let why = error::words(&name, ended);
-            format!("partition {partition} could not be copied on the last attempt: {why}; it is tried again")
-        })
+            let why = error::describe(&name, ended);
+            return format!("partition {partition} could not be copied on the last attempt: {why}; it is tried again");
+        }
+        String::new()
     }
 }

@@ -72,18 +72,24 @@ impl ChangeDriver {
         handover: &Handover,
         now: u64,
     ) -> (Decision, Option<RingConfig>) {
-        let decide = |step| self.tracker.decide(step, peers.needed(), &peers.alive(node.me), now);
-        let decision = handover.step().map(decide).filter(|_| peers.leads(node)).unwrap_or(Decision::Wait);
+        let Some(step) = handover.step() else { return (Decision::Wait, None) };
+        // A node that only watches keeps its tracker current too, for the progress that it shows.
+        let decision = self.tracker.decide(step, peers.needed(), &peers.alive(node.me), now);
+        if !peers.leads(node) {
+            return (Decision::Wait, None);
+        }
+
         if decision == Decision::Seal && !handover.is_sealing() {
             // The others have to seal at once, because requests wait from the first seal on.
             self.next_ask = 0;
         }
         let next = match decision {
+            _ if node.proposing => None,
             Decision::SwitchEpoch => node.ring_config.switch_epoch(),
             Decision::Unseal => node.ring_config.unseal(),
             Decision::Wait | Decision::Seal => None,
         };
-        (decision, next.filter(|_| !node.proposing))
+        (decision, next)
     }
 
     /// Asks the nodes that take part, if it is time.
@@ -96,17 +102,20 @@ impl ChangeDriver {
         now: u64,
         out: &mut Outbox,
     ) {
-        let Some(step) = handover.step().filter(|_| now >= self.next_ask) else { return };
+        let Some(step) = handover.step() else { return };
+        if now < self.next_ask {
+            return;
+        }
         let version = step.version;
         let pause = if handover.is_sealing() { self.ask_sealed_us } else { self.ask_us };
         self.next_ask = now.saturating_add(pause);
         for id in step.involved() {
-            if id != node.me && peers.reachable().contains(&id) && !out.is_asked(id, PendingRequest::Report) {
+            if id != node.me && peers.reachable().contains(&id) && !out.is_open(id, PendingRequest::Report) {
                 let request = match decision {
                     Decision::Seal | Decision::SwitchEpoch => MaintenanceRequest::Seal { version },
                     Decision::Wait | Decision::Unseal => MaintenanceRequest::Report { version },
                 };
-                out.ask(id, PendingRequest::Report, request);
+                out.request(id, PendingRequest::Report, request);
             }
         }
     }

@@ -1,4 +1,5 @@
-//! The end of a leave. Collection of tombstones waits for a node that left until the register releases it.
+//! The end of a leave. Collection of tombstones waits for a node that has left, until the register releases it
+//! (BUCKETS.md, "Tombstones"). The node proposes that itself, once it holds no records and no hints.
 
 use dynamo_merkle::Tree;
 use dynamo_ring::{Partition, ring_config::RingConfig};
@@ -26,11 +27,11 @@ impl Release {
         &mut self,
         node: &NodeView,
         handed_off: &HandedOffPartitions,
-        at: &DriverContext<'_>,
+        context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
-        if at.now >= self.next_release && may_be_released(node, handed_off, at) {
-            self.next_release = at.now.saturating_add(RELEASE_US);
+        if context.now >= self.next_release && may_be_released(node, handed_off, context) {
+            self.next_release = context.now.saturating_add(RELEASE_US);
             out.store(PendingIo::Release, StoreRequest::Hinted);
         }
     }
@@ -41,15 +42,15 @@ pub(crate) fn proposal(
     node: &NodeView,
     handed_off: &HandedOffPartitions,
     done: &StoreDone,
-    at: &DriverContext<'_>,
+    context: &DriverContext<'_>,
 ) -> Option<RingConfig> {
     let nothing = matches!(done, StoreDone::Hinted { held, .. } if held.is_empty());
-    if nothing && may_be_released(node, handed_off, at) { node.ring_config.release(&[node.me]) } else { None }
+    if nothing && may_be_released(node, handed_off, context) { node.ring_config.release(&[node.me]) } else { None }
 }
 
-fn may_be_released(node: &NodeView, handed_off: &HandedOffPartitions, at: &DriverContext<'_>) -> bool {
+fn may_be_released(node: &NodeView, handed_off: &HandedOffPartitions, context: &DriverContext<'_>) -> bool {
     let ring_config = &node.ring_config;
-    let empty = |partition: Partition| with_tree(at.trees, partition.0, |tree: &Tree| tree.root() == 0);
+    let empty = |partition: Partition| with_tree(context.trees, partition.0, |tree: &Tree| tree.root() == 0);
     ring_config.leavers().contains(&node.me)
         && ring_config.change().is_none()
         && !node.adopting

@@ -2,8 +2,10 @@
 
 use dynamo_ring::NodeId;
 
-use crate::message::Malformed;
-use crate::message::{Input, put_partitions, read_partitions};
+use crate::message::{Input, Malformed, put_partitions, read_partitions};
+
+/// A longer [`Report::blocked`] is cut off.
+const BLOCKED_BYTES_MAX: usize = 1000;
 
 /// How far a gaining node has come with one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +66,7 @@ impl Report {
             out.extend_from_slice(&number.to_be_bytes());
         }
         out.push(self.sealed.into());
-        let blocked = &self.blocked.as_bytes()[..self.blocked.floor_char_boundary(1000)];
+        let blocked = &self.blocked.as_bytes()[..self.blocked.floor_char_boundary(BLOCKED_BYTES_MAX)];
         out.extend_from_slice(&(blocked.len() as u16).to_be_bytes());
         out.extend_from_slice(blocked);
         put_partitions(&mut out, &self.lacking);
@@ -73,7 +75,9 @@ impl Report {
             out.extend_from_slice(&partition.to_be_bytes());
             for nodes in [caught_up, drained] {
                 out.push(nodes.len() as u8);
-                nodes.iter().for_each(|node| out.extend_from_slice(&node.0.to_be_bytes()));
+                for node in nodes {
+                    out.extend_from_slice(&node.0.to_be_bytes());
+                }
             }
         }
         // Left out in a cluster without tables, whose nodes may not know it.
@@ -107,6 +111,7 @@ impl Report {
             let partition = input.u16()?;
             fills.push(FillReport { partition, caught_up: read_nodes(&mut input)?, drained: read_nodes(&mut input)? });
         }
+        // A cluster without tables leaves this part out.
         let tables = match input.rest() {
             [] => TableReport::default(),
             _ => TableReport {

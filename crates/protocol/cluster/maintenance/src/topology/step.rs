@@ -50,10 +50,13 @@ impl Step {
                 continue;
             }
             let sources = old.iter().copied().filter(|id| !change.lost.contains(id)).collect();
-            let partition = partition.0;
-            let old = old.to_vec();
-            let accept_loss = change.accept_loss;
-            affected.push(Affected { partition, old, sources, gained, accept_loss });
+            affected.push(Affected {
+                partition: partition.0,
+                old: old.to_vec(),
+                sources,
+                gained,
+                accept_loss: change.accept_loss,
+            });
         }
         Some(Step { version, epoch: ring.epoch(), affected, tables: ring_config.has_tables() })
     }

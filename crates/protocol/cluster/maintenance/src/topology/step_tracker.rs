@@ -18,7 +18,7 @@ use dynamo_ring::NodeId;
 use crate::{
     TableReport,
     topology::{
-        report::Report,
+        report::{FillReport, Report},
         step::{Affected, Step},
     },
 };
@@ -61,16 +61,29 @@ pub struct StepProgress {
     pub blocked_by: Vec<String>,
 }
 
+/// The old replicas for which an epoch switch waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WaitFor {
+    /// As many as safety needs.
+    Enough,
+    /// These, and all others that answer.
+    AllAlive,
+}
+
 /// The reports on a step, and its deadlines.
 #[derive(Debug, Default)]
 pub struct StepTracker {
+    /// The register's version to which the tracked step belongs.
     version: u64,
     began: u64,
     /// Whether reports on the step are overdue.
     late: bool,
     reports: BTreeMap<NodeId, Report>,
+    /// When the first old replica was seen to be sealed.
     sealed_since: Option<u64>,
+    /// Since when enough old replicas are sealed and copied.
     enough_since: Option<u64>,
+    /// After a seal was lifted, the next one waits until then.
     pause_until: u64,
 }
 
@@ -99,8 +112,10 @@ impl StepTracker {
             self.enough_since = None;
         }
         self.late = now.saturating_sub(self.began) > LATE_US;
+
+        // Requests wait for a sealed partition, so a seal must not last long.
         let sealed = |report: &Report| report.sealed || report.tables.sealed;
-        let any_sealed = step.involved().iter().any(|id| self.of(step, *id).is_some_and(sealed));
+        let any_sealed = step.involved().iter().any(|id| self.report_on(step, *id).is_some_and(sealed));
         if !any_sealed {
             self.sealed_since = None;
         }
@@ -109,16 +124,20 @@ impl StepTracker {
             self.pause_until = now.saturating_add(PAUSE_US);
             return Decision::Unseal;
         }
-        let done = |all| step.affected.iter().all(|affected| self.is_done(step, affected, needed, all, alive));
-        if done(true) {
+
+        // The epoch switches when all old replicas that answer are done, or a moment after enough of them are.
+        let done =
+            |wait_for| step.affected.iter().all(|affected| self.is_done(step, affected, needed, wait_for, alive));
+        if done(WaitFor::AllAlive) {
             return Decision::SwitchEpoch;
         }
-        if done(false) {
+        if done(WaitFor::Enough) {
             let enough = *self.enough_since.get_or_insert(now);
             if now.saturating_sub(enough) >= GRACE_US {
                 return Decision::SwitchEpoch;
             }
         }
+
         let caught_up = step.affected.iter().all(|affected| self.has_caught_up(step, affected, needed, alive));
         if any_sealed || (caught_up && now >= self.pause_until) { Decision::Seal } else { Decision::Wait }
     }
@@ -138,42 +157,53 @@ impl StepTracker {
                 && self.leader_reports(step, affected, |tables| &tables.caught_up)
         };
         let copies_done = fills().filter(caught_up).count();
-        let mut blocked_by = Vec::new();
-        for id in step.involved() {
-            match self.of(step, id) {
-                _ if !alive.contains(&id) => blocked_by.push(format!("{} does not answer", name(id))),
-                None if !self.late || self.version != step.version => {}
-                None => blocked_by.push(format!("{} has not reported yet", name(id))),
-                Some(report) if !report.blocked.is_empty() => {
-                    blocked_by.push(format!("{}: {}", name(id), report.blocked));
-                }
-                Some(_) => {}
-            }
-        }
+
+        let mut blocked_by: Vec<String> =
+            step.involved().into_iter().filter_map(|id| self.blocker(step, id, alive, &name)).collect();
         blocked_by.extend(self.too_few_sources(step, needed, alive, &name));
-        let sealed = step.involved().iter().any(|id| self.of(step, *id).is_some_and(|report| report.sealed));
+
+        let sealed = step.involved().iter().any(|id| self.report_on(step, *id).is_some_and(|report| report.sealed));
         StepProgress {
             phase: if sealed { "sealing" } else { "copying" },
             copies: step.copies(),
             copies_done,
-            bytes: step.involved().iter().filter_map(|id| self.of(step, *id)).map(|report| report.bytes).sum(),
+            bytes: step.involved().iter().filter_map(|id| self.report_on(step, *id)).map(|report| report.bytes).sum(),
             blocked_by,
         }
     }
 
-    fn of(&self, step: &Step, id: NodeId) -> Option<&Report> {
+    /// Why a node holds the step up, if it does.
+    fn blocker(
+        &self,
+        step: &Step,
+        id: NodeId,
+        alive: &BTreeSet<NodeId>,
+        name: &impl Fn(NodeId) -> String,
+    ) -> Option<String> {
+        if !alive.contains(&id) {
+            return Some(format!("{} does not answer", name(id)));
+        }
+        match self.report_on(step, id) {
+            None if self.late && self.version == step.version => Some(format!("{} has not reported yet", name(id))),
+            Some(report) if !report.blocked.is_empty() => Some(format!("{}: {}", name(id), report.blocked)),
+            _ => None,
+        }
+    }
+
+    /// A node's last report, if that is about this step.
+    fn report_on(&self, step: &Step, id: NodeId) -> Option<&Report> {
         self.reports.get(&id).filter(|report| report.version == step.version)
     }
 
-    fn fill(&self, step: &Step, id: NodeId, partition: u16) -> Option<&crate::topology::report::FillReport> {
-        self.of(step, id)?.fills.iter().find(|fill| fill.partition == partition)
+    fn fill(&self, step: &Step, id: NodeId, partition: u16) -> Option<&FillReport> {
+        self.report_on(step, id)?.fills.iter().find(|fill| fill.partition == partition)
     }
 
     /// Whether an old replica is complete, so that copying everything from it gives everything that it ever
     /// acknowledged. A node that has not said so does not count.
     fn is_complete(&self, step: &Step, affected: &Affected, id: NodeId) -> bool {
-        let says = |report: &Report| !report.lacking.contains(&affected.partition);
-        affected.accept_loss || self.of(step, id).is_some_and(says)
+        let reports_complete = |report: &Report| !report.lacking.contains(&affected.partition);
+        affected.accept_loss || self.report_on(step, id).is_some_and(reports_complete)
     }
 
     /// Why there are too few old replicas to copy everything from, and what to do about it.
@@ -184,9 +214,10 @@ impl StepTracker {
         alive: &BTreeSet<NodeId>,
         name: &impl Fn(NodeId) -> String,
     ) -> Vec<String> {
-        let mut refilled = BTreeSet::new();
-        let mut lost = false;
-        let mut gone = None;
+        let mut refilling = BTreeSet::new();
+        let mut has_lost_replica = false;
+        // The first partition that has too few replicas left, even if all of them are refilled.
+        let mut hopeless = None;
         for affected in step.affected.iter().filter(|affected| !affected.gained.is_empty()) {
             let enough = affected.needed(needed);
             let complete = |id: &&NodeId| self.is_complete(step, affected, **id);
@@ -195,22 +226,34 @@ impl StepTracker {
             }
             let left = affected.sources.len();
             if left < enough {
-                gone.get_or_insert((affected.partition, left, enough));
+                hopeless.get_or_insert(affected);
             }
-            let says = |id: &&NodeId| alive.contains(id) && self.of(step, **id).is_some() && !complete(id);
-            refilled.extend(affected.sources.iter().filter(says));
-            lost |= left < affected.old.len();
+            let is_refilling =
+                |id: &&NodeId| alive.contains(id) && self.report_on(step, **id).is_some() && !complete(id);
+            refilling.extend(affected.sources.iter().filter(is_refilling));
+            has_lost_replica |= left < affected.old.len();
         }
+
         let hint = "take the change back (`dynamo ring cancel`) and begin it again with --accept-loss: writes that \
             only nodes which are down for good or not whole had are lost then";
-        let waits = |id: &NodeId| {
-            let waits = format!("waiting for {}, which is being refilled", name(*id));
-            if lost { format!("{waits}; if it needs who is down for good for that, {hint}") } else { waits }
-        };
-        let gone = gone.map(|(partition, left, enough)| {
-            format!("{left} of the {enough} homes are left that must be read of partition {partition}; {hint}")
-        });
-        refilled.iter().map(waits).chain(gone).collect()
+        let mut reasons = Vec::new();
+        for id in refilling {
+            let waits = format!("waiting for {}, which is being refilled", name(id));
+            reasons.push(if has_lost_replica {
+                format!("{waits}; if it needs who is down for good for that, {hint}")
+            } else {
+                waits
+            });
+        }
+        if let Some(affected) = hopeless {
+            let partition = affected.partition;
+            let left = affected.sources.len();
+            let enough = affected.needed(needed);
+            reasons.push(format!(
+                "{left} of the {enough} homes are left that must be read of partition {partition}; {hint}"
+            ));
+        }
+        reasons
     }
 
     /// Whether the leader of the partition's tables lists it. If all old replicas are lost, there are no items to move.
@@ -218,37 +261,48 @@ impl StepTracker {
         let lists = |report: &Report| list(&report.tables).contains(&affected.partition);
         !step.tables
             || affected.sources.is_empty()
-            || affected.sources.iter().any(|id| self.of(step, *id).is_some_and(lists))
+            || affected.sources.iter().any(|id| self.report_on(step, *id).is_some_and(lists))
     }
 
+    /// Whether step 1 is done for a partition, so that its old replicas may seal.
     fn has_caught_up(&self, step: &Step, affected: &Affected, needed: usize, alive: &BTreeSet<NodeId>) -> bool {
-        let from = |id: &NodeId| alive.contains(id);
-        let complete =
-            |id: &&NodeId| from(id) && (affected.gained.is_empty() || self.is_complete(step, affected, **id));
-        affected.sources.iter().filter(complete).count() >= affected.needed(needed)
+        let live_sources = || affected.sources.iter().filter(|id| alive.contains(id));
+        // If no node gains the partition, nothing is copied, and incomplete replicas count too.
+        let counts = |id: &&NodeId| affected.gained.is_empty() || self.is_complete(step, affected, **id);
+        let has_copied_all = |gained: &NodeId| {
+            let fill = self.fill(step, *gained, affected.partition);
+            fill.is_some_and(|fill| live_sources().all(|id| fill.caught_up.contains(id)))
+        };
+        live_sources().filter(counts).count() >= affected.needed(needed)
             && self.leader_reports(step, affected, |tables| &tables.caught_up)
-            && affected.gained.iter().all(|gained| {
-                self.fill(step, *gained, affected.partition).is_some_and(|fill| {
-                    affected.sources.iter().filter(|id| from(id)).all(|id| fill.caught_up.contains(id))
-                })
-            })
+            && affected.gained.iter().all(has_copied_all)
     }
 
-    /// With `all`, waits for every old replica that answers, and not only for as many as are needed.
-    fn is_done(&self, step: &Step, affected: &Affected, needed: usize, all: bool, alive: &BTreeSet<NodeId>) -> bool {
+    /// Whether step 2 is done for a partition, so that the epoch may switch.
+    fn is_done(
+        &self,
+        step: &Step,
+        affected: &Affected,
+        needed: usize,
+        wait_for: WaitFor,
+        alive: &BTreeSet<NodeId>,
+    ) -> bool {
         let enough = affected.needed(needed);
-        let has = |done: &dyn Fn(&NodeId) -> bool, waited_for: &dyn Fn(&NodeId) -> bool| {
-            let everyone = affected.sources.iter().filter(|id| alive.contains(id) && waited_for(id)).all(done);
-            affected.sources.iter().filter(|id| done(id)).count() >= enough && (everyone || !all)
+        let awaited = || affected.sources.iter().filter(|id| wait_for == WaitFor::AllAlive && alive.contains(id));
+
+        let is_sealed = |id: &NodeId| self.report_on(step, *id).is_some_and(|report| report.sealed);
+        let are_sealed =
+            affected.sources.iter().filter(|id| is_sealed(id)).count() >= enough && awaited().all(is_sealed);
+
+        let has_drained = |gained: &NodeId| {
+            let Some(fill) = self.fill(step, *gained, affected.partition) else { return false };
+            // An incomplete replica never gives everything, so the step does not wait for it.
+            let mut complete = awaited().filter(|id| self.is_complete(step, affected, **id));
+            affected.sources.iter().filter(|id| fill.drained.contains(id)).count() >= enough
+                && complete.all(|id| fill.drained.contains(id))
         };
-        let sealed = |id: &NodeId| self.of(step, *id).is_some_and(|report| report.sealed);
-        // A replica that is incomplete never gives everything.
-        let complete = |id: &NodeId| self.is_complete(step, affected, *id);
-        has(&sealed, &|_| true)
+        are_sealed
             && self.leader_reports(step, affected, |tables| &tables.handed_over)
-            && affected.gained.iter().all(|gained| {
-                self.fill(step, *gained, affected.partition)
-                    .is_some_and(|fill| has(&|id: &NodeId| fill.drained.contains(id), &complete))
-            })
+            && affected.gained.iter().all(has_drained)
     }
 }

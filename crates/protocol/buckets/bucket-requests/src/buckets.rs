@@ -178,6 +178,7 @@ impl BucketTable {
         let mut by_generation = BTreeMap::new();
         for bucket in [BucketSettings::default_bucket()].into_iter().chain(buckets) {
             if bucket.deleting || bucket.generation > 0 {
+                // The generation's name is a second name of the same records.
                 let name: Arc<str> = generation_name(&bucket.name, bucket.generation).into();
                 let stored_as = Some(bucket.stored_name().into());
                 by_generation.insert(name.clone(), Arc::new(BucketSettings { name, stored_as, ..bucket }));
@@ -202,30 +203,31 @@ impl BucketTable {
         self.all().filter(|bucket| !bucket.deleting).cloned().collect()
     }
 
-    /// The same with those that are being deleted.
+    /// All buckets, also those that are being deleted.
     pub fn all(&self) -> impl Iterator<Item = &Arc<BucketSettings>> {
         self.by_name.values()
     }
 
-    /// How many old replicas of a partition have to give all their data before a ring change goes on: max(R, N - R +
-    /// 1), the largest over all buckets.
+    /// How many old replicas of a partition have to give all their data before a ring change goes on. RING.md calls
+    /// this S: `max(R, N - R + 1)`, the largest over all buckets.
     pub fn replicas_needed(&self, n: u8, complete: bool) -> usize {
-        let majority = n / 2 + 1;
-        let of_bucket = |r: u8| usize::from(r.max(n.saturating_sub(r) + 1));
         if !complete {
             // An unknown bucket may have R = 1 or R = N.
             return usize::from(n);
         }
+        let majority = n / 2 + 1;
+        let of_bucket = |r: u8| usize::from(r.max(n.saturating_sub(r) + 1));
         let largest = self.all().map(|bucket| of_bucket(bucket.r.unwrap_or(majority).min(n))).max();
         largest.unwrap_or(0).max(of_bucket(majority))
     }
 
     /// How many replicas of a key have to answer so that every bucket can be read and written: the largest R or W.
     pub fn quorum(&self, n: u8, complete: bool) -> usize {
-        let majority = n / 2 + 1;
         if !complete {
+            // An unknown bucket may have R = N or W = N.
             return usize::from(n);
         }
+        let majority = n / 2 + 1;
         let of_bucket =
             |bucket: &Arc<BucketSettings>| bucket.r.unwrap_or(majority).max(bucket.w.unwrap_or(majority)).min(n);
         self.all().map(of_bucket).fold(majority, u8::max).into()

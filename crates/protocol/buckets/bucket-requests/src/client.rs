@@ -1,4 +1,5 @@
-//! Requests of clients, and their responses.
+//! The requests of clients to buckets, their responses, and their errors. A write that a peer has forwarded counts as a
+//! client's request too.
 
 use dynamo_store::StoreError;
 use dynamo_wire::{
@@ -26,7 +27,7 @@ pub enum ClientRequest {
     Update(Box<UpdateRequest>),
     /// Write one back, with the changes of [`replacing_with`](crate::types::replacing_with). It reads nothing first.
     Restore(Box<UpdateRequest>),
-    /// One of these two that a peer forwarded.
+    /// An `Update` or a `Restore` that a peer forwarded.
     ForwardedUpdate {
         /// The changes.
         update: Box<UpdateRequest>,

@@ -18,7 +18,7 @@ pub(crate) fn not_enough(error: &NotEnough) -> Refused {
 }
 
 /// A write has a version but can't be continued. `error` is the result of its last attempt.
-pub(crate) fn cut_short(error: &NotEnough, why: &str) -> Refused {
+pub(crate) fn retry_abandoned(error: &NotEnough, why: &str) -> Refused {
     let error = NotEnough { begun: true, ..*error };
     Refused::new(ErrorCode::MayBeWritten, format!("{error}; tried again under the newer ring: {why}"))
 }

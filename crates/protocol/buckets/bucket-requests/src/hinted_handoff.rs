@@ -1,8 +1,8 @@
 //! Hinted handoff (§4.6): delivers the writes that this node keeps for replicas that missed them.
 //!
-//! [`Handoff`] reads hints, sends them over the background stream, and deletes each one after the receiver has
-//! confirmed it. Each *target*, the replica that hints are kept for, has one [`Delivery`] for its window, rate and
-//! backoff.
+//! [`Handoff`] reads hints, and sends them over the background stream. It deletes a hint only after the receiver has
+//! confirmed that very state (BUCKETS.md, "Quorums and hints"). Each *target*, the replica that hints are kept for, has
+//! one [`Delivery`] for its window, rate and backoff.
 //!
 //! This module does not create hints. The coordinator of a write does.
 
@@ -20,6 +20,9 @@ use crate::{Host, Observation, Surroundings, Waiter, errors::refusal_of_wire};
 
 /// The longest pause between two calls of [`Handoff::on_time`] while something is due.
 pub const TICK_US: u64 = 200_000;
+/// The first and the longest pause after a target has refused hints.
+const BACKOFF_MIN_US: u64 = 100_000;
+const BACKOFF_MAX_US: u64 = 10_000_000;
 
 /// Something that happened to hints or to their targets.
 #[derive(Debug)]
@@ -64,10 +67,12 @@ struct Sent {
 pub struct Handoff {
     settings: DeliverySettings,
     deliveries: BTreeMap<NodeId, Delivery>,
+    /// The peers that can be reached.
     reachable: BTreeSet<NodeId>,
     /// By the number of the message.
     sent: BTreeMap<u64, Sent>,
     last_id: u64,
+    /// The bytes that were sent since [`Handoff::take_sent_bytes`].
     sent_bytes: u64,
     /// The present rate for each target.
     bytes_per_s: u64,
@@ -87,14 +92,21 @@ impl Handoff {
             page: window * 2,
             bytes_per_s,
             burst_bytes: bytes_per_s / 4,
-            backoff_min_us: 100_000,
-            backoff_max_us: 10_000_000,
+            backoff_min_us: BACKOFF_MIN_US,
+            backoff_max_us: BACKOFF_MAX_US,
             confirm_timeout_us: node.settings().deadline_us,
         };
         let delivery = |target| (target, Delivery::new(target, settings, node.now_us()));
         let deliveries = targets.into_iter().map(delivery).collect();
-        let (reachable, sent) = Default::default();
-        Self { settings, deliveries, reachable, sent, last_id: 0, sent_bytes: 0, bytes_per_s }
+        Self {
+            settings,
+            deliveries,
+            reachable: BTreeSet::new(),
+            sent: BTreeMap::new(),
+            last_id: 0,
+            sent_bytes: 0,
+            bytes_per_s,
+        }
     }
 
     /// The number of hints that wait for their confirmation.
@@ -119,7 +131,9 @@ impl Handoff {
         let each = (bytes_per_s / self.active(node).max(1) as u64).clamp(1, self.settings.bytes_per_s);
         if each != self.bytes_per_s {
             self.bytes_per_s = each;
-            self.deliveries.values_mut().for_each(|delivery| delivery.set_rate(each, node.now_us()));
+            for delivery in self.deliveries.values_mut() {
+                delivery.set_rate(each, node.now_us());
+            }
         }
     }
 
@@ -142,21 +156,22 @@ impl Handoff {
     pub fn on_event(&mut self, event: Event, host: &mut impl Host) {
         match event {
             Event::Stored(target) => {
-                let first = !self.deliveries.contains_key(&target);
+                let is_new_target = !self.deliveries.contains_key(&target);
                 self.drive(target, host, Delivery::on_hint_stored);
-                if first && self.can_deliver(target, host) {
+                // A new delivery has missed the news that its target is up.
+                if is_new_target && self.can_deliver(target, host) {
                     self.drive(target, host, Delivery::on_target_up);
                 }
             }
-            Event::Done(target, operation, result) => self.store_done(target, operation, result, host),
-            Event::Reply(reply) => self.replied(reply, host),
+            Event::Done(target, operation, result) => self.on_store_done(target, operation, result, host),
+            Event::Reply(reply) => self.on_reply(reply, host),
             Event::Reachable(peer, true) => {
                 self.reachable.insert(peer);
                 if self.deliveries.contains_key(&peer) {
                     self.drive(peer, host, Delivery::on_target_up);
                 }
             }
-            Event::Reachable(peer, false) => self.lost(peer, host),
+            Event::Reachable(peer, false) => self.on_lost(peer, host),
             Event::RingChanged => self.deliver_for_former_members(host),
         }
     }
@@ -175,7 +190,7 @@ impl Handoff {
     }
 
     /// A peer will not reply any more.
-    fn lost(&mut self, peer: NodeId, host: &mut impl Host) {
+    fn on_lost(&mut self, peer: NodeId, host: &mut impl Host) {
         self.reachable.remove(&peer);
         let lost: Vec<Sent> = self.sent.extract_if(.., |_, sent| sent.to == peer).map(|(_, sent)| sent).collect();
         if !lost.is_empty() {
@@ -183,7 +198,7 @@ impl Handoff {
         }
         // Hints that went to the peer in place of their target are scheduled again.
         for sent in lost.iter().filter(|sent| sent.target != peer) {
-            self.refused(sent.target, &sent.record, Refusal::Unreachable, host);
+            self.on_refused(sent.target, &sent.record, Refusal::Unreachable, host);
         }
         if let Some(delivery) = self.deliveries.get_mut(&peer) {
             delivery.on_target_down();
@@ -192,18 +207,18 @@ impl Handoff {
         self.deliver_for_former_members(host);
     }
 
-    fn replied(&mut self, reply: ReplicaReply, host: &mut impl Host) {
+    fn on_reply(&mut self, reply: ReplicaReply, host: &mut impl Host) {
         let Some(Sent { target, record, digest, .. }) = self.sent.remove(&reply.id) else { return };
         let refusal = match reply.reply {
-            Some(Reply::Ack(_)) => return self.confirmed(target, &record, digest, host),
+            Some(Reply::Ack(_)) => return self.on_confirmed(target, &record, digest, host),
             Some(Reply::Refusal(refusal)) => refusal_of(refusal_of_wire(&refusal)),
             _ => Refusal::Invalid,
         };
         host.observe(Observation::HintRefused { target });
-        self.refused(target, &record, refusal, host);
+        self.on_refused(target, &record, refusal, host);
     }
 
-    fn store_done(
+    fn on_store_done(
         &mut self,
         target: NodeId,
         operation: Operation,
@@ -222,9 +237,9 @@ impl Handoff {
                 let random = host.random();
                 self.drive(target, host, |delivery, now, effects| delivery.on_page_failed(now, random, effects));
             }
-            (Operation::Read(record, epoch), Ok(OpOutcome::State(Some(state)))) => {
-                if let Err(refusal) = self.send(target, &record, state, epoch, host) {
-                    self.refused(target, &record, refusal, host);
+            (Operation::Read(record, epoch), Ok(OpOutcome::State(Some((set, digest))))) => {
+                if let Err(refusal) = self.send(target, &record, set, digest, epoch, host) {
+                    self.on_refused(target, &record, refusal, host);
                 }
             }
             // The hint is gone already, or it is a note of a record that is gone.
@@ -235,29 +250,31 @@ impl Handoff {
             (Operation::Read(record, _), Err(error)) => {
                 host.observe(Observation::HintUnreadable { target, error: &error });
                 let busy = matches!(error, StoreError::Overloaded | StoreError::Closed);
-                self.refused(target, &record, if busy { Refusal::Overloaded } else { Refusal::Corrupt }, host);
+                self.on_refused(target, &record, if busy { Refusal::Overloaded } else { Refusal::Corrupt }, host);
             }
-            (Operation::Merge(record, digest), Ok(_)) => self.confirmed(target, &record, digest, host),
+            (Operation::Merge(record, digest), Ok(_)) => self.on_confirmed(target, &record, digest, host),
             (Operation::Merge(record, _), Err(error)) => {
                 host.observe(Observation::HintNotMerged { target, error: &error });
-                self.refused(target, &record, Refusal::Overloaded, host);
+                self.on_refused(target, &record, Refusal::Overloaded, host);
             }
             (Operation::Drop(record), result) => {
+                // The store keeps a hint that has changed since it was sent.
                 let dropped = matches!(result, Ok(OpOutcome::HintDropped(true)));
                 host.observe(Observation::HintConfirmed { dropped });
-                self.dropped(target, &record, dropped, host);
+                self.on_dropped(target, &record, dropped, host);
             }
-            (Operation::Forget(record), _) => self.dropped(target, &record, true, host),
+            (Operation::Forget(record), _) => self.on_dropped(target, &record, true, host),
         }
     }
 
-    /// Sends a hint under the epoch in which it was read. Under a later one, the hint may be older than the last
-    /// collection of tombstones. In quarantine it may be so in any case.
+    /// Sends a hint under the epoch in which it was read. Under a later epoch it could bring back a key whose tombstone
+    /// was collected in between. A quarantined node sends none, because its hints may be that old in any epoch.
     fn send(
         &mut self,
         target: NodeId,
         record: &RecordKey,
-        (set, digest): (Bytes, u64),
+        set: Bytes,
+        digest: u64,
         epoch: u64,
         host: &mut impl Host,
     ) -> Result<(), Refusal> {
@@ -265,6 +282,7 @@ impl Handoff {
             host.observe(Observation::HintQuarantined);
             return Err(Refusal::Overloaded);
         }
+
         let to = receiver(target, record, host).ok_or(Refusal::Unreachable)?;
         let parts = record.parts();
         let bucket = String::from_utf8_lossy(&parts.bucket).into_owned();
@@ -289,18 +307,18 @@ impl Handoff {
         Ok(())
     }
 
-    fn confirmed(&mut self, target: NodeId, record: &RecordKey, digest: u64, host: &mut impl Host) {
+    fn on_confirmed(&mut self, target: NodeId, record: &RecordKey, digest: u64, host: &mut impl Host) {
         let key = record.as_bytes();
         self.drive(target, host, |delivery, now, effects| delivery.on_confirmed(key, digest, now, effects));
     }
 
-    fn refused(&mut self, target: NodeId, record: &RecordKey, refusal: Refusal, host: &mut impl Host) {
+    fn on_refused(&mut self, target: NodeId, record: &RecordKey, refusal: Refusal, host: &mut impl Host) {
         let key = record.as_bytes();
         let random = host.random();
         self.drive(target, host, |delivery, now, effects| delivery.on_refused(key, refusal, now, random, effects));
     }
 
-    fn dropped(&mut self, target: NodeId, record: &RecordKey, dropped: bool, host: &mut impl Host) {
+    fn on_dropped(&mut self, target: NodeId, record: &RecordKey, dropped: bool, host: &mut impl Host) {
         let key = record.as_bytes();
         self.drive(target, host, |delivery, now, effects| delivery.on_dropped(key, dropped, now, effects));
     }
@@ -311,6 +329,7 @@ impl Handoff {
         let mut effects = Effects::new();
         let settings = DeliverySettings { bytes_per_s: self.bytes_per_s, ..self.settings };
         step(self.deliveries.entry(target).or_insert_with(|| Delivery::new(target, settings, now)), now, &mut effects);
+
         let decode = |key: Bytes| RecordKey::decode(&key).expect("it came from the store");
         for effect in effects {
             match effect {
@@ -338,10 +357,11 @@ impl Handoff {
 /// that can be reached, and this node first if it is one. The remaining replicas get the write by comparing.
 fn receiver(target: NodeId, record: &RecordKey, node: &impl Surroundings) -> Option<NodeId> {
     let replicas = node.ring().preference_list(record.partition());
-    let preferred = [target, node.me()].into_iter().find(|one| replicas.contains(one));
+    let preferred = [target, node.me()].into_iter().find(|preferred| replicas.contains(preferred));
     preferred.or_else(|| replicas.iter().copied().find(|replica| node.is_connected(*replica, Class::Background)))
 }
 
+/// What a replica's refusal means for the delivery of hints.
 fn refusal_of(refusal: dynamo_quorum::Refusal) -> Refusal {
     use dynamo_quorum::Refusal as Replica;
     match refusal {

@@ -35,7 +35,7 @@ pub fn holding(bytes: Bytes, companion: impl Send + 'static) -> Bytes {
     Bytes::from_owner(Holding(bytes, companion))
 }
 
-/// What a request needs, and whether it has it.
+/// The memory that one request needs, and its lease while the request has it.
 #[derive(Default)]
 pub(crate) struct Claim {
     bytes: usize,
@@ -46,10 +46,12 @@ impl Claim {
     /// Reserves this much in all, or what the request has needed before if that is more. On failure it holds nothing.
     #[inline]
     pub fn reserve(&mut self, bytes: usize, host: &mut impl Host) -> bool {
-        if bytes.max(self.bytes) <= UNCOUNTED_BYTES || (bytes <= self.bytes && self.lease.is_some()) {
+        let is_small = bytes.max(self.bytes) <= UNCOUNTED_BYTES;
+        if is_small || (bytes <= self.bytes && self.lease.is_some()) {
             return true;
         }
         self.bytes = self.bytes.max(bytes);
+        // The old lease goes first, so that its memory counts as free for the new one.
         self.lease = None;
         self.lease = host.reserve(self.bytes);
         self.lease.is_some()

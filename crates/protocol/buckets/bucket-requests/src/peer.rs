@@ -37,8 +37,13 @@ pub struct PeerStatus {
     pub latency_us: u32,
 }
 
-/// Adds a response time to an average. With a weight of 1/8 it follows a slow peer within about ten answers.
+/// A new response time counts for one part in so many. The average then follows a slow peer within about ten responses.
+const LATENCY_PARTS: u32 = 8;
+
+/// Adds a response time to an average. The result is never 0, which means that there is no average yet.
 pub fn average_latency_us(average_us: u32, took_us: u64) -> u32 {
     let took_us = u32::try_from(took_us).unwrap_or(u32::MAX);
-    if average_us == 0 { took_us } else { average_us - average_us / 8 + took_us / 8 }.max(1)
+    let average_us =
+        if average_us == 0 { took_us } else { average_us - average_us / LATENCY_PARTS + took_us / LATENCY_PARTS };
+    average_us.max(1)
 }

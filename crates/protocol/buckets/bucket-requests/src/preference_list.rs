@@ -5,7 +5,7 @@ use dynamo_quorum::{Candidate, NodeState};
 use dynamo_ring::{NodeId, Partition};
 use smallvec::SmallVec;
 
-use crate::{Host, Observation, PeerStatus, Standing};
+use crate::{Host, Observation, PeerStatus, Standing, Surroundings};
 
 /// The nodes for a request: the replicas first, then the fallbacks.
 pub(crate) type Candidates = SmallVec<[Candidate; 8]>;
@@ -25,15 +25,18 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
     let ring = host.ring();
     let walk = ring.walk_ids(partition);
     let replicas = usize::from(ring.n());
+
     let standings = || walk.iter().map(|index| host.member(usize::from(*index)).standing);
     let ask_suspects =
         strict || standings().filter(|standing| *standing == Standing::Up).take(replicas).count() < replicas;
+    // If fallbacks do not count, only the replicas can make a majority.
     let alive = |standing: &Standing| matches!(standing, Standing::Up | Standing::Suspect);
     let counted = if strict { replicas } else { walk.len() };
     let majority = replicas / 2 + 1;
     let ask_all = standings().take(counted).filter(alive).take(majority).count() < majority;
+
     let mut asks_down_node = false;
-    let candidate = |(place, index): (usize, &u16)| {
+    let candidate = |(position, index): (usize, &u16)| {
         let node = ring.members()[usize::from(*index)].id;
         let PeerStatus { standing, latency_us } = host.member(usize::from(*index));
         let (state, latency_us) = match standing {
@@ -46,34 +49,46 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
             }
             Standing::Suspect | Standing::Down => (NodeState::Down, LAST_RESORT_US),
         };
-        Candidate { node, replica: place < replicas, state, latency_us }
+        Candidate { node, replica: position < replicas, state, latency_us }
     };
     let mut candidates: Candidates = walk.iter().enumerate().map(candidate).collect();
-    // A replica in another zone that has not answered yet must not pass for the quickest.
-    let me = host.me();
-    let is_untried =
-        |candidate: &Candidate| candidate.replica && candidate.latency_us == 0 && candidate.node != host.me();
-    if candidates.iter().any(is_untried)
-        && !candidates.iter().any(|candidate| candidate.replica && candidate.node == me)
-        && let Some(near) = candidates.iter().find(|candidate| {
-            candidate.replica && candidate.latency_us != LAST_RESORT_US && ring.share_zone(candidate.node, me)
-        })
-    {
-        let latency_us = near.latency_us + 1;
-        let far =
-            candidates.iter_mut().filter(|candidate| is_untried(candidate) && !ring.share_zone(candidate.node, me));
-        far.for_each(|candidate| candidate.latency_us = latency_us);
-    }
+    prefer_own_zone(&mut candidates, host);
     if asks_down_node {
         host.observe(Observation::AsksDownNode);
     }
     candidates
 }
 
+/// Ranks the replicas of other zones that have never answered behind one of this node's zone. Their latency of 0 would
+/// otherwise make them pass for the quickest. A node that is a replica itself changes nothing.
+#[inline]
+fn prefer_own_zone(candidates: &mut [Candidate], node: &impl Surroundings) {
+    let me = node.me();
+    let is_untried = |candidate: &Candidate| candidate.replica && candidate.latency_us == 0 && candidate.node != me;
+    if !candidates.iter().any(is_untried)
+        || candidates.iter().any(|candidate| candidate.replica && candidate.node == me)
+    {
+        return;
+    }
+
+    let is_in_own_zone = |candidate: &Candidate| node.ring().share_zone(candidate.node, me);
+    let is_near = |candidate: &&Candidate| {
+        candidate.replica && candidate.latency_us != LAST_RESORT_US && is_in_own_zone(candidate)
+    };
+    let Some(near_latency_us) = candidates.iter().find(is_near).map(|near| near.latency_us) else { return };
+    for candidate in candidates {
+        if is_untried(candidate) && !is_in_own_zone(candidate) {
+            candidate.latency_us = near_latency_us + 1;
+        }
+    }
+}
+
 /// A deletion may use a disk's reserve. So it also goes to the nodes that take no other writes, unless they have
 /// `refused` it already.
 pub(crate) fn use_reserves(candidates: &mut [Candidate], refused: &[NodeId]) {
-    let may_take =
-        |candidate: &&mut Candidate| candidate.state == NodeState::ReadOnly && !refused.contains(&candidate.node);
-    candidates.iter_mut().filter(may_take).for_each(|candidate| candidate.state = NodeState::Up);
+    for candidate in candidates {
+        if candidate.state == NodeState::ReadOnly && !refused.contains(&candidate.node) {
+            candidate.state = NodeState::Up;
+        }
+    }
 }

@@ -1,4 +1,7 @@
 //! This node as a replica: serves the reads and writes of coordinators from its own store (§4.5).
+//!
+//! Most checks here keep a state from coming back after its tombstone was collected (BUCKETS.md, "Tombstones"). The
+//! store checks the fences itself.
 
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Position};
@@ -85,8 +88,10 @@ fn check_write(
     check_member(from, node)?;
     let key = record(&write.bucket, &write.key, node)?;
     if write.hint_for.is_empty() {
-        return check_replica(&key, epoch, node).map(|()| (key, None));
+        check_replica(&key, epoch, node)?;
+        return Ok((key, None));
     }
+    // Any node takes a hint, whether it is a replica of the key or not.
     let replica = write.hint_for[..].try_into().map_err(|_| Rejection::Invalid("hint_for is no node id".to_owned()))?;
     Ok((key, Some(NodeId(u128::from_be_bytes(replica)))))
 }
@@ -101,16 +106,17 @@ fn check_read(from: NodeId, epoch: u64, read: &ReplicaRead, node: &impl Surround
         check_member(from, node)?;
     }
     let key = record(&read.bucket, &read.key, node)?;
+    // In a sloppy bucket, a fallback answers too.
     if read.strict {
         check_replica(&key, epoch, node)?;
     }
     let mode = node.bucket(&read.bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
-    read_of(key, mode, read.strict.then_some(epoch), read.digest, node)
+    state_read(key, mode, read.strict.then_some(epoch), read.digest, node)
 }
 
 /// The read that gives this node's state of a key. Only a strict read has an epoch. A sloppy read accepts any, so it
 /// works while the partition moves.
-pub(crate) fn read_of(
+pub(crate) fn state_read(
     key: RecordKey,
     mode: Mode,
     strict_epoch: Option<u64>,
@@ -123,10 +129,12 @@ pub(crate) fn read_of(
         return Err(Rejection::Incomplete);
     }
     // A fallback answers from its hints for all replicas.
-    let hints = match ring.is_replica(partition, node.me()) {
-        true => SmallVec::new(),
-        false => ring.preference_list(partition).iter().copied().collect(),
+    let hints = if ring.is_replica(partition, node.me()) {
+        SmallVec::new()
+    } else {
+        ring.preference_list(partition).iter().copied().collect()
     };
+    // The highest epoch passes every fence.
     Ok(Read::State { key, hints, mode, epoch: strict_epoch.unwrap_or(u64::MAX), digest_only })
 }
 
@@ -167,17 +175,17 @@ pub(crate) fn reply_of(result: Result<OpOutcome, StoreError>, durable: bool) -> 
 }
 
 impl Rejection {
-    /// `asked` is the epoch of the request.
-    fn into_wire(self, asked: u64, node: &impl Surroundings) -> ReplicaRefusal {
+    /// `requested` is the epoch of the request.
+    fn into_wire(self, requested: u64, node: &impl Surroundings) -> ReplicaRefusal {
         let own = node.ring().epoch();
-        let epochs = format!("this node's ring has epoch {own}, the request {asked}");
+        let epochs = format!("this node's ring has epoch {own}, the request {requested}");
         let no_member = format!("the sender is no member of the ring in epoch {own}");
         let (reason, message) = match self {
             Self::Invalid(message) => (Reason::Invalid, message),
             Self::Quarantined => {
                 (Reason::Behind, format!("{epochs}, and it is not known yet whether its disk is an old copy"))
             }
-            Self::NoMember if asked > own => {
+            Self::NoMember if requested > own => {
                 (Reason::Behind, format!("{no_member}: this node is fetching the newer ring"))
             }
             Self::NoMember => (
@@ -197,6 +205,7 @@ impl Rejection {
                 "this node's disk was emptied and is being filled from its replicas: ask another home".to_owned(),
             ),
         };
+        // With this epoch, the node that has the older ring fetches the newer one.
         let epoch = if matches!(reason, Reason::Behind | Reason::Sealed) { own } else { 0 };
         ReplicaRefusal { reason: reason as i32, message, epoch }
     }

@@ -9,8 +9,8 @@ use dynamo_wire::{
 
 use crate::{Refused, Settings, Surroundings, buckets::BucketSettings};
 
-/// Each side of a cut may fill a key, and a merge is never refused. So a restore, and the names of a removal, may be
-/// this many times as large as the limits of a key.
+/// Both sides of a network partition may fill a key, and a merge is never refused. So a restore, and the names of a
+/// removal, may be this many times as large as the limits of a key.
 pub const MERGED_TIMES: usize = 8;
 
 /// What a reader gets of a state.
@@ -65,7 +65,7 @@ pub fn wrong_mode(bucket: &BucketSettings) -> Refused {
     invalid(format!("bucket {name:?} has the mode {mode}, and holds {lack}: nothing was read or written; {advice}"))
 }
 
-/// Checks an update without a look at its key. Returns the key's limits.
+/// Checks an update without reading its key. Returns the key's limits.
 pub(crate) fn check(
     request: &UpdateRequest,
     restores: bool,
@@ -74,36 +74,40 @@ pub(crate) fn check(
 ) -> Result<Size, Refused> {
     let UpdateRequest { add, put, remove, increment, .. } = request;
     let data_type = bucket.data_type.ok_or_else(|| wrong_mode(bucket))?;
-    let (known, misfit): (&[&str], _) = match data_type {
+    let (allowed_fields, has_other_field): (&[&str], _) = match data_type {
         DataType::Set => (&["add", "remove"], !put.is_empty() || increment.is_some()),
         DataType::Map => (&["put", "remove"], !add.is_empty() || increment.is_some()),
-        DataType::Counter => (&["increment"], add.len() + remove.len() > 0 || !(put.is_empty() || restores)),
+        // A restore puts a counter's base.
+        DataType::Counter => (&["increment"], !add.is_empty() || !remove.is_empty() || (!put.is_empty() && !restores)),
     };
-    if misfit {
+    if has_other_field {
         return Err(invalid(format!(
             "the update does not fit bucket {:?}, which holds {data_type}s: nothing was written; use only {} and clear",
             bucket.name,
-            known.join(", ")
+            allowed_fields.join(", ")
         )));
     }
-    if add.len() + put.len() > 0 || increment.is_some() {
+    if !add.is_empty() || !put.is_empty() || increment.is_some() {
         bucket.check_takes_values()?;
     }
-    let times = |times: usize| Size { entries: settings.entries_max * times, bytes: settings.value_bytes * times };
-    let limit = times(if restores { MERGED_TIMES } else { 1 });
+
+    let key_limit = Size { entries: settings.entries_max, bytes: settings.value_bytes };
+    let merged_limit = Size { entries: key_limit.entries * MERGED_TIMES, bytes: key_limit.bytes * MERGED_TIMES };
+    let limit = if restores { merged_limit } else { key_limit };
     check_size("writes", Size { entries: add.len() + put.len(), bytes: request.written_bytes() }, limit)?;
     let removed = Size { entries: remove.len(), bytes: remove.iter().map(Bytes::len).sum() };
-    check_size("removes", removed, times(MERGED_TIMES)).map(|()| limit)
+    check_size("removes", removed, merged_limit)?;
+    Ok(limit)
 }
 
-fn check_size(deed: &str, size: Size, limit: Size) -> Result<(), Refused> {
+fn check_size(verb: &str, size: Size, limit: Size) -> Result<(), Refused> {
     let (count, unit, limit, key) = match size {
         Size { entries, .. } if entries > limit.entries => (entries, "entries", limit.entries, "entries_max"),
         Size { bytes, .. } if bytes > limit.bytes => (bytes, "bytes", limit.bytes, "value_bytes"),
         _ => return Ok(()),
     };
     Err(invalid(format!(
-        "the update {deed} {count} {unit}, and limits.{key} allows {limit}: nothing was written; use several keys, or \
+        "the update {verb} {count} {unit}, and limits.{key} allows {limit}: nothing was written; use several keys, or \
          raise the limit"
     )))
 }

@@ -55,16 +55,19 @@ impl<P> Waiter<P> {
     /// The store is about to make a state of this size. Returns whether there is memory for it. Only a coordinator
     /// needs any, because it keeps the state to send it.
     pub fn reserve(&self, bytes: usize, host: &mut impl Host) -> bool {
-        let (Self::Mint(attempt, _), true) = (self, bytes > UNCOUNTED_BYTES) else { return true };
+        let Self::Mint(attempt, _) = self else { return true };
+        if bytes <= UNCOUNTED_BYTES {
+            return true;
+        }
         let granted = Cell::new(false);
-        attempt.tell(Event::Growing { bytes, granted: &granted }, host);
+        attempt.deliver(Event::Growing { bytes, granted: &granted }, host);
         granted.get()
     }
 
     /// A write has reached the operating system. It may not be durable yet.
     pub fn applied(&self, applied: &Applied, host: &mut impl Host) {
         if let Self::Mint(attempt, _) = self {
-            attempt.tell(Event::Minted(applied), host);
+            attempt.deliver(Event::Minted(applied), host);
         }
     }
 
@@ -75,7 +78,7 @@ impl<P> Waiter<P> {
             Self::Mint(attempt, written) | Self::Write(attempt, written) => {
                 hint_stored(written.hint_for, host);
                 let Err(error) = &result else {
-                    return attempt.tell(Event::Acked { from, durable: written.durable }, host);
+                    return attempt.deliver(Event::Acked { from, durable: written.durable }, host);
                 };
                 if !matches!(error, StoreError::NoMemory) {
                     host.observe(Observation::StoreFailed);
@@ -84,15 +87,15 @@ impl<P> Waiter<P> {
                 if matches!(error, StoreError::DiskFull | StoreError::DiskFailing(_) | StoreError::InDoubt(_)) {
                     host.notify(Notice::ReadOnly);
                 }
-                attempt.tell(Event::NotStored(error), host);
+                attempt.deliver(Event::NotStored(error), host);
             }
-            Self::Read(attempt) => attempt.tell(Event::of_read(from, own_state(result, host)), host),
-            Self::Peer(place, id, written) => {
+            Self::Read(attempt) => attempt.deliver(Event::of_read(from, own_state(result, host)), host),
+            Self::Peer(permit, id, written) => {
                 hint_stored(written.hint_for, host);
                 if let Err(error) = &result {
                     report_damage(error, host);
                 }
-                host.reply(place, ReplicaReply { id, reply: Some(replica::reply_of(result, written.durable)) });
+                host.reply(permit, ReplicaReply { id, reply: Some(replica::reply_of(result, written.durable)) });
             }
             Self::KeptHint(replica) => {
                 host.observe(Observation::KeptHint { stored: result.is_ok() });
@@ -123,11 +126,11 @@ pub(crate) fn own_state(result: Result<OpOutcome, StoreError>, host: &mut impl H
     }
 }
 
-/// Handoff hears of a hint even after an error: a hint that was committed but not synced is kept, and has to be
-/// delivered.
-fn hint_stored(replica: Option<NodeId>, host: &mut impl Host) {
-    if let Some(replica_node) = replica {
-        host.notify(Notice::Handoff(hinted_handoff::Event::Stored(replica_node)));
+/// Tells handoff that there is a hint for this replica. It does so even after an error: a hint that was committed but
+/// not synced is kept, and has to be delivered.
+fn hint_stored(hint_for: Option<NodeId>, host: &mut impl Host) {
+    if let Some(target) = hint_for {
+        host.notify(Notice::Handoff(hinted_handoff::Event::Stored(target)));
     }
 }
 

@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 use super::{
     Event, Progress,
     request::Call,
-    timeline::Deed,
+    timeline::TimelineStep,
     write::{Next, WriteRequest},
 };
 use crate::{Host, Observation, Refused, client::forwarded_response, preference_list::LAST_RESORT_US};
@@ -36,6 +36,7 @@ impl Forward {
         host.observe(Observation::Forwarded);
         let mut replicas: SmallVec<[&Candidate; 4]> =
             candidates.iter().filter(|replica| can_coordinate(replica)).collect();
+        // `false` sorts first, and the sort is stable.
         replicas.sort_by_key(|replica| {
             (replica.latency_us == LAST_RESORT_US, !host.ring().share_zone(replica.node, host.me()))
         });
@@ -52,7 +53,7 @@ impl Forward {
     /// (§4.6).
     pub fn send<H: Host>(&mut self, write: &WriteRequest, call: &mut Call<H::Caller>, host: &mut H) -> Next {
         while let Some(&replica) = self.replicas.first() {
-            call.did(Deed::Forward(replica), host);
+            call.record_step(TimelineStep::Forward(replica), host);
             if call.send(replica, host.ring().epoch(), write.for_replica(), host).is_ok() {
                 return Next::Stay(Progress::Pending);
             }
@@ -70,6 +71,7 @@ impl Forward {
     ) -> Next {
         let replica = self.replicas[0];
         let is_silent = matches!(event, Event::Time);
+        // The write goes to the next replica only if this one has certainly written nothing.
         let response = match event {
             Event::Coordinated { from, result } if from == replica => match forwarded_response(result) {
                 Err(Refused { code: ErrorCode::NotReady, .. }) => return self.try_next(write, call, host),
@@ -84,7 +86,9 @@ impl Forward {
             Event::Time => Err(replica_lost()),
             _ => return Next::Stay(Progress::Pending),
         };
-        self.replicas.truncate(is_silent.into());
+
+        // A silent replica stays in the list, so that the timeline and the report of a slow request name it.
+        self.replicas.truncate(if is_silent { 1 } else { 0 });
         call.answer(response, host);
         Next::Stay(Progress::Ended)
     }

@@ -1,4 +1,7 @@
 //! Coordinates a get (§4.5): asks R replicas, and answers the client with the merge of their states.
+//!
+//! [`dynamo_quorum::Get`] chooses the replicas and counts their responses. This module sends its requests, reserves
+//! memory for the states, and begins another attempt after a short obstacle.
 
 use bytes::Bytes;
 use dynamo_quorum::{Found, GetEffect, GetEffects, GetSettings, NotEnough, Refusal};
@@ -15,7 +18,7 @@ use super::{
     request::Call,
     retry,
     target::{Target, quorum},
-    timeline::{Deed, name},
+    timeline::{TimelineStep, name},
 };
 use crate::{
     ClientResponse, ClientResult, Host, Notice, Observation, Refused, Surroundings, Waiter,
@@ -26,6 +29,10 @@ use crate::{
     waiter::own_state,
 };
 
+/// A time after all of the quorum's timeouts.
+const END_OF_TIME_US: u64 = u64::MAX - 1;
+
+/// A read, over all its attempts.
 pub(super) struct Get {
     pub request: GetRequest,
     purpose: Purpose,
@@ -34,6 +41,7 @@ pub(super) struct Get {
 
 /// What a key is read for.
 pub(super) enum Purpose {
+    /// For the values of a plain key.
     Values,
     /// For the value of a set, a map or a counter.
     Fetch,
@@ -44,7 +52,7 @@ pub(super) enum Purpose {
 #[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each request")]
 enum State {
     Waiting { due_us: u64 },
-    Asking(GetAttempt),
+    Reading(GetAttempt),
 }
 
 /// One attempt of a get.
@@ -55,10 +63,12 @@ struct GetAttempt {
     began_us: u64,
     /// Replicas that refused because they are being filled. The error names them.
     filling: SmallVec<[NodeId; 2]>,
-    /// The size of the different states that have come in, and the digest of the last one.
-    held: (usize, u64),
+    /// The size of the different states that have come in.
+    held_bytes: usize,
+    /// The digest of the last of them.
+    last_digest: u64,
     /// Whether a replica has refused because it is overloaded.
-    met_busy: bool,
+    met_overload: bool,
     /// Set once a request that holds memory has answered: when it stops waiting for the other replicas.
     ends_us: Option<u64>,
 }
@@ -83,25 +93,29 @@ impl Get {
     pub fn next_time(&self) -> Option<u64> {
         match &self.state {
             State::Waiting { due_us } => Some(*due_us),
-            State::Asking(asking) => asking.ends_us.or_else(|| asking.quorum.next_time()),
+            State::Reading(attempt) => attempt.ends_us.or_else(|| attempt.quorum.next_time()),
         }
     }
 
     pub fn awaited(&self) -> Vec<NodeId> {
         match &self.state {
             State::Waiting { .. } => Vec::new(),
-            State::Asking(asking) => asking.quorum.awaited().collect(),
+            State::Reading(attempt) => attempt.quorum.awaited().collect(),
         }
     }
 
+    /// Begins an attempt.
     pub fn attempt<H: Host>(&mut self, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        // After a wait for memory, this reserves all that the request has needed before.
         if !call.memory.reserve(0, host) {
             return self.wait(retry::for_memory(call, host), call, host);
         }
         call.next_attempt();
         let mut effects = GetEffects::new();
         match self.prepare(&mut effects, host) {
-            Ok(known) if call.memory.reserve(when_sent(known, 1), host) => self.carry_out(&mut effects, call, host),
+            Ok(known_bytes) if call.memory.reserve(when_sent(known_bytes, 1), host) => {
+                self.carry_out(&mut effects, call, host)
+            }
             Ok(_) => self.wait(retry::for_memory(call, host), call, host),
             Err(refused) => call.fail(refused, host),
         }
@@ -115,16 +129,20 @@ impl Get {
         Progress::Pending
     }
 
-    /// Returns the size that the record had lately.
+    /// Checks the request, chooses its replicas, and starts the quorum. Returns the size that the record had lately.
     fn prepare(&mut self, effects: &mut GetEffects, host: &mut impl Host) -> Result<usize, Refused> {
         let target = Target::new(&self.request.bucket, &self.request.key, host)?;
         let bucket = &target.bucket;
         let now = host.now_us();
         match (&self.purpose, bucket.data_type) {
             (Purpose::Values, None) | (Purpose::Fetch, Some(_)) => {}
-            (Purpose::Update(update), _) => _ = types::check(update, false, bucket, host.settings())?,
+            // An update that will be refused is refused before its read.
+            (Purpose::Update(update), _) => {
+                types::check(update, false, bucket, host.settings())?;
+            }
             _ => return Err(types::wrong_mode(bucket)),
         }
+
         let settings = GetSettings {
             r: quorum('R', self.request.r, bucket.r, host.ring().n())?,
             sloppy: !bucket.strict,
@@ -139,12 +157,20 @@ impl Get {
             not_enough(&error)
         })?;
         quorum.start(now, effects);
-        let epoch = host.ring().epoch();
-        let known = host.known_size(&target.record);
-        let (filling, held, met_busy, ends_us) = Default::default();
-        self.state =
-            State::Asking(GetAttempt { target, quorum, epoch, began_us: now, filling, held, met_busy, ends_us });
-        Ok(known)
+
+        let known_bytes = host.known_size(&target.record);
+        self.state = State::Reading(GetAttempt {
+            target,
+            quorum,
+            epoch: host.ring().epoch(),
+            began_us: now,
+            filling: SmallVec::new(),
+            held_bytes: 0,
+            last_digest: 0,
+            met_overload: false,
+            ends_us: None,
+        });
+        Ok(known_bytes)
     }
 
     pub fn step<H: Host>(&mut self, event: Event<'_>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
@@ -152,21 +178,23 @@ impl Get {
         let now = host.now_us();
         match (&mut self.state, event) {
             (State::Waiting { .. }, Event::Time) => return self.attempt(call, host),
-            (State::Asking(asking), Event::Time) => {
-                asking.quorum.on_time(asking.ends_us.map_or(now, |_| u64::MAX - 1), &mut effects);
+            (State::Reading(attempt), Event::Time) => {
+                // At `ends_us` all the quorum's timeouts count as over, so that the request gives its memory back.
+                let quorum_time = if attempt.ends_us.is_some() { END_OF_TIME_US } else { now };
+                attempt.quorum.on_time(quorum_time, &mut effects);
                 if effects.iter().any(|effect| matches!(effect, GetEffect::Request { .. })) {
                     host.observe(Observation::Hedged);
-                    call.did(Deed::Hedge, host);
+                    call.record_step(TimelineStep::Hedge, host);
                 }
             }
-            (State::Asking(asking), Event::State { from, state }) => {
-                host.notify(Notice::Latency(from, now - asking.began_us));
-                if asking.take(from, Ok(state), &mut effects, call, host).is_err() {
+            (State::Reading(attempt), Event::State { from, state }) => {
+                host.notify(Notice::Latency(from, now - attempt.began_us));
+                if attempt.on_response(from, Ok(state), &mut effects, call, host).is_err() {
                     return self.wait(retry::for_memory(call, host), call, host);
                 }
             }
-            (State::Asking(asking), Event::Refused { from, refusal }) => {
-                asking.refused(from, refusal, now, &mut effects);
+            (State::Reading(attempt), Event::Refused { from, refusal }) => {
+                attempt.on_refusal(from, refusal, now, &mut effects);
             }
             _ => {}
         }
@@ -174,38 +202,42 @@ impl Get {
     }
 
     fn carry_out<H: Host>(&mut self, effects: &mut GetEffects, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
-        let State::Asking(asking) = &mut self.state else { return Progress::Pending };
+        let State::Reading(attempt) = &mut self.state else { return Progress::Pending };
         let mut next = 0;
         let mut progress = Progress::Pending;
         let mut retry_us = None;
-        // An effect may add further ones.
+        // An effect may add further ones. Each is taken out, and `Finished` only fills its place.
         while let Some(effect) = effects.get_mut(next) {
             next += 1;
             match std::mem::replace(effect, GetEffect::Finished) {
                 // A fallback would answer that the key does not exist, although a replica can tell in a moment.
                 GetEffect::Request { to, .. }
-                    if asking.met_busy && !host.ring().is_replica(asking.target.record.partition(), to) =>
+                    if attempt.met_overload && !host.ring().is_replica(attempt.target.record.partition(), to) =>
                 {
                     return self.wait(retry::for_busy_replicas(call, host), call, host);
                 }
-                GetEffect::Fail(_) if asking.met_busy => {
+                GetEffect::Fail(_) if attempt.met_overload => {
                     return self.wait(retry::for_busy_replicas(call, host), call, host);
                 }
                 GetEffect::Request { to, digest } => {
-                    if let Some(response) = asking.ask(to, digest, call, host) {
+                    if let Some(response) = attempt.send_read(to, digest, call, host) {
                         if call.has_timeline() && to == host.me() {
-                            call.heard(&Event::of_read(to, response.clone()), host);
+                            // This node's own response does not pass `Request::step`, which records all others.
+                            call.record_event(&Event::of_read(to, response.clone()), host);
                         }
-                        if asking.take(to, response, effects, call, host).is_err() {
+                        if attempt.on_response(to, response, effects, call, host).is_err() {
                             return self.wait(retry::for_memory(call, host), call, host);
                         }
                     }
                 }
                 GetEffect::Response(response) => {
-                    let took_us = host.now_us() - asking.began_us;
+                    let took_us = host.now_us() - attempt.began_us;
                     host.observe(Observation::Got { took_us, diverged: response.diverged });
-                    asking.ends_us = call.memory.is_held().then(|| host.now_us() + host.settings().replica_us);
-                    match (asking.answer(response.found, host), &mut self.purpose) {
+                    if call.memory.is_held() {
+                        attempt.ends_us = Some(host.now_us() + host.settings().replica_us);
+                    }
+                    match (attempt.client_response(response.found, host), &mut self.purpose) {
+                        // The client gets no response yet. The request goes on as the update.
                         (Ok(ClientResponse::Fetched(fetched)), Purpose::Update(update)) => {
                             update.context = fetched.context;
                             progress = Progress::Ended;
@@ -217,12 +249,12 @@ impl Get {
                     retry_us = retry::after_failure(&error, call, host);
                     if retry_us.is_none() {
                         host.observe(Observation::GetFailed(&error));
-                        call.answer(Err(asking.refusal(&error, host)), host);
+                        call.answer(Err(attempt.refusal(&error, host)), host);
                     }
                 }
                 GetEffect::Repair { to, state } => {
-                    call.did(Deed::Repair(to), host);
-                    read_repair::send(&asking.target, to, state, asking.epoch, host);
+                    call.record_step(TimelineStep::Repair(to), host);
+                    read_repair::send(&attempt.target, to, state, attempt.epoch, host);
                 }
                 GetEffect::Finished => progress = Progress::Ended,
             }
@@ -247,7 +279,7 @@ fn with_memory(mut found: ClientResponse, memory: &Claim) -> ClientResponse {
 
 impl GetAttempt {
     /// Asks a replica. Returns its response if that is known at once.
-    fn ask<H: Host>(
+    fn send_read<H: Host>(
         &self,
         to: NodeId,
         digest: bool,
@@ -255,7 +287,7 @@ impl GetAttempt {
         host: &mut H,
     ) -> Option<Result<ReplicaState, Refusal>> {
         let Target { bucket, key, record } = &self.target;
-        call.did(Deed::Read { to, digest }, host);
+        call.record_step(TimelineStep::Read { to, digest }, host);
         if to != host.me() {
             let read = ReplicaRead {
                 bucket: bucket.stored_name().to_owned(),
@@ -265,8 +297,9 @@ impl GetAttempt {
             };
             return call.send(to, self.epoch, Request::Read(read), host).err().map(Err);
         }
+
         let read =
-            match replica::read_of(record.clone(), bucket.mode, bucket.strict.then_some(self.epoch), digest, host) {
+            match replica::state_read(record.clone(), bucket.mode, bucket.strict.then_some(self.epoch), digest, host) {
                 Ok(read) => read,
                 Err(incomplete) => {
                     host.observe(Observation::Rejected(&incomplete));
@@ -280,8 +313,8 @@ impl GetAttempt {
         None
     }
 
-    /// Takes a replica's response.
-    fn take<H: Host>(
+    /// Passes a replica's response to the quorum.
+    fn on_response<H: Host>(
         &mut self,
         from: NodeId,
         response: Result<ReplicaState, Refusal>,
@@ -291,44 +324,46 @@ impl GetAttempt {
     ) -> Result<(), NoMemory> {
         let now = host.now_us();
         match response {
+            // A response without bytes has only the digest.
             Ok(Some((set, digest))) if set.is_empty() => self.quorum.on_digest(from, digest, now, effects),
             Ok(state) => {
-                self.hold(&state, &mut call.memory, host)?;
+                self.reserve_for(&state, &mut call.memory, host)?;
                 self.quorum.on_state(from, state, now, effects);
             }
-            Err(refusal) => self.refused(from, refusal, now, effects),
+            Err(refusal) => self.on_refusal(from, refusal, now, effects),
         }
         Ok(())
     }
 
     /// Reserves memory for the states so far, for their join if they differ, and for the copy that is sent.
     #[inline]
-    fn hold(&mut self, state: &ReplicaState, memory: &mut Claim, host: &mut impl Host) -> Result<(), NoMemory> {
+    fn reserve_for(&mut self, state: &ReplicaState, memory: &mut Claim, host: &mut impl Host) -> Result<(), NoMemory> {
         let (bytes, digest) = state.as_ref().map_or((0, 0), |(set, digest)| (set.len(), *digest));
-        let (before, last) = self.held;
-        if bytes >= before {
+        let held_before = self.held_bytes;
+        if bytes >= held_before {
             memory.note(&self.target.record, bytes, host);
         }
-        if bytes == 0 || digest == last {
+        if bytes == 0 || digest == self.last_digest {
             return Ok(());
         }
-        self.held = (before + bytes, digest);
-        if memory.reserve(when_sent(before + bytes, 1 + usize::from(before > 0)), host) {
-            Ok(())
-        } else {
-            Err(NoMemory)
-        }
+
+        self.held_bytes += bytes;
+        self.last_digest = digest;
+        // One copy goes to the client. If the states differ, their join is another.
+        let copies = if held_before > 0 { 2 } else { 1 };
+        if memory.reserve(when_sent(self.held_bytes, copies), host) { Ok(()) } else { Err(NoMemory) }
     }
 
-    fn refused(&mut self, from: NodeId, refusal: Refusal, now: u64, effects: &mut GetEffects) {
+    fn on_refusal(&mut self, from: NodeId, refusal: Refusal, now: u64, effects: &mut GetEffects) {
         if refusal == Refusal::Refilling {
             self.filling.push(from);
         }
-        self.met_busy |= refusal == Refusal::Overloaded;
+        self.met_overload |= refusal == Refusal::Overloaded;
         self.quorum.on_refusal(from, refusal, now, effects);
     }
 
-    fn answer(&self, found: Option<Found>, host: &mut impl Host) -> ClientResult {
+    /// The client's response for the merged state.
+    fn client_response(&self, found: Option<Found>, host: &mut impl Host) -> ClientResult {
         let Target { bucket, key, .. } = &self.target;
         let encoded = match found {
             Some(found) => found.encoded,
@@ -340,6 +375,7 @@ impl GetAttempt {
             let message = format!("the replicas' state of the key can't be read ({error}): nothing was changed");
             Refused::new(ErrorCode::Internal, message)
         })?;
+
         let context = types::context_of(bucket, key, &set, host);
         let values: Vec<Bytes> = set.values().into_iter().cloned().collect();
         host.observe(Observation::Found { bucket, key, set: &set, values: values.len(), context_bytes: context.len() });

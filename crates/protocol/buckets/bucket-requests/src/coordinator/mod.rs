@@ -8,6 +8,14 @@
 //!
 //! An update of a set, a map or a counter is a write. If it removes something and has no context, a get comes first.
 //!
+//! | module | what it does |
+//! | --- | --- |
+//! | `request` | the state that all requests share, and their events |
+//! | `target` | checks bucket, key and quorum |
+//! | `get`, `read_repair` | a read |
+//! | `write`, `forward`, `replicate` | a write: its checks, and its two ways |
+//! | `timeline` | explains one request to a client that has asked for that |
+//!
 //! A request that meets a short obstacle waits, and makes another attempt (`retry`). Messages carry the number of their
 //! attempt, so that a late reply never counts in a later one.
 
@@ -65,6 +73,7 @@ pub fn on_reply(from: NodeId, ReplicaReply { id, reply }: ReplicaReply, host: &m
     let event = match reply {
         Some(Reply::Ack(ack)) => Event::Acked { from, durable: ack.durable },
         Some(Reply::State(state)) => {
+            // The digest 0 means that the replica has no record.
             Event::State { from, state: (state.digest != 0).then_some((state.set, state.digest)) }
         }
         Some(Reply::Put(result)) => Event::Coordinated { from, result },
@@ -76,7 +85,7 @@ pub fn on_reply(from: NodeId, ReplicaReply { id, reply }: ReplicaReply, host: &m
             Event::Refused { from, refusal: Refusal::Invalid }
         }
     };
-    Attempt::of_message(id).tell(event, host);
+    Attempt::of_message(id).deliver(event, host);
 }
 
 /// A peer that refuses because of its ring names its epoch. The node with the older ring then gets the newer one.

@@ -5,7 +5,7 @@
 //! to the other replicas, while this node's own `fsync` is still running.
 //!
 //! A write keeps its version in later attempts. A second version could come back as a sibling of a value that had
-//! replaced the first. [`Resend`] says what may be sent again.
+//! replaced the first. [`Resend`] says what may be sent again (BUCKETS.md, "Quorums and hints").
 
 use bytes::Bytes;
 use dynamo_quorum::{Candidate, Found, NotEnough, Put, PutEffect, PutEffects, PutSettings, Refusal, Resend};
@@ -19,13 +19,13 @@ use super::{
     request::Call,
     retry,
     target::{Target, quorum},
-    timeline::Deed,
+    timeline::TimelineStep,
     write::Next,
 };
 use crate::{
     ClientResponse, Host, Observation, Refused, Surroundings, Waiter,
     buckets::BucketSettings,
-    errors::{cut_short, not_enough, refusal_of_store, refused_by_store},
+    errors::{not_enough, refusal_of_store, refused_by_store, retry_abandoned},
     memory::when_sent,
     preference_list::{candidates, use_reserves},
     waiter::Written,
@@ -48,6 +48,14 @@ impl Minting {
     }
 }
 
+/// The causal history that the writer has seen, from its context.
+pub(super) struct WriterContext {
+    pub seen: Causality,
+    /// The latest timestamp in that history.
+    pub latest: Timestamp,
+}
+
+/// A write that this node coordinates, from the creation of its version on.
 pub(super) struct Replication {
     target: Target,
     quorum: Put,
@@ -63,8 +71,8 @@ pub(super) struct Replication {
 
 #[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each write")]
 enum Stage {
-    /// The store creates the version. The writer has `seen` this causal history, up to the timestamp `latest`.
-    Minting { seen: Causality, latest: Timestamp },
+    /// The store creates the version.
+    Minting(WriterContext),
     /// The replicas get the version, for the first time or `again`.
     Sending { again: bool },
     /// The `last` attempt has failed. The next one waits for its time.
@@ -97,7 +105,7 @@ impl Replication {
         quorum: Put,
         candidates: &[Candidate],
         minting: Minting,
-        (seen, latest): (Causality, Timestamp),
+        context: WriterContext,
         call: &mut Call<H::Caller>,
         host: &mut H,
     ) -> Self {
@@ -106,28 +114,43 @@ impl Replication {
         if hint_for.is_some() {
             host.observe(Observation::FallbackCoordinates);
         }
+
         let key = target.record.clone();
-        let mode = target.bucket.mode;
-        let context = seen.clone();
         let epoch = host.ring().epoch();
         let wall_ms = host.wall_ms();
         let began_us = host.now_us();
         let deletes = minting.deletes();
         let op = match minting {
-            Minting::Version(payload) => {
-                Op::Write { key, context, context_ts: latest, payload, mode, wall_ms, hint_for, epoch, sync }
-            }
+            Minting::Version(payload) => Op::Write {
+                key,
+                context: context.seen.clone(),
+                context_ts: context.latest,
+                payload,
+                mode: target.bucket.mode,
+                wall_ms,
+                hint_for,
+                epoch,
+                sync,
+            },
             Minting::Update(mut update, limit) => {
-                update.seen = context;
-                update.seen_latest = latest;
+                update.seen = context.seen.clone();
+                update.seen_latest = context.latest;
                 Op::Update { key, update, limit, wall_ms, hint_for, epoch, sync }
             }
         };
-        call.did(Deed::Mint { hint_for }, host);
+        call.record_step(TimelineStep::Mint { hint_for }, host);
         host.submit(op, Waiter::Mint(call.attempt(), Written::new(host, sync, hint_for)));
-        let version = Version::default();
-        let stage = Stage::Minting { seen, latest };
-        Self { target, quorum, epoch, replicas: replicas(candidates), began_us, deletes, version, stage }
+
+        Self {
+            target,
+            quorum,
+            epoch,
+            replicas: replicas(candidates),
+            began_us,
+            deletes,
+            version: Version::default(),
+            stage: Stage::Minting(context),
+        }
     }
 
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
@@ -136,7 +159,7 @@ impl Replication {
 
     pub fn next_time(&self) -> Option<u64> {
         match self.stage {
-            Stage::Minting { .. } | Stage::Sending { .. } => self.quorum.next_time(),
+            Stage::Minting(_) | Stage::Sending { .. } => self.quorum.next_time(),
             Stage::Waiting { due_us, .. } => Some(due_us),
             Stage::Reading { .. } => None,
         }
@@ -145,16 +168,16 @@ impl Replication {
     /// `w` is the W that the client asked for.
     pub fn step<H: Host>(&mut self, event: Event<'_>, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Next {
         Next::Stay(match (&self.stage, event) {
-            (Stage::Minting { .. }, Event::NotStored(error)) => return not_minted(error, call, host),
-            (Stage::Minting { .. } | Stage::Sending { .. }, event) => self.count(event, call, host),
+            (Stage::Minting(_), Event::NotStored(error)) => return not_minted(error, call, host),
+            (Stage::Minting(_) | Stage::Sending { .. }, event) => self.step_quorum(event, call, host),
             (&Stage::Waiting { last, .. }, Event::Time) => self.resend(last, w, call, host),
             (Stage::Waiting { .. }, _) => Progress::Pending,
-            (&Stage::Reading { epoch, last }, event) => self.record_read(event, (epoch, last), w, call, host),
+            (&Stage::Reading { epoch, last }, event) => self.on_record_read(event, epoch, last, w, call, host),
         })
     }
 
-    /// Tells the quorum what happened.
-    fn count<H: Host>(&mut self, event: Event<'_>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+    /// Passes an event to the quorum, and carries out its effects.
+    fn step_quorum<H: Host>(&mut self, event: Event<'_>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
         let effects = &mut PutEffects::new();
         let now = host.now_us();
         match event {
@@ -163,7 +186,8 @@ impl Replication {
                 granted.set(call.memory.reserve(memory_for(bytes, host), host));
             }
             Event::Minted(applied) => {
-                self.minted(applied, host);
+                // Only now may the version leave this node (BUCKETS.md, "What a crash may take").
+                self.on_minted(applied, host);
                 self.quorum.start(now, effects);
             }
             Event::Acked { from, durable } => self.quorum.on_ack(from, durable, now, effects),
@@ -175,8 +199,9 @@ impl Replication {
         self.carry_out(effects, call, host)
     }
 
-    fn minted(&mut self, applied: &Applied, host: &mut impl Host) {
-        let Stage::Minting { seen, latest } = &mut self.stage else { return };
+    /// Keeps the version that the store has made, and seals the context for the client.
+    fn on_minted(&mut self, applied: &Applied, host: &mut impl Host) {
+        let Stage::Minting(WriterContext { seen, latest }) = &mut self.stage else { return };
         // An update gets no context. It would not cover the entries that the update has replaced.
         let context = if self.target.bucket.data_type.is_some() {
             Bytes::new()
@@ -190,9 +215,14 @@ impl Replication {
             host.observe(Observation::Minted { siblings: applied.siblings, context_bytes: context.len() });
             context.into()
         };
-        let set = applied.set.clone();
-        let siblings = applied.values as u32;
-        self.version = Version { set, digest: applied.digest, dot: applied.dot, siblings, context };
+
+        self.version = Version {
+            set: applied.set.clone(),
+            digest: applied.digest,
+            dot: applied.dot,
+            siblings: applied.values as u32,
+            context,
+        };
         self.stage = Stage::Sending { again: false };
     }
 
@@ -221,6 +251,7 @@ impl Replication {
                 PutEffect::Fail(error) => {
                     // The store has the write already, or it is in the store's queue.
                     let last = NotEnough { begun: true, ..error };
+                    // Only a write that has its version can be sent again.
                     if matches!(self.stage, Stage::Sending { .. }) {
                         retry = retry::after_failure(&last, call, host).map(|due_us| (due_us, last));
                     }
@@ -246,7 +277,7 @@ impl Replication {
         host: &mut H,
     ) -> Result<(), Refusal> {
         host.observe(Observation::WriteSent { to, hint_for, sync });
-        call.did(Deed::Write { to, hint_for }, host);
+        call.record_step(TimelineStep::Write { to, hint_for }, host);
         if to != host.me() {
             return call.send(to, self.epoch, self.target.merge_there(self.version.state(), hint_for, sync), host);
         }
@@ -265,15 +296,16 @@ impl Replication {
         }
         let copy = self.quorum.local_hint().is_some() || matches!(self.stage, Stage::Sending { again: true });
         host.observe(Observation::KeepsHint { replica, copy });
-        call.did(Deed::KeepHint(replica), host);
-        let op = match copy {
-            true => self.target.merge_here(self.version.state(), Some(replica), false, self.epoch),
-            false => Op::KeepHint { target: replica, key: self.target.record.clone() },
+        call.record_step(TimelineStep::KeepHint(replica), host);
+        let op = if copy {
+            self.target.merge_here(self.version.state(), Some(replica), false, self.epoch)
+        } else {
+            Op::KeepHint { target: replica, key: self.target.record.clone() }
         };
         host.submit(op, Waiter::KeptHint(replica));
     }
 
-    /// Decides what the next attempt may send.
+    /// Decides what the next attempt may send. It must not bring back a key whose tombstone was collected meanwhile.
     fn resend<H: Host>(&mut self, last: NotEnough, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
         let epoch = host.ring().epoch();
         let replicas = host.ring().preference_list(self.target.record.partition());
@@ -283,6 +315,7 @@ impl Replication {
                 call.next_attempt();
                 let key = self.target.record.clone();
                 let mode = self.target.bucket.mode;
+                // The highest epoch passes every fence.
                 let read = Read::State { key, hints: SmallVec::new(), mode, epoch: u64::MAX, digest_only: false };
                 host.read(read, Waiter::Read(call.attempt()));
                 self.stage = Stage::Reading { epoch, last };
@@ -290,20 +323,23 @@ impl Replication {
             }
             Resend::Nothing => {
                 let why = "this node can't tell whether the version was written over since; read the key";
-                call.fail(cut_short(&last, why), host)
+                call.fail(retry_abandoned(&last, why), host)
             }
         }
     }
 
-    fn record_read<H: Host>(
+    /// This node has read its own record under `epoch`. The write goes on if that record still covers its version.
+    fn on_record_read<H: Host>(
         &mut self,
         event: Event<'_>,
-        (epoch, last): (u64, NotEnough),
+        epoch: u64,
+        last: NotEnough,
         w: u32,
         call: &mut Call<H::Caller>,
         host: &mut H,
     ) -> Progress {
         let why = match event {
+            // A stream to a peer has ended, which does not concern this read.
             Event::Refused { from, .. } if from != host.me() => return Progress::Pending,
             // What was read under one epoch must not be sent under a later one: it may have been collected since.
             Event::State { .. } if epoch != host.ring().epoch() => match retry::after_seal(call, host) {
@@ -321,7 +357,7 @@ impl Replication {
             Event::Time => "this node's disk did not answer in time; read the key",
             _ => "this node's own record does not have the version any more; read the key",
         };
-        call.fail(cut_short(&last, why), host)
+        call.fail(retry_abandoned(&last, why), host)
     }
 
     /// Sends the version to the replicas of the present ring.
@@ -339,8 +375,9 @@ impl Replication {
         });
         self.quorum = match quorum {
             Ok(quorum) => quorum,
-            Err(refused) => return call.fail(cut_short(&last, &refused.message), host),
+            Err(refused) => return call.fail(retry_abandoned(&last, &refused.message), host),
         };
+
         self.epoch = host.ring().epoch();
         self.replicas = replicas(&candidates);
         self.stage = Stage::Sending { again: true };
@@ -350,7 +387,7 @@ impl Replication {
     }
 }
 
-/// There is no version that could be sent to other replicas.
+/// The store has returned no version that could be sent. The write begins again if the obstacle will pass.
 fn not_minted<H: Host>(error: &StoreError, call: &mut Call<H::Caller>, host: &mut H) -> Next {
     if matches!(error, StoreError::NoMemory) {
         return Next::AwaitMemory;

@@ -1,4 +1,7 @@
-//! A request in flight, and the news that moves it on.
+//! A request in flight, and the events that move it on.
+//!
+//! A [`Request`] is a get or a write, together with a [`Call`]: the part that both have in common. This module drops
+//! the events of earlier attempts, and passes the others on.
 
 use std::cell::Cell;
 
@@ -11,10 +14,13 @@ use dynamo_wire::v1::{FetchRequest, ForwardedResult, GetRequest, ReplicaRequest,
 
 use super::{
     get::{Get, Purpose},
-    timeline::{Deed, Timeline},
+    timeline::{Timeline, TimelineStep},
     write::{Write, WriteRequest},
 };
 use crate::{ClientRequest, ClientResult, Host, Observation, Refused, memory::Claim};
+
+/// One retry takes at most so many numbers of attempts: it may read and forward first.
+const ATTEMPTS_PER_RETRY_MAX: u8 = 3;
 
 /// The host's number for a request, below 2^[`RequestId::BITS`]. The host does not use it again while a reply to the
 /// earlier request can still arrive.
@@ -26,7 +32,8 @@ impl RequestId {
     pub const BITS: u32 = 55;
 }
 
-/// One attempt of a request. Attempts count from 1, so a message with the number 0 belongs to no request.
+/// One attempt of a request: the request's id, and the attempt's count in the low 8 bits. It is the number of the
+/// attempt's messages. Attempts count from 1, so a message with the number 0 belongs to no request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Attempt(u64);
 
@@ -35,8 +42,8 @@ impl Attempt {
         Self(id)
     }
 
-    /// Tells the request what happened to this attempt.
-    pub(crate) fn tell(self, event: Event<'_>, host: &mut impl Host) {
+    /// Passes an event of this attempt to its request.
+    pub(crate) fn deliver(self, event: Event<'_>, host: &mut impl Host) {
         host.step(RequestId(self.0 >> u8::BITS), News { attempt: Some(self), event });
     }
 }
@@ -104,7 +111,10 @@ pub(crate) enum Event<'a> {
 impl Event<'_> {
     /// A replica's reply to a read.
     pub fn of_read(from: NodeId, reply: Result<ReplicaState, Refusal>) -> Self {
-        reply.map_or_else(|refusal| Self::Refused { from, refusal }, |state| Self::State { from, state })
+        match reply {
+            Ok(state) => Self::State { from, state },
+            Err(refusal) => Self::Refused { from, refusal },
+        }
     }
 
     /// The node that the event comes from.
@@ -152,23 +162,30 @@ impl<C> Request<C> {
             ClientRequest::Fetch(FetchRequest { bucket, key, r }) => {
                 Kind::Get(Get::new(GetRequest { bucket, key, r }, Purpose::Fetch))
             }
+            // A removal needs a context, which only a read gives (BUCKETS.md, "Sets, maps and counters", rule 7).
             ClientRequest::Update(update)
                 if update.context.is_empty() && (update.clear || !update.remove.is_empty()) =>
             {
                 let get = GetRequest { bucket: update.bucket.clone(), key: update.key.clone(), r: update.r };
                 Kind::Get(Get::new(get, Purpose::Update(update)))
             }
-            ClientRequest::Update(update) => Kind::Write(Write::new(WriteRequest::of_update(update, false, false))),
-            ClientRequest::Restore(update) => Kind::Write(Write::new(WriteRequest::of_update(update, true, false))),
+            ClientRequest::Update(update) => Kind::Write(Write::new(WriteRequest::of_update(update, false))),
+            ClientRequest::Restore(update) => Kind::Write(Write::new(WriteRequest::of_update(update, true))),
             ClientRequest::ForwardedUpdate { update, restores } => {
-                Kind::Write(Write::new(WriteRequest::of_update(update, restores, true)))
+                Kind::Write(Write::new(WriteRequest::of_forwarded_update(update, restores)))
             }
         };
-        let caller = Some(caller);
-        let timeline = wants_timeline.then(Box::default);
-        let id = RequestId(0);
-        let memory = Claim::default();
-        Self { call: Call { id, attempts: 0, began_us: 0, deadline_us: 0, memory, caller, timeline }, kind }
+        // `start` sets the id and the times.
+        let call = Call {
+            id: RequestId(0),
+            attempts: 0,
+            began_us: 0,
+            deadline_us: 0,
+            memory: Claim::default(),
+            caller: Some(caller),
+            timeline: wants_timeline.then(Box::default),
+        };
+        Self { call, kind }
     }
 
     /// Makes the first attempt. The host calls this before any step.
@@ -177,9 +194,10 @@ impl<C> Request<C> {
         self.call.id = id;
         self.call.began_us = host.now_us();
         self.call.deadline_us = self.call.began_us + host.settings().deadline_us;
+
         let progress = match &mut self.kind {
             Kind::Get(get) => match get.attempt(&mut self.call, host) {
-                Progress::Ended => get.ready_update().map_or(Progress::Ended, |update| self.write(update, host)),
+                Progress::Ended => get.ready_update().map_or(Progress::Ended, |update| self.begin_update(update, host)),
                 pending => pending,
             },
             Kind::Write(write) => write.attempt(&[], &mut self.call, host),
@@ -197,21 +215,25 @@ impl<C> Request<C> {
         if late || early {
             return Progress::Pending;
         }
-        // The end of a stream is told to all requests, also to those that do not use it.
+
         let sender = news.event.sender(host.me());
-        let was_open = self.call.caller.is_some();
+        // All requests hear of the end of a stream. A timeline shows it only if its request waits for that peer.
         if self.call.has_timeline() && (news.attempt.is_some() || sender.is_some_and(|id| self.awaited().contains(&id)))
         {
-            self.call.heard(&news.event, host);
+            self.call.record_event(&news.event, host);
         }
+
+        let was_open = self.call.caller.is_some();
         let progress = match &mut self.kind {
             Kind::Get(get) => match get.step(news.event, &mut self.call, host) {
-                Progress::Ended => get.ready_update().map_or(Progress::Ended, |update| self.write(update, host)),
+                Progress::Ended => get.ready_update().map_or(Progress::Ended, |update| self.begin_update(update, host)),
                 pending => pending,
             },
             Kind::Write(write) => write.step(news.event, &mut self.call, host),
         };
-        if was_open && self.call.caller.is_none() && host.now_us() - self.call.began_us >= host.settings().slow_us {
+
+        let has_just_answered = was_open && self.call.caller.is_none();
+        if has_just_answered && host.now_us() - self.call.began_us >= host.settings().slow_us {
             self.report_slow(sender, host);
         }
         if self.call.has_timeline() && progress == Progress::Ended {
@@ -222,8 +244,8 @@ impl<C> Request<C> {
 
     /// Turns the get into the update that it has read for.
     #[cold]
-    fn write(&mut self, update: Box<UpdateRequest>, host: &mut impl Host<Caller = C>) -> Progress {
-        let mut write = Write::new(WriteRequest::of_update(update, false, false));
+    fn begin_update(&mut self, update: Box<UpdateRequest>, host: &mut impl Host<Caller = C>) -> Progress {
+        let mut write = Write::new(WriteRequest::of_update(update, false));
         let progress = write.attempt(&[], &mut self.call, host);
         self.kind = Kind::Write(write);
         progress
@@ -244,21 +266,25 @@ impl<C> Request<C> {
             Kind::Write(Write { request, .. }) => ("put", &request.bucket, &request.key),
         };
         // A node that stood in for a silent one has replied last, and is not to blame.
-        let late = &Some(self.awaited()).filter(|silent| !silent.is_empty()).unwrap_or(Vec::from_iter(last_sender));
+        let mut late = self.awaited();
+        if late.is_empty() {
+            late.extend(last_sender);
+        }
         let partition = host.ring().partitions().partition_of(Position::of(key)).0;
         host.observe(Observation::Slow {
             operation,
             bucket,
             partition,
             took_us: host.now_us() - self.call.began_us,
-            late,
+            late: &late,
         });
     }
 
+    /// Answers a caller that has asked for a timeline. That waits for the request's end, to include the late replies.
     #[cold]
     fn explain(&mut self, host: &mut impl Host<Caller = C>) {
         let Some((mut timeline, caller)) = self.call.timeline.take().zip(self.call.caller.take()) else { return };
-        timeline.gave_up(&self.awaited(), host);
+        timeline.record_silence(&self.awaited(), host);
         host.explain(caller, timeline.response.expect("a request has an answer when it ends"), timeline.events);
     }
 
@@ -294,13 +320,13 @@ impl<C> Call<C> {
         self.attempts += 1;
     }
 
-    /// Whether there are numbers left for a retry. One retry takes at most three: it may read and forward first.
+    /// Whether there are numbers left for a retry.
     pub fn has_attempts_left(&self) -> bool {
-        self.attempts <= u8::MAX - 3
+        self.attempts <= u8::MAX - ATTEMPTS_PER_RETRY_MAX
     }
 
     /// How long the request has lasted. `None` if it may not wait for memory any more.
-    pub fn patient_for_us<H: Host<Caller = C>>(&self, host: &H) -> Option<u64> {
+    pub fn waiting_time_us<H: Host<Caller = C>>(&self, host: &H) -> Option<u64> {
         let caller = self.caller.as_ref()?;
         let passed_us = host.now_us() - self.began_us;
         let is_answered = self.timeline.as_ref().is_some_and(|timeline| timeline.response.is_some());
@@ -311,19 +337,19 @@ impl<C> Call<C> {
         self.timeline.is_some()
     }
 
-    /// Adds to the timeline, if there is one.
+    /// Adds a step of the coordinator to the timeline, if there is one.
     #[inline]
-    pub fn did(&mut self, deed: Deed, host: &impl Host) {
+    pub fn record_step(&mut self, step: TimelineStep, host: &impl Host) {
         if let Some(timeline) = &mut self.timeline {
-            timeline.did(deed, host);
+            timeline.record_step(step, host);
         }
     }
 
-    /// The same for a reply.
+    /// Adds a reply to the timeline, if there is one.
     #[inline]
-    pub fn heard(&mut self, event: &Event<'_>, host: &impl Host) {
+    pub fn record_event(&mut self, event: &Event<'_>, host: &impl Host) {
         if let Some(timeline) = &mut self.timeline {
-            timeline.heard(event, host);
+            timeline.record_event(event, host);
         }
     }
 
@@ -336,15 +362,17 @@ impl<C> Call<C> {
         host: &mut impl Host,
     ) -> Result<(), Refusal> {
         let request = ReplicaRequest { id: self.attempt().0, epoch, request: Some(request) };
-        host.send(to, Class::Foreground, request).map_err(|_| {
-            self.heard(&Event::Refused { from: to, refusal: Refusal::Unreachable }, host);
-            Refusal::Unreachable
-        })
+        if host.send(to, Class::Foreground, request).is_err() {
+            self.record_event(&Event::Refused { from: to, refusal: Refusal::Unreachable }, host);
+            return Err(Refusal::Unreachable);
+        }
+        Ok(())
     }
 
+    /// Answers the caller, unless it has its response already.
     pub fn answer(&mut self, response: ClientResult, host: &mut impl Host<Caller = C>) {
         if let Some(timeline) = &mut self.timeline {
-            timeline.answered(response, host);
+            timeline.record_response(response, host);
         } else if let Some(caller) = self.caller.take() {
             host.answer(caller, response);
         }

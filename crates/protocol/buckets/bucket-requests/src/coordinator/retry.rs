@@ -9,21 +9,23 @@
 use dynamo_peer_link::Class;
 use dynamo_quorum::{NotEnough, Refusal};
 
-use super::{request::Call, timeline::Deed};
+use super::{request::Call, timeline::TimelineStep};
 use crate::{Host, Observation, Standing, Surroundings};
 
 /// The shortest pause before the next attempt. Later pauses last a quarter of the time that has passed.
 const PAUSE_US: u64 = 10_000;
-/// How often a request looks for free memory, at first and at last.
-const POLL_US: (u64, u64) = (2_000, 20_000);
+/// The shortest and the longest pause before a request looks for free memory again. Between them, a pause lasts an
+/// eighth of the time that has passed.
+const POLL_MIN_US: u64 = 2_000;
+const POLL_MAX_US: u64 = 20_000;
 /// On a machine that is not overloaded, a broken stream is open again after this time.
 const REOPEN_US: u64 = 1_000_000;
 
 /// When to try again after a missed quorum. `None` if the obstacle will last, or the time is up.
 pub(super) fn after_failure<H: Host>(error: &NotEnough, call: &mut Call<H::Caller>, host: &mut H) -> Option<u64> {
     let sealed = error.refusals.count(Refusal::Sealed) > 0;
-    let passing = sealed || (error.refusals.count(Refusal::Unreachable) > 0 && is_reconnecting(host));
-    if passing { schedule(sealed, call, host) } else { None }
+    let is_transient = sealed || (error.refusals.count(Refusal::Unreachable) > 0 && is_reconnecting(host));
+    if is_transient { schedule(sealed, call, host) } else { None }
 }
 
 /// When to try again after an epoch switch. `None` if the time is up.
@@ -34,7 +36,7 @@ pub(super) fn after_seal<H: Host>(call: &mut Call<H::Caller>, host: &mut H) -> O
 /// When to look for free memory again. `None` if the time is up.
 #[cold]
 pub(super) fn for_memory<H: Host>(call: &mut Call<H::Caller>, host: &H) -> Option<u64> {
-    without_memory(|passed_us| (passed_us / 8).clamp(POLL_US.0, POLL_US.1), call, host)
+    without_memory(|passed_us| (passed_us / 8).clamp(POLL_MIN_US, POLL_MAX_US), call, host)
 }
 
 /// When to read again from replicas that had no memory. Each attempt makes them read the record, so pauses are longer.
@@ -43,9 +45,10 @@ pub(super) fn for_busy_replicas<H: Host>(call: &mut Call<H::Caller>, host: &H) -
     without_memory(|passed_us| PAUSE_US.max(passed_us / 4), call, host)
 }
 
+/// Gives the request's memory back, because no request waits while it holds any. Returns when to go on.
 fn without_memory<H: Host>(pause_us: fn(u64) -> u64, call: &mut Call<H::Caller>, host: &H) -> Option<u64> {
     call.memory.release();
-    let due_us = host.now_us() + pause_us(call.patient_for_us(host)?);
+    let due_us = host.now_us() + pause_us(call.waiting_time_us(host)?);
     (due_us + PAUSE_US < call.deadline_us && call.has_attempts_left()).then_some(due_us)
 }
 
@@ -55,9 +58,12 @@ fn schedule<H: Host>(sealed: bool, call: &mut Call<H::Caller>, host: &mut H) -> 
         return None;
     }
     host.observe(Observation::Retry { sealed });
-    call.did(Deed::Retry { sealed }, host);
-    let passed = now.saturating_sub(call.deadline_us - host.settings().deadline_us);
-    Some((now + PAUSE_US.max(passed / 4)).min(call.deadline_us - PAUSE_US))
+    call.record_step(TimelineStep::Retry { sealed }, host);
+
+    let began_us = call.deadline_us - host.settings().deadline_us;
+    let pause_us = PAUSE_US.max(now.saturating_sub(began_us) / 4);
+    // The last attempt still gets a moment before the deadline.
+    Some((now + pause_us).min(call.deadline_us - PAUSE_US))
 }
 
 /// Whether a stream has just broken, or is not open although its peer is up. Either it opens in a moment, or the peer

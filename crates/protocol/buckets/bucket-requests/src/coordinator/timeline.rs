@@ -10,9 +10,9 @@ use crate::{ClientResult, Surroundings};
 /// A longer timeline keeps its beginning and its end.
 const EVENTS_MAX: usize = 64;
 
-/// What the coordinator does by itself. An [`Event`] is what it hears.
+/// What the coordinator does by itself. An [`Event`] is what it receives.
 #[derive(Clone, Copy)]
-pub(super) enum Deed {
+pub(super) enum TimelineStep {
     Read { to: NodeId, digest: bool },
     Hedge,
     Repair(NodeId),
@@ -29,36 +29,41 @@ pub(super) struct Timeline {
     pub events: Vec<TimelineEvent>,
     /// It waits for the request's end, so that the timeline has the late replies, too.
     pub response: Option<ClientResult>,
+    /// How many events were dropped from the middle.
     left_out: usize,
 }
 
 impl Timeline {
     #[cold]
-    pub fn did(&mut self, deed: Deed, node: &dyn Surroundings) {
+    pub fn record_step(&mut self, step: TimelineStep, node: &dyn Surroundings) {
         let as_hint =
             |replica: Option<NodeId>| replica.map(|replica| format!(", as a hint for {}", name(replica, node)));
-        let (kind, about, note) = match deed {
-            Deed::Read { to, digest: true } => ("ask", Some(to), "is asked for a digest".to_owned()),
-            Deed::Read { to, digest: false } => ("ask", Some(to), "is asked for the versions".to_owned()),
-            Deed::Hedge => ("hedge", None, "the replies are late, so the coordinator asks another node".to_owned()),
-            Deed::Repair(to) => ("repair", Some(to), "is stale, and is sent the merged versions".to_owned()),
-            Deed::Forward(to) => ("forward", Some(to), "is asked to coordinate the write".to_owned()),
-            Deed::Mint { hint_for } => {
+        let (kind, subject, note) = match step {
+            TimelineStep::Read { to, digest: true } => ("ask", Some(to), "is asked for a digest".to_owned()),
+            TimelineStep::Read { to, digest: false } => ("ask", Some(to), "is asked for the versions".to_owned()),
+            TimelineStep::Hedge => {
+                ("hedge", None, "the replies are late, so the coordinator asks another node".to_owned())
+            }
+            TimelineStep::Repair(to) => ("repair", Some(to), "is stale, and is sent the merged versions".to_owned()),
+            TimelineStep::Forward(to) => ("forward", Some(to), "is asked to coordinate the write".to_owned()),
+            TimelineStep::Mint { hint_for } => {
                 ("ask", Some(node.me()), format!("creates the version{}", as_hint(hint_for).unwrap_or_default()))
             }
-            Deed::Write { to, hint_for: None } => ("ask", Some(to), "is sent the write".to_owned()),
-            Deed::Write { to, hint_for } => {
+            TimelineStep::Write { to, hint_for: None } => ("ask", Some(to), "is sent the write".to_owned()),
+            TimelineStep::Write { to, hint_for } => {
                 ("hint", Some(to), format!("is sent the write{}", as_hint(hint_for).unwrap_or_default()))
             }
-            Deed::KeepHint(replica) => ("hint", Some(node.me()), format!("keeps a hint for {}", name(replica, node))),
-            Deed::Retry { sealed: true } => ("retry", None, "the request waits for the next ring".to_owned()),
-            Deed::Retry { sealed: false } => ("retry", None, "the request waits for a connection".to_owned()),
+            TimelineStep::KeepHint(replica) => {
+                ("hint", Some(node.me()), format!("keeps a hint for {}", name(replica, node)))
+            }
+            TimelineStep::Retry { sealed: true } => ("retry", None, "the request waits for the next ring".to_owned()),
+            TimelineStep::Retry { sealed: false } => ("retry", None, "the request waits for a connection".to_owned()),
         };
-        self.push(kind, about, note, node);
+        self.push(kind, subject, note, node);
     }
 
     #[cold]
-    pub fn heard(&mut self, event: &Event<'_>, node: &dyn Surroundings) {
+    pub fn record_event(&mut self, event: &Event<'_>, node: &dyn Surroundings) {
         let (kind, note) = match event {
             Event::Time | Event::Growing { .. } | Event::Minted(_) => return,
             Event::NotStored(error) => ("refusal", format!("can't store it: {error}")),
@@ -75,7 +80,7 @@ impl Timeline {
     }
 
     #[cold]
-    pub fn answered(&mut self, response: ClientResult, node: &dyn Surroundings) {
+    pub fn record_response(&mut self, response: ClientResult, node: &dyn Surroundings) {
         if self.response.is_none() {
             let note = if response.is_ok() { "the answer is ready" } else { "the request fails" };
             self.push("answer", None, note.to_owned(), node);
@@ -84,11 +89,14 @@ impl Timeline {
     }
 
     #[cold]
-    pub fn gave_up(&mut self, silent: &[NodeId], node: &dyn Surroundings) {
-        silent.iter().for_each(|id| self.push("silence", Some(*id), "has not replied".to_owned(), node));
+    pub fn record_silence(&mut self, silent: &[NodeId], node: &dyn Surroundings) {
+        for id in silent {
+            self.push("silence", Some(*id), "has not replied".to_owned(), node);
+        }
     }
 
-    fn push(&mut self, kind: &str, about: Option<NodeId>, note: String, node: &dyn Surroundings) {
+    fn push(&mut self, kind: &str, subject: Option<NodeId>, note: String, node: &dyn Surroundings) {
+        // One event in the middle stands for all that were dropped, and for the one that it has replaced.
         if self.events.len() == EVENTS_MAX {
             self.left_out += 1;
             let at_us = self.events.remove(EVENTS_MAX / 2).at_us;
@@ -97,11 +105,12 @@ impl Timeline {
         }
         let now_us = node.now_us();
         let at_us = now_us - *self.began_us.get_or_insert(now_us);
-        let node = about.map(|id| name(id, node));
+        let node = subject.map(|id| name(id, node));
         self.events.push(TimelineEvent { at_us, kind: kind.to_owned(), node: node.unwrap_or_default(), note });
     }
 }
 
+/// A node's name, or its id if it is no member.
 pub(super) fn name(id: NodeId, node: &dyn Surroundings) -> String {
     node.ring().member(id).map_or_else(|| id.to_string(), |member| member.name.clone())
 }

@@ -1,9 +1,11 @@
 //! Coordinates a put, a delete or an update (§4.5): checks it, and forwards it to a replica or replicates it from here.
+//!
+//! This module decides where a write is coordinated. `forward` and `replicate` carry that out.
 
 use std::mem::take;
 
 use bytes::Bytes;
-use dynamo_quorum::{NodeState, Put};
+use dynamo_quorum::{Candidate, NodeState, Put};
 use dynamo_ring::NodeId;
 use dynamo_version::{Context, Mode, Payload};
 use dynamo_wire::v1::{
@@ -14,7 +16,7 @@ use smallvec::SmallVec;
 use super::{
     Event, Progress,
     forward::{self, Forward},
-    replicate::{Minting, Replication, memory_for, put_settings},
+    replicate::{Minting, Replication, WriterContext, memory_for, put_settings},
     request::Call,
     retry,
     target::Target,
@@ -23,7 +25,7 @@ use crate::{
     Host, Observation, Refused, Surroundings,
     errors::{bad_context, not_enough},
     memory::UNCOUNTED_BYTES,
-    preference_list::{candidates, use_reserves},
+    preference_list::{Candidates, candidates, use_reserves},
     types,
 };
 
@@ -52,6 +54,7 @@ enum Change {
     },
 }
 
+/// A write, over all its attempts.
 pub(super) struct Write {
     pub request: WriteRequest,
     state: State,
@@ -107,22 +110,23 @@ impl Write {
             State::Forwarding(forward) => forward.step(event, &self.request, call, host),
             State::Replicating(replication) => replication.step(event, self.request.w, call, host),
         };
-        self.follow(next, call, host)
+        self.transition(next, call, host)
     }
 
-    fn follow<H: Host>(&mut self, next: Next, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+    fn transition<H: Host>(&mut self, next: Next, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
         match next {
             Next::Stay(progress) => progress,
             Next::BeginAgain { due_us } => {
                 self.state = State::Waiting { due_us };
                 Progress::Pending
             }
-            Next::AwaitMemory => match retry::for_memory(call, host).filter(|_| self.request.may_wait()) {
-                Some(due_us) => self.follow(Next::BeginAgain { due_us }, call, host),
-                None => call.fail(Refused::no_memory(), host),
+            Next::AwaitMemory => match retry::for_memory(call, host) {
+                Some(due_us) if self.request.may_wait() => self.transition(Next::BeginAgain { due_us }, call, host),
+                _ => call.fail(Refused::no_memory(), host),
             },
             Next::CoordinateHere { .. } if !is_member(host) => call.fail(no_member(host), host),
             Next::CoordinateHere { full } => {
+                // The write must not be forwarded again, and it gets a whole deadline here.
                 self.request.forwarded = true;
                 call.deadline_us = host.now_us() + host.settings().deadline_us;
                 self.attempt(&full, call, host)
@@ -130,46 +134,36 @@ impl Write {
         }
     }
 
+    /// Begins an attempt.
+    ///
     /// `full` lists replicas that have just reported a full disk, which gossip may not know yet. If the other nodes are
     /// too few, the client learns that nothing was written. Otherwise this node would create a version first, and
     /// these replicas would then refuse it.
     pub fn attempt<H: Host>(&mut self, full: &[NodeId], call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        // After a wait for memory, this reserves all that the request has needed before.
         if !call.memory.reserve(0, host) {
-            return self.follow(Next::AwaitMemory, call, host);
+            return self.transition(Next::AwaitMemory, call, host);
         }
         call.next_attempt();
         match self.route(full, call, host) {
-            Ok(next) => self.follow(next, call, host),
+            Ok(next) => self.transition(next, call, host),
             Err(refused) => call.fail(refused, host),
         }
     }
 
+    /// Checks the write against the present ring, and then forwards it or begins to mint its version.
     fn route<H: Host>(&mut self, full: &[NodeId], call: &mut Call<H::Caller>, host: &mut H) -> Result<Next, Refused> {
         let request = &self.request;
         let me = host.me();
         let target = Target::new(&request.bucket, &request.key, host)?;
         let settings = put_settings(&target.bucket, request.w, host.settings().deadline_us, host)?;
         let mut minting = request.check(&target, host)?;
-        let Context { seen, latest, baselines } = request.open_context(&target, host)?;
-        if let Minting::Update(update, _) = &mut minting
-            && update.clears
-        {
-            if baselines.is_none() && !seen.is_empty() && types::has_baselines(&target.bucket, host) {
-                return Err(without_shares());
-            }
-            update.baselines = baselines.unwrap_or_default();
-        }
-        let seen = (seen, latest);
-        let mut candidates = candidates(host, target.record.partition(), target.bucket.strict);
-        for candidate in candidates.iter_mut().filter(|candidate| full.contains(&candidate.node)) {
-            candidate.state = NodeState::ReadOnly;
-        }
-        // A replica with room goes first as the coordinator, because the others may take nothing at all.
+        let context = request.open_context(&target, &mut minting, host)?;
         let deletes = minting.deletes();
-        if deletes && !candidates.iter().any(forward::can_coordinate) {
-            use_reserves(&mut candidates, full);
-        }
-        if !candidates.iter().any(|candidate| candidate.node == me && forward::can_coordinate(candidate)) {
+        let mut candidates = write_candidates(&target, full, deletes, host);
+
+        let is_writable_replica = |candidate: &Candidate| candidate.node == me && forward::can_coordinate(candidate);
+        if !candidates.iter().any(is_writable_replica) {
             // A node that has left the ring also forwards writes that were forwarded to it. Their senders have not
             // heard yet that it left.
             if (!request.forwarded || !is_member(host)) && candidates.iter().any(forward::can_coordinate) {
@@ -182,6 +176,8 @@ impl Write {
                 return Err(no_member(host));
             }
         }
+
+        // This node coordinates.
         if deletes {
             use_reserves(&mut candidates, full);
         }
@@ -193,9 +189,24 @@ impl Write {
         if !call.memory.reserve(memory_for(expected_bytes, host), host) {
             return Ok(Next::AwaitMemory);
         }
-        self.state = State::Replicating(Replication::mint(target, quorum, &candidates, minting, seen, call, host));
+        self.state = State::Replicating(Replication::mint(target, quorum, &candidates, minting, context, call, host));
         Ok(Next::Stay(Progress::Pending))
     }
+}
+
+/// The nodes that may coordinate a write, or store it. The replicas in `full` take no writes.
+#[inline]
+fn write_candidates(target: &Target, full: &[NodeId], deletes: bool, host: &mut impl Host) -> Candidates {
+    let mut candidates = candidates(host, target.record.partition(), target.bucket.strict);
+    for candidate in candidates.iter_mut().filter(|candidate| full.contains(&candidate.node)) {
+        candidate.state = NodeState::ReadOnly;
+    }
+    // A deletion may use a disk's reserve. But a replica with room goes first as the coordinator, because the others
+    // may take nothing at all.
+    if deletes && !candidates.iter().any(forward::can_coordinate) {
+        use_reserves(&mut candidates, full);
+    }
+    candidates
 }
 
 #[cold]
@@ -219,11 +230,16 @@ fn no_member(host: &mut impl Host) -> Refused {
 }
 
 impl WriteRequest {
-    pub fn of_update(mut update: Box<UpdateRequest>, restores: bool, forwarded: bool) -> Self {
+    /// `restores` says that the update writes a key back.
+    pub fn of_update(mut update: Box<UpdateRequest>, restores: bool) -> Self {
         let bucket = take(&mut update.bucket);
         let key = take(&mut update.key);
         let context = take(&mut update.context);
-        Self { bucket, key, context, w: update.w, change: Change::Update { update, restores }, forwarded }
+        Self { bucket, key, context, w: update.w, change: Change::Update { update, restores }, forwarded: false }
+    }
+
+    pub fn of_forwarded_update(update: Box<UpdateRequest>, restores: bool) -> Self {
+        Self { forwarded: true, ..Self::of_update(update, restores) }
     }
 
     /// The bytes that it adds to the record.
@@ -235,7 +251,8 @@ impl WriteRequest {
         }
     }
 
-    /// The listener that a client's value came through counts it while the write waits. Nothing counts a peer's.
+    /// Whether the write may wait for memory. A client's listener counts its value meanwhile. Nothing counts that of a
+    /// peer, so only a small one may wait.
     fn may_wait(&self) -> bool {
         !self.forwarded || self.bytes() <= UNCOUNTED_BYTES
     }
@@ -279,12 +296,30 @@ impl WriteRequest {
         }
     }
 
-    fn open_context(&self, target: &Target, node: &impl Surroundings) -> Result<Context, Refused> {
-        if self.context.is_empty() {
-            return Ok(Context::default());
+    /// Checks the seal of the client's context. An update that clears its key also gets the context's baselines.
+    #[inline]
+    fn open_context(
+        &self,
+        target: &Target,
+        minting: &mut Minting,
+        node: &impl Surroundings,
+    ) -> Result<WriterContext, Refused> {
+        let Context { seen, latest, baselines } = if self.context.is_empty() {
+            Context::default()
+        } else {
+            let opened = node.contexts().open_whole(target.bucket.stored_name(), &self.key, &self.context);
+            opened.map_err(|error| bad_context(&error))?
+        };
+        if let Minting::Update(update, _) = minting
+            && update.clears
+        {
+            // The deletion of a counter has to leave baselines (BUCKETS.md, "Sets, maps and counters", rule 14).
+            if baselines.is_none() && !seen.is_empty() && types::has_baselines(&target.bucket, node) {
+                return Err(without_shares());
+            }
+            update.baselines = baselines.unwrap_or_default();
         }
-        let opened = node.contexts().open_whole(target.bucket.stored_name(), &self.key, &self.context);
-        opened.map_err(|error| bad_context(&error))
+        Ok(WriterContext { seen, latest })
     }
 }
 

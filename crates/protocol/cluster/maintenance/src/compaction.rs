@@ -1,9 +1,10 @@
 //! The compaction turn: a node's permission to rewrite its store's files. Its rivals are the nodes that share a
 //! partition with it, and only one of two rivals has the turn at a time.
 //!
-//! A node that wants the turn draws a ticket above all that it has seen, and shows it to each rival. It has the turn
-//! once each rival has answered that it wants none, or has a later ticket. A rival that has seen the ticket can only
-//! draw later ones, so nodes get the turn in the order in which they asked (Ricart and Agrawala's mutual exclusion).
+//! A node that wants the turn draws a *ticket*, a Lamport timestamp above all that it has seen, and shows it to each
+//! rival. It has the turn once each rival has answered that it wants none, or has a later ticket. A rival that has seen
+//! the ticket can only draw later ones, so nodes get the turn in the order in which they asked (Ricart and Agrawala's
+//! mutual exclusion).
 //!
 //! The turn protects latency, not data. So it is not stored, and a node does not wait for a rival that is down or
 //! silent. Two rivals that can't reach each other may both have it.

@@ -20,6 +20,7 @@ pub trait Trees {
 
 /// Reads a tree.
 pub fn with_tree<T>(trees: &dyn Trees, partition: u16, read: impl FnOnce(&Tree) -> T) -> T {
+    // `Trees` is a trait object, so it takes a closure that returns nothing and could run twice.
     let mut read = Some(read);
     let mut result = None;
     trees.with(partition, &mut |tree| {

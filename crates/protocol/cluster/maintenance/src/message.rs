@@ -8,10 +8,7 @@ use std::fmt;
 use bytes::Bytes;
 use dynamo_byte_reader::{Reader, Unreadable};
 use dynamo_item::codec::Codec;
-use dynamo_ring::{
-    NodeId,
-    register::{self, Value},
-};
+use dynamo_ring::register::{self, Value};
 use dynamo_transfer::{RootsReply, RootsRequest};
 
 use crate::{
@@ -144,7 +141,7 @@ impl fmt::Display for Malformed {
 
 impl std::error::Error for Malformed {}
 
-// The first byte of a message. A response has the kind of its request, except for `UNABLE` and `UNHEARD`.
+// The first byte of a message. Most responses have the kind of their request.
 const VOTE: u8 = 1;
 const ATTEST: u8 = 2;
 const PULL: u8 = 3;
@@ -303,13 +300,4 @@ fn disk_report(rest: Bytes) -> Result<DiskReport, Malformed> {
 
 fn malformed(error: impl fmt::Display) -> Malformed {
     Malformed(error.to_string())
-}
-
-/// Names a request that is under way, to tell its response from others.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Call {
-    /// The node that was asked.
-    pub to: NodeId,
-    /// The request's number.
-    pub number: u64,
 }

@@ -90,6 +90,7 @@ impl Settings {
                 decrease_to_percent: 50,
                 busy_permille_max: 1000,
                 burst_bytes: 2560 << 10,
+                // One for each `dynamo_transfer::Class`, in its order.
                 weights: [4, 4, 2, 1, 1, 3],
             },
             forget_max: 64,

@@ -86,7 +86,6 @@ impl OnDisk {
         (now, random): (u64, u64),
     ) -> Result<Maintenance, String> {
         let Start { started, born, empty, replaces, wall_ms, .. } = *start;
-
         let found = Found {
             born,
             empty,

@@ -37,10 +37,13 @@ impl Forgotten {
 fn is_forgotten(node: &NodeView, recovered: &RingConfig) -> bool {
     let config = &node.ring_config;
     let voter = config.voter(node.me);
+    let disk = voter.unwrap_or(Voter { id: node.me, incarnation: node.incarnation });
+
+    // The disk matters if it is a member's, takes part in a change that the recovery has dropped, or has a later epoch.
     let dropped = config.change().filter(|change| recovered.change().is_none_or(|kept| kept.id != change.id));
     let joins = dropped.is_some_and(|change| change.members.iter().any(|member| member.id == node.me));
     let is_ahead = config.ring().epoch() > recovered.ring().epoch();
-    let disk = voter.unwrap_or(Voter { id: node.me, incarnation: node.incarnation });
+
     // Each ring follows from the first version, with which an empty disk begins.
     node.version > 1 && (voter.is_some() || joins || is_ahead) && !recovered.remembers(disk)
 }

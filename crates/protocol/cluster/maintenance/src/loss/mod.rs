@@ -22,4 +22,4 @@ mod watch;
 pub use census::{DiskReport, Provenance};
 pub use ledger::{Ledger, PossibleLoss};
 pub use watch::LOSSES_KEY;
-pub(crate) use watch::{LossWatch, Witnesses};
+pub(crate) use watch::{DiskFacts, LossWatch};

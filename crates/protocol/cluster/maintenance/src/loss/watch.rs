@@ -61,8 +61,8 @@ impl Stored {
     }
 }
 
-/// The parts that know something about disks.
-pub(crate) struct Witnesses<'a> {
+/// What the other parts of maintenance know about disks.
+pub(crate) struct DiskFacts<'a> {
     pub registry: &'a Registry,
     pub rollback: &'a RollbackDetector,
     /// Whether this node has the records of all its partitions.
@@ -275,20 +275,20 @@ impl LossWatch {
     pub(crate) fn on_request(
         &mut self,
         node: &NodeView,
-        witnesses: &Witnesses<'_>,
+        facts: &DiskFacts<'_>,
         from: NodeId,
         theirs: &DiskReport,
         out: &mut Outbox,
     ) -> Option<DiskReport> {
         self.merge(&theirs.ledger);
-        self.review(node, witnesses, theirs.provenance == Provenance::Refilling, out);
+        self.review(node, facts, theirs.provenance == Provenance::Refilling, out);
         if !node.verified {
             return None;
         }
         Some(DiskReport {
-            other_disk: witnesses.rollback.other_incarnation(from, theirs.incarnation),
-            noted: witnesses.rollback.is_noted_by(from) && self.stored.unheard.is_empty(),
-            ..self.report(node, witnesses)
+            other_disk: facts.rollback.other_incarnation(from, theirs.incarnation),
+            noted: facts.rollback.is_noted_by(from) && self.stored.unheard.is_empty(),
+            ..self.report(node, facts)
         })
     }
 
@@ -360,23 +360,23 @@ impl LossWatch {
     }
 
     /// The value is durable, or could not be written.
-    pub(crate) fn on_stored(&mut self, request: Option<u64>, kept: bool, version: u64, out: &mut Outbox) {
-        self.unwritten |= !kept;
+    pub(crate) fn on_stored(&mut self, request: Option<u64>, is_durable: bool, version: u64, out: &mut Outbox) {
+        self.unwritten |= !is_durable;
         if let Some(request) = request {
-            let result = if kept { Ok(version) } else { Err(ChangeError::Unknown) };
+            let result = if is_durable { Ok(version) } else { Err(ChangeError::Unknown) };
             out.push(Effect::Done { request, result });
         }
     }
 
     /// Updates what this node knows about its own disk, and stores it. `relied_on` says that a peer is being refilled.
-    pub(crate) fn review(&mut self, node: &NodeView, witnesses: &Witnesses<'_>, relied_on: bool, out: &mut Outbox) {
-        self.set_provenance(self.next_provenance(node, witnesses));
+    pub(crate) fn review(&mut self, node: &NodeView, facts: &DiskFacts<'_>, relied_on: bool, out: &mut Outbox) {
+        self.set_provenance(self.next_provenance(node, facts));
         self.note_served(node);
 
         // Replicas of buckets merge, so there an old copy does harm only as the source of a refill.
         let serves = node.verified && !self.born && (relied_on || node.ring_config.has_tables());
         // A member stays unheard until it has noted this start.
-        let counts = |id: &NodeId| (serves || self.stored.unheard.contains(id)) && !witnesses.rollback.is_noted_by(*id);
+        let counts = |id: &NodeId| (serves || self.stored.unheard.contains(id)) && !facts.rollback.is_noted_by(*id);
         let unheard: Vec<NodeId> = other_members(node).filter(counts).collect();
         self.unwritten |= unheard != self.stored.unheard;
         self.stored.unheard = unheard;
@@ -385,8 +385,8 @@ impl LossWatch {
         }
     }
 
-    fn next_provenance(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> Provenance {
-        let replaced = self.had_other || witnesses.registry.to_admit().is_some();
+    fn next_provenance(&self, node: &NodeView, facts: &DiskFacts<'_>) -> Provenance {
+        let replaced = self.had_other || facts.registry.to_admit().is_some();
         match (self.stored.provenance, node.ring_config.voter(node.me)) {
             // A node that joins again under its old name owes nothing.
             (Provenance::Refilling, None) => Provenance::Unknown,
@@ -406,7 +406,7 @@ impl LossWatch {
         &mut self,
         node: &NodeView,
         peers: &Peers,
-        witnesses: &Witnesses<'_>,
+        facts: &DiskFacts<'_>,
         now: u64,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
@@ -417,22 +417,22 @@ impl LossWatch {
         }
 
         let ended = self.round.take_if(|round| round.waits_for.is_empty() || now >= round.until);
-        let recovery = ended.and_then(|round| self.evaluate_round(node, witnesses, round, now));
-        self.review(node, witnesses, false, out);
+        let recovery = ended.and_then(|round| self.evaluate_round(node, facts, round, now));
+        self.review(node, facts, false, out);
         if self.round.is_none() && now >= self.next_round {
-            self.begin_round(node, peers, witnesses, now, out);
+            self.begin_round(node, peers, facts, now, out);
         }
         recovery
     }
 
     /// Whether this node has to look for losses: its disk replaces another, and is not refilled yet or has no vote.
-    fn must_search(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> bool {
-        let lacks_vote = self.stored.provenance == Provenance::Refilled && witnesses.registry.to_admit().is_some();
+    fn must_search(&self, node: &NodeView, facts: &DiskFacts<'_>) -> bool {
+        let lacks_vote = self.stored.provenance == Provenance::Refilled && facts.registry.to_admit().is_some();
         node.verified && (self.stored.provenance == Provenance::Refilling || lacks_vote)
     }
 
-    fn begin_round(&mut self, node: &NodeView, peers: &Peers, witnesses: &Witnesses<'_>, now: u64, out: &mut Outbox) {
-        let searches = self.must_search(node, witnesses);
+    fn begin_round(&mut self, node: &NodeView, peers: &Peers, facts: &DiskFacts<'_>, now: u64, out: &mut Outbox) {
+        let searches = self.must_search(node, facts);
         let is_member = |id: NodeId| node.ring_config.ring().member(id).is_some();
         let has_news = |id: &NodeId| {
             !self.have_ledger.contains(id) || (is_member(node.me) && is_member(*id) && !self.trusted.contains(id))
@@ -444,9 +444,9 @@ impl LossWatch {
         }
 
         for id in &waits_for {
-            out.request(*id, PendingRequest::Disk, MaintenanceRequest::Disk(self.report(node, witnesses)));
+            out.request(*id, PendingRequest::Disk, MaintenanceRequest::Disk(self.report(node, facts)));
         }
-        let filled = witnesses.has_records && (self.has_items || !node.ring_config.has_tables());
+        let filled = facts.has_records && (self.has_items || !node.ring_config.has_tables());
         let version = node.version;
         let until = now.saturating_add(TIMEOUT_US);
         self.round = Some(Round { version, until, filled, waits_for, reports: BTreeMap::new() });
@@ -457,15 +457,15 @@ impl LossWatch {
     fn evaluate_round(
         &mut self,
         node: &NodeView,
-        witnesses: &Witnesses<'_>,
+        facts: &DiskFacts<'_>,
         Round { version, filled, mut reports, .. }: Round,
         now: u64,
     ) -> Option<RingConfig> {
-        if !self.must_search(node, witnesses) || version != node.version {
+        if !self.must_search(node, facts) || version != node.version {
             return None;
         }
 
-        reports.insert(node.me, self.report(node, witnesses));
+        reports.insert(node.me, self.report(node, facts));
         let census = Census { config: &node.ring_config, reports: &reports };
         if census.is_current(version) {
             self.was_current = true;
@@ -484,15 +484,15 @@ impl LossWatch {
         if node.proposing {
             return None;
         }
-        let earlier = |id, incarnation| witnesses.rollback.other_incarnation(id, incarnation);
+        let earlier = |id, incarnation| facts.rollback.other_incarnation(id, incarnation);
         census.recovery(version, &self.stored.ledger, earlier)
     }
 
-    fn report(&self, node: &NodeView, witnesses: &Witnesses<'_>) -> DiskReport {
+    fn report(&self, node: &NodeView, facts: &DiskFacts<'_>) -> DiskReport {
         DiskReport {
             version: node.version,
             incarnation: node.incarnation,
-            voter: witnesses.registry.voter().incarnation,
+            voter: facts.registry.voter().incarnation,
             provenance: self.stored.provenance,
             other_disk: None,
             noted: false,

@@ -28,8 +28,7 @@ impl AntiEntropy {
     /// The settled ring has changed, so other replicas have to be equal.
     pub(crate) fn schedule_ring(&mut self, node: &NodeView, now: u64) {
         let me = node.me;
-        let ring_config = node.ring_config.clone();
-        let ring = ring_config.ring();
+        let ring = node.ring_config.ring();
         let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, me)).map(|partition| {
             let others = ring.preference_list(partition).into_iter().filter(|id| *id != me).collect();
             (partition.0, others)
@@ -44,14 +43,11 @@ impl AntiEntropy {
             return ScheduleEffects::new();
         }
         let mut out = ScheduleEffects::new();
-        self.schedule.on_time(
-            context.now,
-            |partition| Some(with_tree(context.trees, partition, |tree| tree.root())),
-            &mut out,
-        );
+        self.schedule.on_time(context.now, |partition| Some(with_tree(context.trees, partition, Tree::root)), &mut out);
         out
     }
 
+    /// A peer has answered a request about the roots. Returns the comparisons that follow.
     pub(crate) fn on_roots_reply(
         &mut self,
         from: NodeId,
@@ -59,12 +55,13 @@ impl AntiEntropy {
         context: &DriverContext<'_>,
     ) -> ScheduleEffects {
         let mut out = ScheduleEffects::new();
-        let root_of = |partition| Some(with_tree(context.trees, partition, |tree| tree.root()));
+        let root_of = |partition| Some(with_tree(context.trees, partition, Tree::root));
         // The schedule learns nothing from a reply that makes no sense. The next round asks again.
         let _ = self.schedule.on_reply(from, reply, context.now, root_of, &mut out);
         out
     }
 
+    /// A comparison of anti-entropy has ended. Returns the work that follows.
     pub(crate) fn replicas_compared(&mut self, job: Job, ended: Ended, context: &DriverContext<'_>) -> ScheduleEffects {
         let mut out = ScheduleEffects::new();
         self.schedule.on_compared(job.partition, job.peer, &ended, context.now, &mut out);

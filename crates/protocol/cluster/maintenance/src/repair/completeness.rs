@@ -14,7 +14,7 @@ use crate::{
     outbox::{Outbox, PendingIo},
     repair::{
         fill::Fill,
-        jobs::{Job, Why},
+        jobs::{Job, JobReason},
     },
 };
 
@@ -93,7 +93,7 @@ impl Completeness {
 
     /// The comparisons that are due.
     pub(crate) fn due(&self, peers: &Peers, now: u64) -> Vec<Job> {
-        self.refills.values().flat_map(|fill| fill.jobs(Why::Refill, false, peers.reachable(), now)).collect()
+        self.refills.values().flat_map(|fill| fill.jobs(JobReason::Refill, false, peers.reachable(), now)).collect()
     }
 
     pub(crate) fn on_begun(&mut self, job: Job) {

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use dynamo_ring::NodeId;
 use dynamo_transfer::{Ended, Purpose};
 
-use super::jobs::{Job, Why};
+use super::jobs::{Job, JobReason};
 
 /// How long after a failure a source is asked again, in microseconds.
 const RETRY_US: u64 = 300_000;
@@ -77,8 +77,8 @@ impl Fill {
     }
 
     /// The comparisons with the sources of [`Fill::next`].
-    pub(crate) fn jobs(&self, why: Why, sealing: bool, reachable: &BTreeSet<NodeId>, now: u64) -> Vec<Job> {
-        let job = |peer| Job { partition: self.partition, peer, purpose: Purpose::Pull, why };
+    pub(crate) fn jobs(&self, reason: JobReason, sealing: bool, reachable: &BTreeSet<NodeId>, now: u64) -> Vec<Job> {
+        let job = |peer| Job { partition: self.partition, peer, purpose: Purpose::Pull, reason };
         self.next(sealing, reachable, now).into_iter().map(job).collect()
     }
 

@@ -30,7 +30,7 @@ const JOBS_SEALED_PER_PEER_MAX: usize = 64;
 
 /// Why this node compares a partition with a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Why {
+pub enum JobReason {
     /// A step of a ring change gives the partition to this node.
     Fill,
     /// This node's disk was emptied.
@@ -41,10 +41,10 @@ pub enum Why {
     AntiEntropy,
 }
 
-impl Why {
+impl JobReason {
     /// The class of background work whose share the comparison uses.
     pub fn class(self) -> Class {
-        if self == Why::AntiEntropy { Class::AntiEntropy } else { Class::Transfers }
+        if self == JobReason::AntiEntropy { Class::AntiEntropy } else { Class::Transfers }
     }
 }
 
@@ -58,12 +58,12 @@ pub struct Job {
     /// Which way data moves.
     pub purpose: Purpose,
     /// The reason for it.
-    pub why: Why,
+    pub reason: JobReason,
 }
 
 /// The kind of a disk operation. Each kind has its own I/O ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum IoKind {
     /// A leaf's keys.
     Leaf,
     /// States.
@@ -76,12 +76,11 @@ pub enum Kind {
 
 /// The comparison to which a disk operation belongs. `io_id` is that comparison's own number for the operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the text above explains the fields")]
 pub enum Owner {
     /// The comparison `job`, which this node began.
-    Asking { job: u32, kind: Kind, io_id: u32 },
+    Initiator { job: u32, kind: IoKind, io_id: u32 },
     /// A comparison that a peer began.
-    Responder { kind: Kind, io_id: u32 },
+    Responder { kind: IoKind, io_id: u32 },
 }
 
 /// What maintenance has to do for the comparisons.
@@ -121,12 +120,40 @@ pub enum JobEffect {
     },
 }
 
+/// A comparison that this node began, while it runs.
 struct Running {
     job: Job,
     epoch: u64,
     comparison: Comparison,
     /// Whether it has something to move, and waits for a grant of bytes.
-    hungry: bool,
+    awaiting_grant: bool,
+}
+
+impl Running {
+    /// Passes a result of the store to the comparison. A result of another kind than expected counts as a failure.
+    fn on_stored(
+        &mut self,
+        kind: IoKind,
+        io_id: u32,
+        done: StoreDone,
+        trees: &dyn Trees,
+        now: u64,
+        out: &mut ComparisonEffects,
+    ) {
+        let comparison = &mut self.comparison;
+        with_tree(trees, self.job.partition, |tree| match (kind, done) {
+            (IoKind::Leaf, StoreDone::Leaf { entries, end }) => {
+                comparison.on_leaf(io_id, Ok((entries, end)), now, out);
+            }
+            (IoKind::Leaf, _) => comparison.on_leaf(io_id, Err(StoreFailed), now, out),
+            (IoKind::Records, StoreDone::Records(states)) => {
+                comparison.on_records(io_id, Ok(states), tree, now, out);
+            }
+            (IoKind::Records | IoKind::Page, _) => comparison.on_records(io_id, Err(StoreFailed), tree, now, out),
+            (IoKind::Merge, StoreDone::Merged(merged)) => comparison.on_merged(io_id, merged, tree, now, out),
+            (IoKind::Merge, _) => comparison.on_merged(io_id, Err(MergeRefusal::Failed), tree, now, out),
+        });
+    }
 }
 
 /// All comparisons of a node.
@@ -161,7 +188,7 @@ impl Jobs {
     pub fn has_room(&self, job: Job, sealing: bool) -> bool {
         // Clients wait while the sources are sealed, so all these comparisons run at once. There is next to nothing
         // left to move.
-        let (jobs_max, jobs_per_peer_max) = if sealing && job.why == Why::Fill {
+        let (jobs_max, jobs_per_peer_max) = if sealing && job.reason == JobReason::Fill {
             (JOBS_SEALED_MAX, JOBS_SEALED_PER_PEER_MAX)
         } else {
             (self.jobs_max, self.jobs_per_peer_max)
@@ -189,11 +216,6 @@ impl Jobs {
         self.running.values().any(|running| (running.job.partition, running.job.peer) == (partition, peer))
     }
 
-    /// Bytes that the present comparisons have received.
-    pub fn fetched_bytes(&self) -> u64 {
-        self.running.values().map(|running| running.comparison.moved().fetched_bytes).sum()
-    }
-
     /// Begins a comparison.
     pub fn begin(&mut self, job: Job, epoch: u64, trees: &dyn Trees, now: u64, effects: &mut Vec<JobEffect>) {
         let id = self.next;
@@ -201,27 +223,27 @@ impl Jobs {
         let mut comparison = Comparison::new(id, job.partition, epoch, job.purpose, self.settings);
         let mut out = ComparisonEffects::new();
         with_tree(trees, job.partition, |tree| comparison.start(tree, now, &mut out));
-        self.running.insert(id, Running { job, epoch, comparison, hungry: false });
+        self.running.insert(id, Running { job, epoch, comparison, awaiting_grant: false });
         self.carry_out(id, out, effects);
     }
 
     /// Comparisons that have something to move and no budget left, the most urgent first. Give each some with
     /// [`Jobs::grant`].
-    pub fn hungry(&self) -> Vec<(u32, Why)> {
-        let mut hungry: Vec<(u32, Why)> = self
+    pub fn awaiting_grant(&self) -> Vec<(u32, JobReason)> {
+        let mut awaiting_grant: Vec<(u32, JobReason)> = self
             .running
             .iter()
-            .filter(|(_, running)| running.hungry)
-            .map(|(id, running)| (*id, running.job.why))
+            .filter(|(_, running)| running.awaiting_grant)
+            .map(|(id, running)| (*id, running.job.reason))
             .collect();
-        hungry.sort_by_key(|(id, why)| (*why, *id));
-        hungry
+        awaiting_grant.sort_by_key(|(id, reason)| (*reason, *id));
+        awaiting_grant
     }
 
     /// A comparison may move this many more bytes.
     pub fn grant(&mut self, id: u32, bytes: u64, now: u64, effects: &mut Vec<JobEffect>) {
         self.step(id, effects, |running, out| {
-            running.hungry = false;
+            running.awaiting_grant = false;
             running.comparison.grant(bytes, now, out);
         });
     }
@@ -237,9 +259,7 @@ impl Jobs {
     ) {
         self.step(id, effects, |running, out| match response {
             Some(response) => {
-                with_tree(trees, running.job.partition, |tree| {
-                    running.comparison.on_reply(response.clone(), tree, now, out)
-                });
+                with_tree(trees, running.job.partition, |tree| running.comparison.on_reply(response, tree, now, out));
             }
             None => running.comparison.on_lost(out),
         });
@@ -289,11 +309,12 @@ impl Jobs {
         let epoch = view.epoch;
         let sealed = view.sealed;
         let complete = view.whole;
-        let asked = request.call;
+        let sync_call = request.call;
         if self.responder.on_request(from, call, request, view, &mut out).is_err() {
             // The request makes no sense, so nothing is done. The asking side gives up the comparison.
             let reply = dynamo_transfer::SyncResponseBody::Refused(dynamo_transfer::Refused::Failed);
-            let response = dynamo_transfer::SyncResponse { call: asked, epoch, sealed, whole: complete, body: reply };
+            let response =
+                dynamo_transfer::SyncResponse { call: sync_call, epoch, sealed, whole: complete, body: reply };
             effects.push(JobEffect::Response { call, response });
         }
         carry_out_responder(out, effects);
@@ -309,39 +330,29 @@ impl Jobs {
         effects: &mut Vec<JobEffect>,
     ) {
         match owner {
-            Owner::Asking { job, kind, io_id } => self.step(job, effects, |running, out| {
-                let comparison = &mut running.comparison;
-                with_tree(trees, running.job.partition, |tree| match (kind, done.clone()) {
-                    (Kind::Leaf, StoreDone::Leaf { entries, end }) => {
-                        comparison.on_leaf(io_id, Ok((entries, end)), now, out);
-                    }
-                    (Kind::Leaf, _) => comparison.on_leaf(io_id, Err(StoreFailed), now, out),
-                    (Kind::Records, StoreDone::Records(states)) => {
-                        comparison.on_records(io_id, Ok(states), tree, now, out);
-                    }
-                    (Kind::Records | Kind::Page, _) => comparison.on_records(io_id, Err(StoreFailed), tree, now, out),
-                    (Kind::Merge, StoreDone::Merged(merged)) => comparison.on_merged(io_id, merged, tree, now, out),
-                    (Kind::Merge, _) => comparison.on_merged(io_id, Err(MergeRefusal::Failed), tree, now, out),
-                });
-            }),
-            Owner::Responder { kind, io_id } => {
-                let mut out = ResponderEffects::new();
-                let responder = &mut self.responder;
-                match (kind, done) {
-                    (Kind::Leaf, StoreDone::Leaf { entries, end }) => {
-                        responder.on_leaf(io_id, Ok((entries, end)), &mut out);
-                    }
-                    (Kind::Leaf, _) => responder.on_leaf(io_id, Err(StoreFailed), &mut out),
-                    (Kind::Records, StoreDone::Records(states)) => responder.on_records(io_id, Ok(states), &mut out),
-                    (Kind::Records, _) => responder.on_records(io_id, Err(StoreFailed), &mut out),
-                    (Kind::Page, StoreDone::Page(page)) => responder.on_page(io_id, Ok(page), &mut out),
-                    (Kind::Page, _) => responder.on_page(io_id, Err(StoreFailed), &mut out),
-                    (Kind::Merge, StoreDone::Merged(merged)) => responder.on_merged(io_id, merged, &mut out),
-                    (Kind::Merge, _) => responder.on_merged(io_id, Err(MergeRefusal::Failed), &mut out),
-                }
-                carry_out_responder(out, effects);
+            Owner::Initiator { job, kind, io_id } => {
+                self.step(job, effects, |running, out| running.on_stored(kind, io_id, done, trees, now, out))
             }
+            Owner::Responder { kind, io_id } => self.on_responder_stored(kind, io_id, done, effects),
         }
+    }
+
+    fn on_responder_stored(&mut self, kind: IoKind, io_id: u32, done: StoreDone, effects: &mut Vec<JobEffect>) {
+        let mut out = ResponderEffects::new();
+        let responder = &mut self.responder;
+        match (kind, done) {
+            (IoKind::Leaf, StoreDone::Leaf { entries, end }) => {
+                responder.on_leaf(io_id, Ok((entries, end)), &mut out);
+            }
+            (IoKind::Leaf, _) => responder.on_leaf(io_id, Err(StoreFailed), &mut out),
+            (IoKind::Records, StoreDone::Records(states)) => responder.on_records(io_id, Ok(states), &mut out),
+            (IoKind::Records, _) => responder.on_records(io_id, Err(StoreFailed), &mut out),
+            (IoKind::Page, StoreDone::Page(page)) => responder.on_page(io_id, Ok(page), &mut out),
+            (IoKind::Page, _) => responder.on_page(io_id, Err(StoreFailed), &mut out),
+            (IoKind::Merge, StoreDone::Merged(merged)) => responder.on_merged(io_id, merged, &mut out),
+            (IoKind::Merge, _) => responder.on_merged(io_id, Err(MergeRefusal::Failed), &mut out),
+        }
+        carry_out_responder(out, effects);
     }
 
     /// The epoch switched. Comparisons of an older epoch end.
@@ -388,21 +399,22 @@ impl Jobs {
             match effect {
                 ComparisonEffect::Request(request) => effects.push(JobEffect::Request { to: peer, job: id, request }),
                 ComparisonEffect::ReadLeaf(read) => {
-                    let owner = Owner::Asking { job: id, kind: Kind::Leaf, io_id: read.io_id };
-                    effects.push(JobEffect::Store { owner, what: leaf(partition, read) });
+                    let owner = Owner::Initiator { job: id, kind: IoKind::Leaf, io_id: read.io_id };
+                    effects.push(JobEffect::Store { owner, what: leaf_request(partition, read) });
                 }
                 ComparisonEffect::ReadRecords { io_id, keys, bytes_max } => {
                     let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
                     let what = StoreRequest::Records { partition, keys, bytes_max: bytes_max as usize };
-                    effects
-                        .push(JobEffect::Store { owner: Owner::Asking { job: id, kind: Kind::Records, io_id }, what });
+                    let owner = Owner::Initiator { job: id, kind: IoKind::Records, io_id };
+                    effects.push(JobEffect::Store { owner, what });
                 }
                 ComparisonEffect::Merge { io_id, records } => {
                     let epoch = running.epoch;
                     let what = StoreRequest::Merge { partition, epoch, records };
-                    effects.push(JobEffect::Store { owner: Owner::Asking { job: id, kind: Kind::Merge, io_id }, what });
+                    let owner = Owner::Initiator { job: id, kind: IoKind::Merge, io_id };
+                    effects.push(JobEffect::Store { owner, what });
                 }
-                ComparisonEffect::Hungry => running.hungry = true,
+                ComparisonEffect::Hungry => running.awaiting_grant = true,
                 ComparisonEffect::Finished(outcome) => {
                     let job = running.job;
                     let left = running.comparison.budget_left();
@@ -420,28 +432,28 @@ fn carry_out_responder(out: ResponderEffects, effects: &mut Vec<JobEffect>) {
         effects.push(match effect {
             ResponderEffect::Reply { call_id, response, .. } => JobEffect::Response { call: call_id, response },
             ResponderEffect::ReadLeaf { partition, read } => JobEffect::Store {
-                owner: Owner::Responder { kind: Kind::Leaf, io_id: read.io_id },
-                what: leaf(partition, read),
+                owner: Owner::Responder { kind: IoKind::Leaf, io_id: read.io_id },
+                what: leaf_request(partition, read),
             },
             ResponderEffect::ReadRecords { io_id, partition, keys, bytes_max } => {
                 let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
                 let what = StoreRequest::Records { partition, keys, bytes_max: bytes_max as usize };
-                JobEffect::Store { owner: Owner::Responder { kind: Kind::Records, io_id }, what }
+                JobEffect::Store { owner: Owner::Responder { kind: IoKind::Records, io_id }, what }
             }
             ResponderEffect::ReadPage { io_id, partition, after, bytes_max } => {
                 let after = after.map(|key| Bytes::from(key.into_vec()));
                 let what = StoreRequest::Page { partition, after, bytes_max: bytes_max as usize };
-                JobEffect::Store { owner: Owner::Responder { kind: Kind::Page, io_id }, what }
+                JobEffect::Store { owner: Owner::Responder { kind: IoKind::Page, io_id }, what }
             }
             ResponderEffect::Merge { io_id, partition, epoch, records } => {
                 let what = StoreRequest::Merge { partition, epoch, records };
-                JobEffect::Store { owner: Owner::Responder { kind: Kind::Merge, io_id }, what }
+                JobEffect::Store { owner: Owner::Responder { kind: IoKind::Merge, io_id }, what }
             }
         });
     }
 }
 
-fn leaf(partition: u16, read: LeafRead) -> StoreRequest {
+fn leaf_request(partition: u16, read: LeafRead) -> StoreRequest {
     let LeafRead { leaf, after, entries_max, bytes_max, .. } = read;
     StoreRequest::Leaf { partition, leaf, after: after.map(|key| Bytes::from(key.into_vec())), entries_max, bytes_max }
 }

@@ -124,12 +124,11 @@ impl Scrub {
     pub(crate) fn mend(&mut self, node: &NodeView, completeness: &mut Completeness, key: Bytes, out: &mut Outbox) {
         // A storage key begins with its partition.
         let Some(partition) = key.first_chunk::<2>().map(|bytes| u16::from_be_bytes(*bytes)) else { return };
-        let ring_config = &node.ring_config;
-        let ring = ring_config.ring();
+        let ring = node.ring_config.ring();
         if u32::from(partition) >= ring.partitions().get() {
             return;
         }
-        let replica = ring.is_replica(Partition(partition), node.me);
+        let is_replica = ring.is_replica(Partition(partition), node.me);
         let others: Vec<_> =
             ring.preference_list(Partition(partition)).into_iter().filter(|id| *id != node.me).collect();
         if others.is_empty() {
@@ -138,7 +137,7 @@ impl Scrub {
 
         self.damaged += 1;
         // The store applies changes in order, so the partition is marked as incomplete before the record goes.
-        if replica {
+        if is_replica {
             completeness.on_loss(node, partition, others, out);
         }
         out.store(PendingIo::Unawaited, StoreRequest::Mend { key });

@@ -13,7 +13,7 @@ use crate::{
     effect::Effect,
     message::MaintenanceResponse,
     outbox::Outbox,
-    repair::jobs::{JobEffect, Jobs, Why},
+    repair::jobs::{JobEffect, JobReason, Jobs},
     topology::handover::Handover,
 };
 
@@ -52,7 +52,7 @@ pub(crate) struct Pass {
 
 /// The requests of peers that wait for their share of the rate.
 #[derive(Debug, Default)]
-pub(crate) struct Waiting {
+pub(crate) struct PeerRequestQueue {
     /// The oldest first.
     queue: VecDeque<HeldRequest>,
 }
@@ -63,7 +63,7 @@ struct HeldRequest {
     incoming: Incoming,
 }
 
-impl Waiting {
+impl PeerRequestQueue {
     pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
@@ -147,18 +147,18 @@ pub(crate) fn charge_response(slices: &mut Slices, handover: &Handover, response
 /// Lets comparisons without budget move what their class may. Comparisons for which old replicas are sealed do not
 /// wait, because clients do.
 pub(crate) fn grant(slices: &mut Slices, jobs: &mut Jobs, sealing: bool, now: u64) -> Vec<JobEffect> {
-    let hungry = jobs.hungry();
-    if hungry.is_empty() {
+    let awaiting_grant = jobs.awaiting_grant();
+    if awaiting_grant.is_empty() {
         return Vec::new();
     }
     let bytes = (slices.state(now).rate_bytes_per_s / GRANTS_PER_S).clamp(GRANT_BYTES_MIN, GRANT_BYTES_MAX);
     let mut out = Vec::new();
-    for (job, why) in hungry {
-        let urgent = sealing && why == Why::Fill;
+    for (job, reason) in awaiting_grant {
+        let urgent = sealing && reason == JobReason::Fill;
         if urgent {
-            slices.owe(why.class(), bytes, now);
+            slices.owe(reason.class(), bytes, now);
         }
-        if urgent || slices.take(why.class(), bytes, now) {
+        if urgent || slices.take(reason.class(), bytes, now) {
             jobs.grant(job, bytes, now, &mut out);
         }
     }

@@ -110,7 +110,7 @@ impl Maintenance {
             MaintenanceRequest::Compare(request) => {
                 self.anti_entropy.on_peer_compares(request.call.partition, from);
                 let incoming = Incoming { from, call, request };
-                let admitted = self.waiting.admit(
+                let admitted = self.peer_requests.admit(
                     &self.view(),
                     &self.handover,
                     &mut self.slices,
@@ -220,27 +220,27 @@ impl Maintenance {
     /// The store has done what [`Effect::Store`] asked for.
     pub fn on_stored(&mut self, io_id: u64, done: StoreDone, context: &DriverContext<'_>, effects: &mut Effects) {
         let Some(owner) = self.outbox.close_io(io_id) else { return };
-        let kept = done == StoreDone::Kept;
+        let is_durable = done == StoreDone::Kept;
         match owner {
             PendingIo::Registry(write) => {
                 let mut out = Vec::new();
-                self.registry.on_kept(write, kept, context.now, &mut out);
+                self.registry.on_kept(write, is_durable, context.now, &mut out);
                 self.carry_out_registry(out, context);
             }
-            PendingIo::LearntFence => self.adoption.on_fenced(kept, context.now, &mut self.outbox),
-            PendingIo::LearntValue => self.adopt(kept, context),
+            PendingIo::LearntFence => self.adoption.on_fenced(is_durable, context.now, &mut self.outbox),
+            PendingIo::LearntValue => self.adopt(is_durable, context),
             PendingIo::Sealed { epoch, partitions } => {
-                self.adoption.on_seal_written(kept, context.now);
-                if kept {
+                self.adoption.on_seal_written(is_durable, context.now);
+                if is_durable {
                     self.handover.on_sealed(&self.view(), epoch, partitions);
                 }
             }
             // After a failure the flags are stored again with their next change.
             PendingIo::Complete | PendingIo::Unawaited => {}
-            PendingIo::Marks => self.rollback.on_marks_stored(kept, &mut self.outbox),
-            PendingIo::Clear => self.quarantine.on_clear_stored(kept),
-            PendingIo::Nonces => self.rollback.on_nonce_stored(kept),
-            PendingIo::Losses(request) => self.losses.on_stored(request, kept, self.version(), &mut self.outbox),
+            PendingIo::Marks => self.rollback.on_marks_stored(is_durable, &mut self.outbox),
+            PendingIo::Clear => self.quarantine.on_clear_stored(is_durable),
+            PendingIo::Nonces => self.rollback.on_nonce_stored(is_durable),
+            PendingIo::Losses(request) => self.losses.on_stored(request, is_durable, self.version(), &mut self.outbox),
             PendingIo::Job(owner) => {
                 let mut out = Vec::new();
                 self.jobs.on_stored(owner, done, context.trees, context.now, &mut out);

@@ -9,7 +9,7 @@ use crate::{
     consensus::{registry::RegistryEffect, spread},
     effect::{Effect, Effects},
     input::DriverContext,
-    loss::{DiskReport, PossibleLoss, Provenance, Witnesses},
+    loss::{DiskFacts, DiskReport, PossibleLoss, Provenance},
     message::MaintenanceResponse,
     start::Verdict,
 };
@@ -78,8 +78,8 @@ impl Maintenance {
     pub(super) fn report_disk(&mut self, from: NodeId, call: u64, theirs: &DiskReport) {
         let node = self.view();
         let has_records = self.completeness.refilling() == 0;
-        let witnesses = Witnesses { registry: &self.registry, rollback: &self.rollback, has_records };
-        let report = self.losses.on_request(&node, &witnesses, from, theirs, &mut self.outbox);
+        let facts = DiskFacts { registry: &self.registry, rollback: &self.rollback, has_records };
+        let report = self.losses.on_request(&node, &facts, from, theirs, &mut self.outbox);
         self.outbox.push(Effect::Response {
             call,
             response: report.map_or(MaintenanceResponse::Unable, MaintenanceResponse::Disk),
@@ -113,8 +113,8 @@ impl Maintenance {
         if self.quarantine.is_to_be_emptied() {
             self.losses.on_outlived(&node, context.now, &mut self.outbox);
         }
-        let witnesses = Witnesses { registry: &self.registry, rollback: &self.rollback, has_records };
-        if let Some(recovered) = self.losses.on_time(&node, &self.peers, &witnesses, context.now, &mut self.outbox) {
+        let facts = DiskFacts { registry: &self.registry, rollback: &self.rollback, has_records };
+        if let Some(recovered) = self.losses.on_time(&node, &self.peers, &facts, context.now, &mut self.outbox) {
             let recovered = self.founded_if_due(recovered, context);
             let mut out = Vec::new();
             self.registry.recover(OWN_REQUEST, recovered, context.now, &mut out);

@@ -27,7 +27,9 @@ use crate::{
     },
     loss::{LossWatch, Provenance},
     outbox::Outbox,
-    repair::{anti_entropy::AntiEntropy, completeness::Completeness, jobs::Jobs, scrub::Scrub, throttle::Waiting},
+    repair::{
+        anti_entropy::AntiEntropy, completeness::Completeness, jobs::Jobs, scrub::Scrub, throttle::PeerRequestQueue,
+    },
     settings::Settings,
     stale_disk::{
         quarantine::Quarantine,
@@ -78,7 +80,7 @@ pub struct Maintenance {
     anti_entropy: AntiEntropy,
     completeness: Completeness,
     jobs: Jobs,
-    waiting: Waiting,
+    peer_requests: PeerRequestQueue,
     scrub: Scrub,
 
     // Tombstones.
@@ -127,7 +129,7 @@ impl Maintenance {
             anti_entropy: AntiEntropy::new(me, settings.schedule, now, random),
             completeness: Completeness::new(kept.complete.as_deref(), incarnation, ring.partitions().get() as usize),
             jobs: Jobs::new(&settings, random as u32),
-            waiting: Waiting::default(),
+            peer_requests: PeerRequestQueue::default(),
             scrub: Scrub::default(),
             rounds: Rounds::new(&settings, now),
             participant: Participant::new(random),
@@ -238,7 +240,7 @@ impl Maintenance {
         let filling = self.handover.step().is_some() || self.refilling() > 0 || !self.handed_off.is_empty();
         let deciding = self.registry.is_changing() || self.registry.is_reading() || self.adoption.is_busy();
         let collecting = self.rounds.is_calling() || self.participant.is_listing() || !self.removal.is_done();
-        let has_work = !self.jobs.is_empty() || !self.waiting.is_empty() || !self.bucket_changes.is_idle();
+        let has_work = !self.jobs.is_empty() || !self.peer_requests.is_empty() || !self.bucket_changes.is_idle();
         filling || deciding || collecting || has_work
     }
 

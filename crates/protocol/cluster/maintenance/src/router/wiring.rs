@@ -11,7 +11,7 @@ use crate::{
     message::{MaintenanceRequest, MaintenanceResponse},
     outbox::{PendingIo, PendingRequest},
     repair::{
-        jobs::{Job, JobEffect, Why},
+        jobs::{Job, JobEffect, JobReason},
         throttle::{self, Incoming, Pass},
     },
     router::Maintenance,
@@ -177,8 +177,8 @@ impl Maintenance {
     }
 
     /// The write of a chosen value has ended. If the value is durable, all parts use it from now on.
-    pub(super) fn adopt(&mut self, kept: bool, context: &DriverContext<'_>) {
-        let Some(Learning { value, next }) = self.adoption.on_value_stored(kept, context.now) else { return };
+    pub(super) fn adopt(&mut self, is_durable: bool, context: &DriverContext<'_>) {
+        let Some(Learning { value, next }) = self.adoption.on_value_stored(is_durable, context.now) else { return };
         let before = self.ring_config().clone();
         if self.registry.on_known(value) == Ok(true) {
             self.adopted(before.ring(), context);
@@ -255,10 +255,10 @@ impl Maintenance {
         if !self.jobs.has_room(job, self.handover.is_sealing()) || self.handed_off.is_deleting(job.partition) {
             return false;
         }
-        match job.why {
-            Why::Fill => self.handover.on_begun(job),
-            Why::Refill => self.completeness.on_begun(job),
-            Why::HandedOff | Why::AntiEntropy => {}
+        match job.reason {
+            JobReason::Fill => self.handover.on_begun(job),
+            JobReason::Refill => self.completeness.on_begun(job),
+            JobReason::HandedOff | JobReason::AntiEntropy => {}
         }
         let epoch = self.ring_config().ring().epoch();
         let mut out = Vec::new();
@@ -274,13 +274,13 @@ impl Maintenance {
         {
             spread::pull_from(job.peer, self.version(), &mut self.outbox);
         }
-        match job.why {
-            Why::Fill => self.handover.on_ended(job, &outcome, context.now),
-            Why::Refill => {
+        match job.reason {
+            JobReason::Fill => self.handover.on_ended(job, &outcome, context.now),
+            JobReason::Refill => {
                 self.completeness.on_ended(&self.view(), &self.peers, job, outcome.ended, context, &mut self.outbox)
             }
-            Why::HandedOff => self.handed_off.on_push_ended(job, outcome.ended, context.now),
-            Why::AntiEntropy => self.replicas_compared(job, outcome.ended, context),
+            JobReason::HandedOff => self.handed_off.on_push_ended(job, outcome.ended, context.now),
+            JobReason::AntiEntropy => self.replicas_compared(job, outcome.ended, context),
         }
     }
 
@@ -296,7 +296,7 @@ impl Maintenance {
                 }
                 JobEffect::Store { owner, what } => self.outbox.store(PendingIo::Job(owner), what),
                 JobEffect::Ended { job, outcome, left } => {
-                    self.slices.give_back(job.why.class(), left);
+                    self.slices.give_back(job.reason.class(), left);
                     self.job_ended(job, outcome, context);
                 }
             }
@@ -311,7 +311,7 @@ impl Maintenance {
                     self.outbox.request(peer, PendingRequest::Roots, MaintenanceRequest::Roots(request));
                 }
                 ScheduleEffect::Compare { partition, peer } => {
-                    let job = Job { partition, peer, purpose: Purpose::Both, why: Why::AntiEntropy };
+                    let job = Job { partition, peer, purpose: Purpose::Both, reason: JobReason::AntiEntropy };
                     if !self.begin(job, context) {
                         // There is no room now. The comparison begins some other time, like one that failed.
                         self.replicas_compared(job, Ended::Unreachable, context);
@@ -328,7 +328,7 @@ impl Maintenance {
 
     fn answer_waiting(&mut self, context: &DriverContext<'_>) {
         let mut pass = Pass::default();
-        while let Some(incoming) = self.waiting.next_ready(
+        while let Some(incoming) = self.peer_requests.next_ready(
             &self.view(),
             &self.handover,
             &mut self.slices,

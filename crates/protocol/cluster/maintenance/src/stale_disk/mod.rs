@@ -1,6 +1,5 @@
-//! Protects the cluster from a disk that went back in time, such as a restored snapshot.
+//! Protects the cluster from a disk that went back in time, such as a restored snapshot (RING.md, "Stale disks").
 //!
-//! The rules are in docs/internals/RING.md, "Stale disks".
 //! `rollback` detects such a disk, with the help of `nonces`. `quarantine` keeps its records from bringing deleted keys
 //! back.
 

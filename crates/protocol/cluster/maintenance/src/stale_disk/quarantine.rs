@@ -149,11 +149,11 @@ impl Quarantine {
     }
 
     /// It is stored that this incarnation is cleared, or the write has failed.
-    pub(crate) fn on_clear_stored(&mut self, kept: bool) {
-        self.unwritten |= !kept;
+    pub(crate) fn on_clear_stored(&mut self, is_durable: bool) {
+        self.unwritten |= !is_durable;
     }
 
-    /// Ends the quarantine if neither the register nor any other member has a newer version than this node.
+    /// Ends the quarantine if all other members, or else the register, have no newer version than this node.
     fn clear_if_current(&mut self, node: &NodeView) {
         let version = node.version;
         let has_nothing_newer =

@@ -314,18 +314,18 @@ impl RollbackDetector {
     }
 
     /// The marks are durable, or could not be written.
-    pub(crate) fn on_marks_stored(&mut self, kept: bool, out: &mut Outbox) {
+    pub(crate) fn on_marks_stored(&mut self, is_durable: bool, out: &mut Outbox) {
         for (call, response) in std::mem::take(&mut self.waiting) {
-            let reply = if kept { response } else { MaintenanceResponse::Unable };
+            let reply = if is_durable { response } else { MaintenanceResponse::Unable };
             out.push(Effect::Response { call, response: reply });
         }
-        self.unwritten |= !kept;
+        self.unwritten |= !is_durable;
         self.flushes += 1;
     }
 
     /// The own nonce is durable, or could not be written.
-    pub(crate) fn on_nonce_stored(&mut self, kept: bool) {
-        self.nonce_write = if kept { NonceWrite::Durable } else { NonceWrite::Due };
+    pub(crate) fn on_nonce_stored(&mut self, is_durable: bool) {
+        self.nonce_write = if is_durable { NonceWrite::Durable } else { NonceWrite::Due };
     }
 
     /// A member's response: what it remembers. Returns whether the verdict on the disk has changed.
@@ -393,11 +393,11 @@ impl RollbackDetector {
 
         self.flushes = 0;
         self.next_ask = context.now.saturating_add(ASK_US);
-        let grown = own.durable > self.reported_durable;
+        let has_grown = own.durable > self.reported_durable;
         self.reported_durable = own.durable;
         for &id in others {
-            let ask = grown || !self.noted_by.contains(&id);
-            if ask && !out.is_open(id, PendingRequest::Boot) {
+            let is_due = has_grown || !self.noted_by.contains(&id);
+            if is_due && !out.is_open(id, PendingRequest::Boot) {
                 out.request(id, PendingRequest::Boot, MaintenanceRequest::Boot(own));
             }
         }

@@ -51,7 +51,7 @@ pub enum StoreOperation {
 /// One thing that maintenance asked for. It may take several operations of the store.
 #[derive(Debug)]
 pub struct Task {
-    what: What,
+    kind: TaskKind,
     /// The operations that have not finished.
     left: usize,
     /// Of a merge: records that could not be merged. Of a collection: operations that failed.
@@ -65,8 +65,8 @@ pub struct Task {
 
 /// How a task's results are read.
 #[derive(Debug, Clone)]
-enum What {
-    Simple,
+enum TaskKind {
+    Single,
     Merge,
     Page { after: Option<Bytes> },
     Scrub,
@@ -85,70 +85,70 @@ impl Task {
         may_be_spent: bool,
         mode_of: impl Fn(&str) -> Mode,
     ) -> Result<(Task, Vec<StoreOperation>), StoreDone> {
-        let scan = |what, partition, after: &Option<Bytes>, bytes_max| {
+        let scan = |kind, partition, after: &Option<Bytes>, bytes_max| {
             let after = after.as_ref().and_then(|after| RecordKey::decode(after).ok());
             let read = Read::Scan { partition: Partition(partition), after, limit: PAGE_MAX, bytes_max };
-            Ok((Task::of(what, 1), vec![StoreOperation::Read(read)]))
+            Ok((Task::of(kind, 1), vec![StoreOperation::Read(read)]))
         };
         match request {
             StoreRequest::Merge { partition, epoch, records } => {
                 let count = records.len();
                 let ops = records.into_iter().filter_map(|record| merge(partition, epoch, record, &mode_of));
                 let ops: Vec<StoreOperation> = ops.map(StoreOperation::Op).collect();
-                let mut task = Task::of(What::Merge, ops.len());
+                let mut task = Task::of(TaskKind::Merge, ops.len());
                 task.refused = (count - ops.len()) as u32;
                 if ops.is_empty() { Err(task.merged()) } else { Ok((task, ops)) }
             }
             StoreRequest::Page { partition, after, bytes_max } => {
-                scan(What::Page { after: after.clone() }, partition, &after, bytes_max)
+                scan(TaskKind::Page { after: after.clone() }, partition, &after, bytes_max)
             }
-            StoreRequest::Scrub { partition, after, bytes_max } => scan(What::Scrub, partition, &after, bytes_max),
+            StoreRequest::Scrub { partition, after, bytes_max } => scan(TaskKind::Scrub, partition, &after, bytes_max),
             // If no key is deleted and no node is gone, few names can be removed. Reading all records for them is not
             // worth it.
             StoreRequest::Spent { retired, .. } if retired.is_empty() && !may_be_spent => {
                 Err(StoreDone::Spent { items: vec![], go_on: None, bytes: 0 })
             }
             StoreRequest::Spent { partition, after, retired, bytes_max } => {
-                scan(What::Spent { retired }, partition, &after, bytes_max)
+                scan(TaskKind::Spent { retired }, partition, &after, bytes_max)
             }
             StoreRequest::Collect { partition, items, retired } => {
                 let ops = collect(partition, &items, &retired);
-                if ops.is_empty() { Err(StoreDone::Failed) } else { Ok((Task::of(What::Collect, ops.len()), ops)) }
+                if ops.is_empty() { Err(StoreDone::Failed) } else { Ok((Task::of(TaskKind::Collect, ops.len()), ops)) }
             }
             request => {
-                let operation = simple(request).ok_or(StoreDone::Failed)?;
-                Ok((Task::of(What::Simple, 1), vec![operation]))
+                let operation = single_operation(request).ok_or(StoreDone::Failed)?;
+                Ok((Task::of(TaskKind::Single, 1), vec![operation]))
             }
         }
     }
 
-    fn of(what: What, left: usize) -> Task {
-        Task { what, left, refused: 0, stopped: None, gone: 0, pruned: 0 }
+    fn of(kind: TaskKind, left: usize) -> Task {
+        Task { kind, left, refused: 0, stopped: None, gone: 0, pruned: 0 }
     }
 
     /// The store has finished one of the operations. After the last one this returns what to tell maintenance.
     pub fn done(&mut self, result: Result<OpOutcome, StoreError>) -> Option<StoreDone> {
-        match &self.what {
-            What::Merge => match result.map_err(|error| responses::refusal(&error)) {
+        match &self.kind {
+            TaskKind::Merge => match result.map_err(|error| responses::refusal(&error)) {
                 Ok(_) => {}
                 Err(MergeRefusal::Some { keys }) => self.refused += keys,
                 Err(refusal) => self.stopped = Some(refusal),
             },
-            What::Collect => match result {
+            TaskKind::Collect => match result {
                 Ok(OpOutcome::Collected(true)) => self.gone += 1,
                 Ok(OpOutcome::Pruned(true)) => self.pruned += 1,
                 Ok(_) => {}
                 Err(_) => self.refused += 1,
             },
-            what => {
-                return Some(result.map_or(StoreDone::Failed, |outcome| responses::of_single_operation(what, outcome)));
+            kind => {
+                return Some(result.map_or(StoreDone::Failed, |outcome| responses::of_single_operation(kind, outcome)));
             }
         }
         self.left -= 1;
         if self.left > 0 {
             return None;
         }
-        Some(if matches!(self.what, What::Merge) { self.merged() } else { self.collected() })
+        Some(if matches!(self.kind, TaskKind::Merge) { self.merged() } else { self.collected() })
     }
 
     fn merged(&self) -> StoreDone {
@@ -175,7 +175,7 @@ fn keys_of(partition: u16, keys: &[Bytes]) -> Option<Vec<RecordKey>> {
 }
 
 /// None if a peer sent something that is no key, or if the request takes several operations.
-fn simple(request: StoreRequest) -> Option<StoreOperation> {
+fn single_operation(request: StoreRequest) -> Option<StoreOperation> {
     Some(match request {
         StoreRequest::Put { key, value } => StoreOperation::Op(Op::PutMeta { key: meta_key(key), value: Some(value) }),
         StoreRequest::Fence { partitions, epoch, watermark } => StoreOperation::Op(Op::Fence {

@@ -6,12 +6,12 @@ use dynamo_store::{Hinted, OpOutcome, ScanEntry, StoreError, apply::is_spent};
 use dynamo_transfer::{MergeRefusal, Page, Record, Stored};
 use dynamo_version::SiblingSet;
 
-use super::What;
+use super::TaskKind;
 use crate::{StoreDone, tombstones::Item};
 
 /// The result of a task that is one operation.
-pub(crate) fn of_single_operation(what: &What, outcome: OpOutcome) -> StoreDone {
-    match (what, outcome) {
+pub(crate) fn of_single_operation(kind: &TaskKind, outcome: OpOutcome) -> StoreDone {
+    match (kind, outcome) {
         (_, OpOutcome::MetaSet | OpOutcome::Fenced | OpOutcome::Mended(_)) => StoreDone::Kept,
         (_, OpOutcome::Forgot { left }) => StoreDone::Forgot { left },
         (_, OpOutcome::Leaf { entries, end }) => {
@@ -26,9 +26,11 @@ pub(crate) fn of_single_operation(what: &What, outcome: OpOutcome) -> StoreDone 
             kept: kept.into_iter().map(|(partition, kept)| (partition.0, kept)).collect(),
             held: held.into_iter().map(|partition| partition.0).collect(),
         },
-        (What::Scrub, OpOutcome::Scan { entries, end }) => scrubbed(entries, end),
-        (What::Spent { retired }, OpOutcome::Scan { entries, end }) => spent(entries, end, retired),
-        (What::Page { after }, OpOutcome::Scan { entries, end }) => StoreDone::Page(page(after.clone(), entries, end)),
+        (TaskKind::Scrub, OpOutcome::Scan { entries, end }) => scrubbed(entries, end),
+        (TaskKind::Spent { retired }, OpOutcome::Scan { entries, end }) => spent(entries, end, retired),
+        (TaskKind::Page { after }, OpOutcome::Scan { entries, end }) => {
+            StoreDone::Page(page(after.clone(), entries, end))
+        }
         _ => StoreDone::Failed,
     }
 }

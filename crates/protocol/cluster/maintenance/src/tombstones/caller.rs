@@ -353,8 +353,8 @@ impl Rounds {
         }
         caller.next_ask = context.now.saturating_add(self.ask_us);
         for id in members {
-            let asked = *id == node.me || caller.replies.contains_key(id) || out.is_open(*id, PendingRequest::Round);
-            if !asked && peers.reachable().contains(id) {
+            let is_missing = *id != node.me && !caller.replies.contains_key(id);
+            if is_missing && !out.is_open(*id, PendingRequest::Round) && peers.reachable().contains(id) {
                 out.request(*id, PendingRequest::Round, MaintenanceRequest::Round(caller.request()));
             }
         }

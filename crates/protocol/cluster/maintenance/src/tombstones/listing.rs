@@ -30,10 +30,10 @@ pub(crate) struct Listing {
     round: u64,
     version: u64,
     /// Partitions still to be read. The first one is being read.
-    todo: VecDeque<u16>,
+    unread: VecDeque<u16>,
     after: Option<Bytes>,
     reading: bool,
-    asking: Option<PendingPage>,
+    pending_page: Option<PendingPage>,
     /// What all replicas have alike, in pages.
     agreed: BTreeMap<u16, Vec<Vec<Item>>>,
     /// The number of these items, and their memory.
@@ -55,16 +55,16 @@ struct PendingPage {
 
 impl Listing {
     pub(super) fn new(round: u64, version: u64, owned: impl IntoIterator<Item = u16>) -> Listing {
-        Listing { round, version, todo: owned.into_iter().collect(), ..Listing::default() }
+        Listing { round, version, unread: owned.into_iter().collect(), ..Listing::default() }
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.todo.is_empty() && !self.reading && self.asking.is_none()
+        self.unread.is_empty() && !self.reading && self.pending_page.is_none()
     }
 
     /// All replicas have answered about the page.
-    fn settle(&mut self) {
-        let Some(PendingPage { partition, items, same, .. }) = self.asking.take() else { return };
+    fn finish_page(&mut self) {
+        let Some(PendingPage { partition, items, same, .. }) = self.pending_page.take() else { return };
         let agreed: Vec<Item> = items.into_iter().zip(same).filter_map(|(item, same)| same.then_some(item)).collect();
         if agreed.is_empty() {
             return;
@@ -74,7 +74,7 @@ impl Listing {
         self.agreed.entry(partition).or_default().push(agreed);
         if self.bytes >= ROUND_BYTES {
             self.more = true;
-            self.todo.clear();
+            self.unread.clear();
         }
     }
 
@@ -101,12 +101,12 @@ impl Listing {
     ) {
         if self.version != node.version {
             // The round has ended. What would be found now is for the next one.
-            self.todo.clear();
+            self.unread.clear();
         }
-        if self.reading || self.asking.is_some() {
+        if self.reading || self.pending_page.is_some() {
             return;
         }
-        let Some(&partition) = self.todo.front() else { return };
+        let Some(&partition) = self.unread.front() else { return };
         if !slices.take(Class::Scrub, PAGE_BYTES as u64, context.now) {
             return;
         }
@@ -122,10 +122,10 @@ impl Listing {
         let ring_config = &node.ring_config;
         let version = self.version;
         self.reading = false;
-        let Some(&partition) = self.todo.front() else { return };
+        let Some(&partition) = self.unread.front() else { return };
         self.after = go_on;
         if self.after.is_none() {
-            self.todo.pop_front();
+            self.unread.pop_front();
         }
         if items.is_empty() {
             return;
@@ -134,9 +134,9 @@ impl Listing {
         let replicas = ring_config.ring().preference_list(Partition(partition));
         let waiting: BTreeSet<NodeId> = replicas.into_iter().filter(|id| *id != node.me).collect();
         let same = vec![true; items.len()];
-        self.asking = Some(PendingPage { partition, items: items.clone(), same, waiting: waiting.clone() });
+        self.pending_page = Some(PendingPage { partition, items: items.clone(), same, waiting: waiting.clone() });
         if waiting.is_empty() {
-            self.settle();
+            self.finish_page();
         }
         for replica in waiting {
             let items = Items { version, partition, items: items.clone() };
@@ -146,23 +146,23 @@ impl Listing {
 
     /// Another replica says which items it has exactly alike, or will not answer.
     pub(crate) fn on_held_response(&mut self, from: NodeId, response: Option<MaintenanceResponse>) {
-        let Some(asking) = self.asking.as_mut() else { return };
-        if !asking.waiting.remove(&from) {
+        let Some(pending_page) = self.pending_page.as_mut() else { return };
+        if !pending_page.waiting.remove(&from) {
             return;
         }
         match response {
             Some(MaintenanceResponse::Held { version, same })
-                if version == self.version && same.len() == asking.same.len() =>
+                if version == self.version && same.len() == pending_page.same.len() =>
             {
-                for (at_all, at_this) in asking.same.iter_mut().zip(same) {
-                    *at_all &= at_this;
+                for (same_at_all, same_at_this) in pending_page.same.iter_mut().zip(same) {
+                    *same_at_all &= same_at_this;
                 }
             }
             // Without this replica's confirmation, no item of the page is collected.
-            _ => asking.same.fill(false),
+            _ => pending_page.same.fill(false),
         }
-        if asking.waiting.is_empty() {
-            self.settle();
+        if pending_page.waiting.is_empty() {
+            self.finish_page();
         }
     }
 }
@@ -186,8 +186,8 @@ pub(crate) fn page(done: StoreDone, slices: &mut Slices) -> Page {
 }
 
 /// Another replica asks whether this node has exactly these items.
-pub(crate) fn on_held_request(node: &NodeView, call: u64, asked: Items, out: &mut Outbox) {
-    let Items { version, partition, items } = asked;
+pub(crate) fn on_held_request(node: &NodeView, call: u64, request: Items, out: &mut Outbox) {
+    let Items { version, partition, items } = request;
     if !may_vouch_for(node, version, partition) {
         let response = MaintenanceResponse::Held { version: node.version, same: vec![] };
         return out.push(Effect::Response { call, response });

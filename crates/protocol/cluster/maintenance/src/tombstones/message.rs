@@ -116,8 +116,9 @@ impl RoundReply {
     /// As bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = [self.round.to_be_bytes(), self.version.to_be_bytes(), self.boot.to_be_bytes()].concat();
-        let flags = if self.done { DONE } else { 0 } | if self.more { MORE } else { 0 };
-        out.extend_from_slice(&[self.stage as u8, flags]);
+        let done = if self.done { DONE } else { 0 };
+        let more = if self.more { MORE } else { 0 };
+        out.extend_from_slice(&[self.stage as u8, done | more]);
         out.extend_from_slice(&self.found.to_be_bytes());
         put_partitions(&mut out, &self.partitions);
         out

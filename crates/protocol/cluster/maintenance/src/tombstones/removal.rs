@@ -129,8 +129,8 @@ impl Removal {
 
 /// A token's owner asks this node to remove what has passed a round. This may be done at any time, as long as the
 /// stored state is still the named one.
-pub(crate) fn on_collect_request(node: &NodeView, from: NodeId, call: u64, asked: Items, out: &mut Outbox) {
-    let Items { partition, items, .. } = asked;
+pub(crate) fn on_collect_request(node: &NodeView, from: NodeId, call: u64, to_collect: Items, out: &mut Outbox) {
+    let Items { partition, items, .. } = to_collect;
     let ring = node.ring_config.ring();
     let known = u32::from(partition) < ring.partitions().get();
     if !known || !ring.is_replica(Partition(partition), from) || items.is_empty() {

@@ -15,7 +15,7 @@ use crate::{
     effect::{StoreDone, StoreRequest},
     input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
-    repair::jobs::{Job, Why},
+    repair::jobs::{Job, JobReason},
     topology::handover::Handover,
 };
 
@@ -112,7 +112,7 @@ impl HandedOffPartitions {
                 continue;
             }
             for &peer in entry.lacking.intersection(peers.reachable()) {
-                jobs.push(Job { partition, peer, purpose: Purpose::Push, why: Why::HandedOff });
+                jobs.push(Job { partition, peer, purpose: Purpose::Push, reason: JobReason::HandedOff });
             }
         }
         jobs

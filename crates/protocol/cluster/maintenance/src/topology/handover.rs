@@ -13,7 +13,7 @@ use crate::{
     repair::{
         completeness::Completeness,
         fill::Fill,
-        jobs::{Job, Why},
+        jobs::{Job, JobReason},
     },
     topology::{
         error,
@@ -147,7 +147,7 @@ impl Handover {
 
     /// The comparisons that are due.
     pub(crate) fn due(&self, peers: &Peers, now: u64) -> Vec<Job> {
-        self.fills.values().flat_map(|fill| fill.jobs(Why::Fill, self.sealing, peers.reachable(), now)).collect()
+        self.fills.values().flat_map(|fill| fill.jobs(JobReason::Fill, self.sealing, peers.reachable(), now)).collect()
     }
 
     pub(crate) fn on_begun(&mut self, job: Job) {

@@ -93,16 +93,6 @@ impl StepTracker {
         self.reports.insert(from, report);
     }
 
-    /// The last report of a node.
-    pub fn report(&self, of: NodeId) -> Option<&Report> {
-        self.reports.get(&of)
-    }
-
-    /// Forgets the reports of nodes that no longer take part.
-    pub fn retain(&mut self, members: &BTreeSet<NodeId>) {
-        self.reports.retain(|id, _| members.contains(id));
-    }
-
     /// Decides what to do now. `alive` are the nodes that are believed to answer.
     pub fn decide(&mut self, step: &Step, needed: usize, alive: &BTreeSet<NodeId>, now: u64) -> Decision {
         if self.version != step.version {

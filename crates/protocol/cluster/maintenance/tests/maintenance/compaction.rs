@@ -85,7 +85,9 @@ impl Replicas {
 
     /// Runs as many rounds as a handover may take. Returns the nodes that have the turn then.
     fn settle(&mut self) -> Vec<usize> {
-        (0..4).for_each(|_| self.round());
+        for _ in 0..4 {
+            self.round();
+        }
         self.holders()
     }
 
@@ -159,7 +161,9 @@ fn a_silent_rival_and_a_stuck_compaction_block_others_only_for_some_time() {
 fn a_hundred_nodes_ask_nothing_while_idle_and_one_rival_each_while_they_wait() {
     let mut replicas = Replicas::of(&ring(100, 1024));
     assert_eq!((replicas.settle(), replicas.requests), (vec![], 0));
-    replicas.all.iter_mut().for_each(|replica| replica.store.phase = CompactionPhase::Waiting);
+    for replica in &mut replicas.all {
+        replica.store.phase = CompactionPhase::Waiting;
+    }
     let holders = replicas.settle().len();
     replicas.requests = 0;
     replicas.round();
@@ -170,7 +174,9 @@ fn a_hundred_nodes_ask_nothing_while_idle_and_one_rival_each_while_they_wait() {
 fn nodes_that_share_no_partition_compact_at_the_same_time() {
     let mut replicas = Replicas::of(&ring(6, 64));
     // These two are in one zone, and each zone has one replica of a partition.
-    [0, 3].into_iter().for_each(|node| replicas.all[node].store.phase = CompactionPhase::Waiting);
+    for node in [0, 3] {
+        replicas.all[node].store.phase = CompactionPhase::Waiting;
+    }
     assert_eq!(replicas.settle(), [0, 3]);
 }
 
@@ -193,7 +199,9 @@ proptest! {
             replicas.assert_exclusion();
         }
         // Even if each node wants the next turn at once.
-        replicas.all.iter_mut().for_each(|replica| replica.store.phase = CompactionPhase::Waiting);
+        for replica in &mut replicas.all {
+            replica.store.phase = CompactionPhase::Waiting;
+        }
         let mut served = vec![false; nodes];
         for _ in 0..3 * nodes {
             let holders = replicas.settle();

@@ -111,7 +111,9 @@ fn a_cluster_restored_from_copies_is_not_emptied() {
     }
     let before: usize = copies.iter().map(|(_, copy)| copy.records()).sum();
     world.deletes.open = false;
-    copies.into_iter().for_each(|(number, copy)| world.roll_back(number, copy, S / 10));
+    for (number, copy) in copies {
+        world.roll_back(number, copy, S / 10);
+    }
     world.run_until(60 * S, "no node is quarantined", |world| {
         (1..=5).all(|number| world.maintenance(number).is_some_and(|maintenance| !maintenance.is_quarantined()))
     });

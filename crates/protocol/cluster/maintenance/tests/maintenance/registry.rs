@@ -49,17 +49,17 @@ fn a_first_member_votes_once_a_majority_of_the_others_noted_its_disk_first() {
     let asked: Vec<_> = asked.iter().filter(|effect| matches!(effect, RegistryEffect::Attest(_))).collect();
     assert_eq!((asked.len(), registry.votes()), (4, false));
     for id in [2, 3] {
-        let told = effects(|effects| registry.on_attested(NodeId(id), 70, effects));
-        assert!(told.is_empty() && !registry.votes());
+        let emitted = effects(|effects| registry.on_attested(NodeId(id), 70, effects));
+        assert!(emitted.is_empty() && !registry.votes());
     }
     // Two responses of one node count as one.
     effects(|effects| registry.on_attested(NodeId(3), 70, effects));
     effects(|effects| registry.on_attested(NodeId(99), 70, effects));
     assert!(!registry.votes());
-    let told = effects(|effects| registry.on_attested(NodeId(4), 70, effects));
+    let emitted = effects(|effects| registry.on_attested(NodeId(4), 70, effects));
     assert!(registry.votes());
     // The node finds this on its disk after a restart.
-    let incarnations = put(&told, INCARNATIONS_KEY).map(|(_, value)| value);
+    let incarnations = put(&emitted, INCARNATIONS_KEY).map(|(_, value)| value);
     let again = self::registry(5, &Kept { incarnations, ..Kept::default() });
     assert!(again.votes() && again.to_admit().is_none());
 }
@@ -79,15 +79,15 @@ fn a_new_incarnation_of_a_disk_has_neither_the_vote_nor_the_promises_of_the_old_
     // The nodes that noted the old incarnation say so, and the new one has to be admitted.
     effects(|effects| new.on_attested(NodeId(2), 70, effects));
     assert_eq!((new.first_incarnation(), new.to_admit()), (Some(70), Some(71)));
-    let told = effects(|effects| new.on_vote(5, prepare(FOUNDER, 3), effects));
-    let [RegistryEffect::Voted { reply, .. }] = &told[..] else { panic!("{told:?}") };
+    let emitted = effects(|effects| new.on_vote(5, prepare(FOUNDER, 3), effects));
+    let [RegistryEffect::Voted { reply, .. }] = &emitted[..] else { panic!("{emitted:?}") };
     assert!(matches!(reply.body, PaxosResponse::Elsewhere { me } if me.incarnation == 71));
     // What the node noted about others is valid for each incarnation of its own disk.
     let noted = effects(|effects| old.on_attest(NodeId(2), 8, 41, effects));
     let kept = Kept { incarnations: put(&noted, INCARNATIONS_KEY).map(|(_, value)| value), ..Kept::default() };
     let mut new = Registry::new(NodeId(1), 71, &first(3), &kept).unwrap();
-    let told = effects(|effects| new.on_attest(NodeId(2), 3, 42, effects));
-    assert_eq!(told, [RegistryEffect::Attested { call: 3, incarnation: 41 }]);
+    let emitted = effects(|effects| new.on_attest(NodeId(2), 3, 42, effects));
+    assert_eq!(emitted, [RegistryEffect::Attested { call: 3, incarnation: 41 }]);
 }
 
 #[test]
@@ -98,22 +98,22 @@ fn a_later_incarnation_never_votes_as_the_first_and_asks_to_be_admitted() {
     effects(|effects| registry.on_attested(NodeId(2), 70, effects));
     assert!(!registry.votes());
     assert_eq!((registry.to_admit(), registry.first_incarnation()), (Some(70), Some(69)));
-    let told = effects(|effects| registry.on_vote(5, prepare(FOUNDER, 3), effects));
-    let [RegistryEffect::Voted { call: 5, reply }] = &told[..] else { panic!("{told:?}") };
+    let emitted = effects(|effects| registry.on_vote(5, prepare(FOUNDER, 3), effects));
+    let [RegistryEffect::Voted { call: 5, reply }] = &emitted[..] else { panic!("{emitted:?}") };
     assert!(matches!(reply.body, PaxosResponse::Elsewhere { .. }));
 }
 
 #[test]
 fn a_node_notes_one_incarnation_of_another_and_says_so_once_its_disk_does() {
     let mut registry = registry(3, &Kept::default());
-    let told = effects(|effects| registry.on_attest(NodeId(2), 8, 41, effects));
-    let (write, incarnations) = put(&told, INCARNATIONS_KEY).unwrap();
-    assert_eq!(told.len(), 1);
+    let emitted = effects(|effects| registry.on_attest(NodeId(2), 8, 41, effects));
+    let (write, incarnations) = put(&emitted, INCARNATIONS_KEY).unwrap();
+    assert_eq!(emitted.len(), 1);
     // The next incarnation of that disk asks meanwhile.
     assert!(effects(|effects| registry.on_attest(NodeId(2), 9, 42, effects)).is_empty());
-    let told = effects(|effects| registry.on_kept(write, true, S, effects));
+    let emitted = effects(|effects| registry.on_kept(write, true, S, effects));
     let attested = |call| RegistryEffect::Attested { call, incarnation: 41 };
-    assert_eq!(told, [attested(8), attested(9)]);
+    assert_eq!(emitted, [attested(8), attested(9)]);
     // This holds after a restart, too.
     let mut again = self::registry(3, &Kept { incarnations: Some(incarnations), ..Kept::default() });
     assert_eq!(effects(|effects| again.on_attest(NodeId(2), 1, 43, effects)), [attested(1)]);
@@ -130,15 +130,15 @@ fn a_single_node_needs_no_attestation() {
 fn a_promise_is_sent_only_once_it_is_durable() {
     let mut registry = registry(1, &Kept::default());
     effects(|effects| registry.on_time(S, 1, effects));
-    let told = effects(|effects| registry.on_vote(1, prepare(FOUNDER, 5), effects));
-    let (write, _) = put(&told, STATE_KEY).unwrap();
-    assert_eq!(told.len(), 1);
+    let emitted = effects(|effects| registry.on_vote(1, prepare(FOUNDER, 5), effects));
+    let (write, _) = put(&emitted, STATE_KEY).unwrap();
+    assert_eq!(emitted.len(), 1);
     assert!(effects(|effects| registry.on_kept(write, false, S, effects)).is_empty());
     // The voter may take part in an earlier attempt, because no proposer heard of the later one.
-    let told = effects(|effects| registry.on_vote(2, prepare(FOUNDER, 4), effects));
-    let (write, _) = put(&told, STATE_KEY).unwrap();
-    let told = effects(|effects| registry.on_kept(write, true, S, effects));
-    let [RegistryEffect::Voted { call: 2, reply }] = &told[..] else { panic!("{told:?}") };
+    let emitted = effects(|effects| registry.on_vote(2, prepare(FOUNDER, 4), effects));
+    let (write, _) = put(&emitted, STATE_KEY).unwrap();
+    let emitted = effects(|effects| registry.on_kept(write, true, S, effects));
+    let [RegistryEffect::Voted { call: 2, reply }] = &emitted[..] else { panic!("{emitted:?}") };
     assert_eq!(reply.body, PaxosResponse::Promised { accepted: None });
 }
 
@@ -146,24 +146,24 @@ fn a_promise_is_sent_only_once_it_is_durable() {
 fn a_change_ends_with_a_reason_when_the_disk_or_the_others_fail() {
     let mut registry = registry(3, &Kept::default());
     let ring_config = first(3).admit(NodeId(2), None, 9).unwrap();
-    let told = effects(|effects| registry.change(4, 1, ring_config.clone(), S, effects));
-    let (write, _) = put(&told, STATE_KEY).unwrap();
-    let told = effects(|effects| registry.on_kept(write, false, S, effects));
-    assert!(matches!(&told[..], [RegistryEffect::Done { request: 4, result: Err(ChangeError::Unable(_)) }]));
+    let emitted = effects(|effects| registry.change(4, 1, ring_config.clone(), S, effects));
+    let (write, _) = put(&emitted, STATE_KEY).unwrap();
+    let emitted = effects(|effects| registry.on_kept(write, false, S, effects));
+    assert!(matches!(&emitted[..], [RegistryEffect::Done { request: 4, result: Err(ChangeError::Unable(_)) }]));
     // No voter answers.
-    let told = effects(|effects| registry.change(5, 1, ring_config, S, effects));
-    let (mut write, _) = put(&told, STATE_KEY).unwrap();
+    let emitted = effects(|effects| registry.change(5, 1, ring_config, S, effects));
+    let (mut write, _) = put(&emitted, STATE_KEY).unwrap();
     for second in 1..40 {
-        let mut told = effects(|effects| registry.on_kept(write, true, second * S, effects));
-        registry.on_time(second * S, 3, &mut told);
-        let done = told.iter().find_map(|effect| match effect {
+        let mut emitted = effects(|effects| registry.on_kept(write, true, second * S, effects));
+        registry.on_time(second * S, 3, &mut emitted);
+        let done = emitted.iter().find_map(|effect| match effect {
             RegistryEffect::Done { request: 5, result } => Some(result),
             _ => None,
         });
         if let Some(result) = done {
             return assert!(matches!(result, Err(ChangeError::NoMajority(_))), "{result:?}");
         }
-        if let Some((next, _)) = put(&told, STATE_KEY) {
+        if let Some((next, _)) = put(&emitted, STATE_KEY) {
             write = next;
         }
     }

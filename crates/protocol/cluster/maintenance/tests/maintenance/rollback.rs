@@ -40,7 +40,9 @@ fn an_ordinary_restart_is_the_same_incarnation_and_votes_again() {
 fn nodes_that_start_together_are_verified_soon() {
     let mut world = World::new(2, 5);
     settle(&mut world);
-    (1..=5).for_each(|number| world.crash(number, S));
+    for number in 1..=5 {
+        world.crash(number, S);
+    }
     world.run_for(2 * S);
     assert!((1..=5).all(|number| {
         world.maintenance(number).is_some_and(|maintenance| maintenance.is_verified() && maintenance.votes())

@@ -188,17 +188,17 @@ impl Edits<'_> {
     }
 }
 
-/// Takes back the change that is under way. Returns the new ring configuration and the change's number. `asked` is the
-/// number of the change that is meant, or 0 for any.
+/// Takes back the change that is under way. Returns the new ring configuration and the change's number. `requested` is
+/// the number of the change that is meant, or 0 for any.
 ///
 /// # Errors
 /// No change is under way, it is another one, or it is already being taken back.
-pub fn cancelled(ring_config: &RingConfig, asked: u64) -> Result<(RingConfig, u64), EditError> {
+pub fn cancelled(ring_config: &RingConfig, requested: u64) -> Result<(RingConfig, u64), EditError> {
     let next = ring_config.cancel().map_err(|error| EditError::Unfit(error.to_string()))?;
     let change = ring_config.change().map_or(0, |change| change.id);
-    if asked != 0 && asked != change {
+    if requested != 0 && requested != change {
         return Err(EditError::Unfit(format!(
-            "change {change} is under way, not change {asked}, which has ended: nothing was changed"
+            "change {change} is under way, not change {requested}, which has ended: nothing was changed"
         )));
     }
     Ok((next, change))

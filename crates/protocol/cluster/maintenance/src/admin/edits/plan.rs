@@ -147,8 +147,8 @@ impl Edits<'_> {
                 if known.state == PeerState::Down {
                     return Err(EditError::Unfit(format!(
                         "{node} is down and can't hand over what it has: nothing was changed; start it, or take it \
-                             out with `dynamo node remove` or `dynamo node replace`, which fill its place from the \
-                             other replicas"
+                         out with `dynamo node remove` or `dynamo node replace`, which fill its place from the \
+                         other replicas"
                     )));
                 }
                 members.remove(&known.info.id).ok_or_else(|| named_twice(node))?;

@@ -22,7 +22,7 @@ use dynamo_ring::{
 };
 
 use self::{
-    attestation::{WaitingAttestation, decode_incarnations},
+    attestation::{StoredIncarnations, WaitingAttestation, decode_incarnations},
     proposals::{Attempt, Proposal},
 };
 use crate::{
@@ -129,7 +129,7 @@ pub struct Registry {
     incarnations: BTreeMap<NodeId, u64>,
     incarnations_waiting: Vec<WaitingAttestation>,
     next_attest: u64,
-    /// The first one is being made.
+    /// The changes that wait to be chosen. The first one is being made.
     proposals: VecDeque<Proposal>,
     /// The present attempt of that proposal.
     attempt: Option<Attempt>,
@@ -161,7 +161,7 @@ impl Registry {
             Some(bytes) => {
                 decode_incarnations(bytes).ok_or_else(|| damaged("the first lives of nodes", &"cut short"))?
             }
-            None => Default::default(),
+            None => StoredIncarnations::default(),
         };
         let incarnations = stored.first;
 
@@ -248,9 +248,9 @@ impl Registry {
         if read_effects.finish {
             self.finish_half_made_change(now, effects);
         }
-        effects.extend(
-            read_effects.ended.into_iter().map(|(request, result)| RegistryEffect::QuorumRead { request, result }),
-        );
+        for (request, result) in read_effects.ended {
+            effects.push(RegistryEffect::QuorumRead { request, result });
+        }
     }
 
     /// A request to this node as a voter.

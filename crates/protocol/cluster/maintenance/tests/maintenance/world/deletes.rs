@@ -392,9 +392,13 @@ impl World {
     /// replaced, is there.
     pub fn check_deletes(&self) {
         let found = self.at_replicas();
-        found.keys().for_each(|(partition, key)| self.check_over(*partition, key));
+        for (partition, key) in found.keys() {
+            self.check_over(*partition, key);
+        }
         let mut replaced = BTreeMap::<&(u16, Vec<u8>), u64>::new();
-        self.deletes.made.iter().for_each(|made| *replaced.entry(&made.key).or_default() |= made.over);
+        for made in &self.deletes.made {
+            *replaced.entry(&made.key).or_default() |= made.over;
+        }
         for made in self.deletes.made.iter().filter(|made| made.by.len() >= 2) {
             let live = found.get(&made.key).map_or(0, |state| state.live);
             let key = String::from_utf8_lossy(&made.key.1);
@@ -435,7 +439,9 @@ impl World {
     /// This node keeps hints for keys of every partition, and hands them over.
     pub fn hints_come_and_go(&mut self, number: u128) {
         let node = self.nodes.get_mut(&super::id(number)).unwrap();
-        (0..Q).for_each(|partition| *node.kept.entry(partition).or_default() += 1);
+        for partition in 0..Q {
+            *node.kept.entry(partition).or_default() += 1;
+        }
     }
 
     /// A node that was killed runs again, with the same disk.

@@ -167,7 +167,9 @@ impl World {
                 }
                 let records = disk.records.entry(partition).or_default();
                 let gone: Vec<Vec<u8>> = records.keys().take(limit).cloned().collect();
-                gone.iter().for_each(|key| disk.put(partition, key, None));
+                for key in &gone {
+                    disk.put(partition, key, None);
+                }
                 let left = !disk.records[&partition].is_empty();
                 self.watch.forgotten.push((node, partition, left));
                 StoreDone::Forgot { left }

@@ -216,7 +216,9 @@ impl World {
             foreground_us: BTreeMap::new(),
             watch: Watch::default(),
         };
-        (1..=founders).for_each(|number| world.add(number));
+        for number in 1..=founders {
+            world.add(number);
+        }
         world.at(5 * MS, Event::Gossip);
         world.at(10 * MS, Event::Client);
         world

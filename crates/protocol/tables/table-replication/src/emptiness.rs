@@ -147,7 +147,7 @@ impl Search {
                 empty.push(partition);
             }
         }
-        let result = Ok(Response::Empty(empty.into_iter().collect()));
+        let result = Ok(Response::Empty(empty));
         node.effects.push_back(Effect::Reply { caller: self.caller, result, attempts: None });
     }
 }

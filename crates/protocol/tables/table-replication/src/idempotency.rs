@@ -73,8 +73,8 @@ pub(crate) struct KeptRecord {
 /// The idempotency records of all partitions of a node.
 ///
 /// Each write adds a record on each replica, and a tree would miss the processor's cache at each level. So this is a
-/// hash table with chaining, whose entries lie in a queue and are numbered from 1. A chain links the records of one
-/// bucket from the newest to the oldest. It ends at a number that has left the queue, so dropping a record changes no
+/// hash table with chaining, whose entries lie in a queue and are numbered from 1. A chain links the records with
+/// one hash from the newest to the oldest. It ends at a number that has left the queue, so dropping a record changes no
 /// link.
 #[derive(Default)]
 pub(crate) struct IdempotencyRecords {

@@ -64,15 +64,15 @@ fn is_table(name: &str) -> Refused {
 }
 
 /// The R or W of a request. If the request names none, the bucket's value is used, or else a majority of N.
-pub fn quorum(letter: char, asked: u32, bucket: Option<u8>, n: u8) -> Result<u8, Refused> {
-    match u8::try_from(asked) {
+pub fn quorum(letter: char, requested: u32, bucket: Option<u8>, n: u8) -> Result<u8, Refused> {
+    match u8::try_from(requested) {
         Ok(0) => Ok(bucket.unwrap_or(n / 2 + 1).min(n)),
-        Ok(asked) if asked <= n => Ok(asked),
+        Ok(requested) if requested <= n => Ok(requested),
         _ => Err(Refused::new(
             ErrorCode::InvalidArgument,
             format!(
-                "{letter} = {asked} is more than the N = {n} replicas of a key: nothing was read or written; choose \
-                 {letter} from 1 to {n}"
+                "{letter} = {requested} is more than the N = {n} replicas of a key: nothing was read or written; \
+                 choose {letter} from 1 to {n}"
             ),
         )),
     }

@@ -35,7 +35,9 @@ fn a_silent_replica_may_have_written() {
 #[test]
 fn a_fallback_coordinates_if_no_replica_can_be_reached() {
     let (mut cluster, list) = cluster();
-    list[..3].iter().for_each(|replica| cluster.nodes[*replica].connected = false);
+    for replica in &list[..3] {
+        cluster.nodes[*replica].connected = false;
+    }
     assert_eq!(cluster.call(list[3], put(SLOPPY)), Ok(1));
     assert_eq!(list.map(|node| cluster.versions(node, SLOPPY)), [0, 0, 0, 1, 1]);
     assert!(cluster.requests.is_empty());

@@ -48,7 +48,7 @@ fn cluster() -> (Cluster, [usize; 5]) {
     let member = |id: u128| Member { id: NodeId(id), name: id.to_string(), zone: format!("z{}", id % 3), weight: 1 };
     let ring = Ring::bootstrap(3, PartitionCount::try_from(16).unwrap(), (1..=5).map(member).collect()).unwrap();
     let walk = ring.walk_ids(ring.partitions().partition_of(Position::of(&KEY)));
-    let list = std::array::from_fn(|place| usize::from(walk[place]));
+    let list = std::array::from_fn(|position| usize::from(walk[position]));
     let strict = BucketSettings { name: STRICT.into(), strict: true, ..BucketSettings::default_bucket() };
     (Cluster(host::Cluster::new(ring, BucketTable::new([strict, BucketSettings::table(TABLE).unwrap()]))), list)
 }

@@ -152,8 +152,10 @@ fn changes_of(difference: Difference, own: Vec<(Bytes, u64)>, written: &BTreeSet
 
 /// Each tree lists the leaves that are not empty with their sums, in order.
 fn differing_leaves(own: &[(u32, u64)], leaders: &[(u32, u64)]) -> Vec<LeafSums> {
-    let sum =
-        |tree: &[(u32, u64)], wanted| tree.binary_search_by_key(&wanted, |(leaf, _)| *leaf).map_or(0, |at| tree[at].1);
+    let sum = |tree: &[(u32, u64)], wanted| match tree.binary_search_by_key(&wanted, |(leaf, _)| *leaf) {
+        Ok(index) => tree[index].1,
+        Err(_) => 0,
+    };
     let leaves = BTreeSet::from_iter(own.iter().chain(leaders).map(|(leaf, _)| *leaf));
     let sums = leaves.into_iter().map(|leaf| LeafSums { leaf, own: sum(own, leaf), leaders: sum(leaders, leaf) });
     sums.filter(|sums| sums.own != sums.leaders).collect()

@@ -15,7 +15,9 @@ use crate::cluster::{Cluster, delete, put};
 pub fn miss(cluster: &mut Cluster, writes: impl IntoIterator<Item = Action>) {
     cluster.nodes[2].paused = true;
     cluster.disconnect(2);
-    writes.into_iter().for_each(|write| drop(cluster.request(0, write).unwrap()));
+    for write in writes {
+        cluster.request(0, write).unwrap();
+    }
     cluster.nodes[2].paused = false;
 }
 
@@ -117,7 +119,9 @@ fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
     damage.put(Space::Data, storage_key, vec![0; record.len()].into());
     cluster.nodes[2].engine.commit(damage).unwrap();
     // The first pass has left the partition behind, and the second one begins a minute later.
-    (0..3).for_each(|_| cluster.run(25_000));
+    for _ in 0..3 {
+        cluster.run(25_000);
+    }
     assert!(cluster.nodes[2].items() == cluster.nodes[0].items());
     let maintenance = &cluster.nodes[2].maintenance;
     assert_eq!(maintenance.scrubbing().0, 1);
@@ -129,7 +133,9 @@ fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
 fn a_node_that_always_restarts_early_in_a_pass_still_scrubs_the_end_of_a_large_partition_key() {
     let mut cluster = Cluster::new(3);
     let value = &*"v".repeat(64 << 10).leak();
-    (0..100).for_each(|number| drop(cluster.request(0, put(&format!("{number:03}"), value)).unwrap()));
+    for number in 0..100 {
+        cluster.request(0, put(&format!("{number:03}"), value)).unwrap();
+    }
     let (storage_key, record) = cluster.nodes[2].items().remove(99);
     let mut damage = Batch::new();
     damage.put(Space::Data, storage_key, [&record[..record.len() - 1], b"!"].concat().into());

@@ -261,7 +261,9 @@ impl Cluster {
         cluster.run(1_000);
         cluster.request(0, put("x", "old")).unwrap();
         assert!(cluster.nodes[0].tables().summary().led.contains(&0));
-        cluster.nodes.iter_mut().for_each(|node| node.events.clear());
+        for node in &mut cluster.nodes {
+            node.events.clear();
+        }
         cluster
     }
 
@@ -291,7 +293,9 @@ impl Cluster {
     }
 
     pub fn adopt(&mut self, nodes: impl IntoIterator<Item = usize>, config: &RingConfig) {
-        nodes.into_iter().for_each(|node| self.nodes[node].maintenance = maintenance(node, config));
+        for node in nodes {
+            self.nodes[node].maintenance = maintenance(node, config);
+        }
         self.run(100);
     }
 

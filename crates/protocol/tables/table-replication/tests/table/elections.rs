@@ -106,7 +106,9 @@ fn only_the_first_request_waits_for_a_ballot_that_was_lost_with_all_disks() {
     cluster.inject((0, 1), PartitionRequest::TakeOver(high_ballot(&cluster)));
     cluster.run(500);
     cluster.request(3, put("x", "lost")).unwrap();
-    (0..3).for_each(|node| cluster.wipe(node));
+    for node in 0..3 {
+        cluster.wipe(node);
+    }
     cluster.run(5_000);
     let mut waits_ms = || {
         let began = cluster.now;

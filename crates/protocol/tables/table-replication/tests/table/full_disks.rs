@@ -32,7 +32,9 @@ fn replicas_that_missed_writes_catch_up_in_their_reserve_only_if_a_deletion_need
 #[test]
 fn a_leader_begins_no_deletion_that_its_followers_have_no_space_for() {
     let mut cluster = Cluster::new(3);
-    cluster.nodes[1..].iter_mut().for_each(|node| node.room = Room::BookKeeping);
+    for node in &mut cluster.nodes[1..] {
+        node.room = Room::BookKeeping;
+    }
     cluster.run(2_000);
     assert_eq!(cluster.request(0, delete("x")), Err(Error::DiskFull));
     assert_eq!(cluster.request(0, Action::Get(key("none"))), Ok(Response::Item(None)));

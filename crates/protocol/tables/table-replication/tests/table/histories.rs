@@ -22,7 +22,9 @@ fn puts(numbers: Range<u32>) -> impl Iterator<Item = Action> {
 
 fn filled(items: u32) -> Cluster {
     let mut cluster = Cluster::new(3);
-    puts(0..items).for_each(|write| drop(cluster.request(0, write).unwrap()));
+    for write in puts(0..items) {
+        cluster.request(0, write).unwrap();
+    }
     cluster
 }
 
@@ -41,7 +43,9 @@ fn catch_up(cluster: &mut Cluster) -> u64 {
 fn read_after_absence(items: u32, keys: u32, times: u32) -> u64 {
     let mut cluster = filled(items);
     miss(&mut cluster, (0..times).flat_map(|_| puts(0..keys)));
-    (0..3).for_each(|node| cluster.restart(node));
+    for node in 0..3 {
+        cluster.restart(node);
+    }
     catch_up(&mut cluster)
 }
 
@@ -78,7 +82,10 @@ fn an_interrupted_catch_up_goes_on_by_the_histories() {
     // The follower's own changes then fill several pages.
     cluster.nodes[2].core.limit_history(200_000);
     miss(&mut cluster, puts(0..600));
-    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::Fetch { storage_keys, .. }) if storage_keys.len() < 512);
+    cluster.hold = |message| match message.ask() {
+        Some(PartitionRequest::Fetch { storage_keys, .. }) => storage_keys.len() < 512,
+        _ => false,
+    };
     cluster.run_until(Cluster::is_holding);
     cluster.request(0, put("streamed", "value")).unwrap();
     miss(&mut cluster, [put("missed", "value")]);

@@ -183,10 +183,14 @@ fn the_retry_of_a_write_with_a_long_answer_fails_and_writes_nothing() {
 #[test]
 fn idempotency_records_go_when_the_memory_is_full_and_after_a_minute() {
     let cluster = &mut Cluster::new(3);
-    (1..=200).for_each(|id| _ = count(cluster, 0, first(id)));
+    for id in 1..=200 {
+        count(cluster, 0, first(id));
+    }
     assert!(cluster.nodes[1].tables().summary().retry_window_us < 1_000_000);
     assert_eq!(count(cluster, 0, retry(1)), 201);
-    (0..2).for_each(|_| cluster.run(29_000));
+    for _ in 0..2 {
+        cluster.run(29_000);
+    }
     assert_eq!(count(cluster, 0, retry(200)), 200);
     cluster.run(3_000);
     assert_eq!(count(cluster, 0, retry(200)), 202);

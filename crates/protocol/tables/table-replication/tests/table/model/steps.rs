@@ -155,7 +155,9 @@ impl Place<'_> {
     fn give_vote(&mut self) {
         let node = self.node;
         let voter = self.disk().voter;
-        self.owner().into_iter().for_each(|owner| owner.votes = owner.votes.with(node, voter));
+        if let Some(owner) = self.owner() {
+            owner.votes = owner.votes.with(node, voter);
+        }
     }
 
     fn acknowledge(&mut self) {
@@ -344,7 +346,9 @@ impl Place<'_> {
         self.state.wipes += 1;
         self.resign();
         *self.disk() = Disk::default();
-        self.state.terms.iter_mut().for_each(|term| term.vouched &= !(1 << self.node));
+        for term in &mut self.state.terms {
+            term.vouched &= !(1 << self.node);
+        }
         Some(())
     }
 

@@ -1,10 +1,12 @@
 //! [`Maintenance`] holds the parts and routes between them. It has no protocol state of its own.
 //!
 //! This file creates the parts and answers queries. `events` passes the driver's events to the parts. `wiring` passes
-//! the results of one part to the next. `losses` has all that concerns possible losses.
+//! the results of one part to the next. `losses` has all that concerns possible losses, and `rates` the background
+//! rate.
 
 mod events;
 mod losses;
+mod rates;
 mod wiring;
 
 use std::sync::Arc;
@@ -25,7 +27,9 @@ use crate::{
     },
     loss::{LossWatch, Provenance},
     outbox::Outbox,
-    repair::{anti_entropy::AntiEntropy, completeness::Completeness, jobs::Jobs, scrub::Scrub, throttle::Waiting},
+    repair::{
+        anti_entropy::AntiEntropy, completeness::Completeness, jobs::Jobs, scrub::Scrub, throttle::PeerRequestQueue,
+    },
     settings::Settings,
     stale_disk::{
         quarantine::Quarantine,
@@ -76,7 +80,7 @@ pub struct Maintenance {
     anti_entropy: AntiEntropy,
     completeness: Completeness,
     jobs: Jobs,
-    waiting: Waiting,
+    peer_requests: PeerRequestQueue,
     scrub: Scrub,
 
     // Tombstones.
@@ -125,7 +129,7 @@ impl Maintenance {
             anti_entropy: AntiEntropy::new(me, settings.schedule, now, random),
             completeness: Completeness::new(kept.complete.as_deref(), incarnation, ring.partitions().get() as usize),
             jobs: Jobs::new(&settings, random as u32),
-            waiting: Waiting::default(),
+            peer_requests: PeerRequestQueue::default(),
             scrub: Scrub::default(),
             rounds: Rounds::new(&settings, now),
             participant: Participant::new(random),
@@ -165,12 +169,21 @@ impl Maintenance {
         }
     }
 
+    /// What holds between any two events (RING.md, "Stale disks"). All of it follows from this node's own steps.
+    fn assert_invariants(&self) {
+        let is_verified = self.rollback.is_verified();
+        assert!(is_verified || !self.mints(), "only a verified disk mints under its incarnation");
+        assert!(is_verified || !self.votes(), "only a verified disk votes");
+        assert!(!is_verified || self.superseded().is_none(), "an old copy is never verified again");
+        assert!(!self.is_to_be_emptied() || !self.votes(), "a disk that has to be emptied does not vote");
+    }
+
     /// The version of the register that this node knows.
     pub fn version(&self) -> u64 {
         self.registry.known().version()
     }
 
-    /// The ring configuration by which requests go.
+    /// The ring configuration that requests use.
     pub fn ring_config(&self) -> &Arc<RingConfig> {
         self.registry.ring_config()
     }
@@ -227,7 +240,7 @@ impl Maintenance {
         let filling = self.handover.step().is_some() || self.refilling() > 0 || !self.handed_off.is_empty();
         let deciding = self.registry.is_changing() || self.registry.is_reading() || self.adoption.is_busy();
         let collecting = self.rounds.is_calling() || self.participant.is_listing() || !self.removal.is_done();
-        let has_work = !self.jobs.is_empty() || !self.waiting.is_empty() || !self.bucket_changes.is_idle();
+        let has_work = !self.jobs.is_empty() || !self.peer_requests.is_empty() || !self.bucket_changes.is_idle();
         filling || deciding || collecting || has_work
     }
 

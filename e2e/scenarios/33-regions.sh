@@ -2,7 +2,7 @@
 # The runbook of regions under load: a region is lost with its volumes, is rebuilt from its manifests, and rejoins.
 # Before that, its link outlives a new authority in the other region.
 # subject: crates/kubernetes/operator/src/replicator.rs crates/kubernetes/operator/src/replicated.rs crates/kubernetes/crd/src/region.rs
-# subject: crates/cli/src/commands/replicate.rs e2e/lib/region_client.py
+# subject: crates/cli/src/commands/replicate.rs crates/tools/replicator e2e/lib/region_client.py
 machine=$DYNAMO_E2E_CLUSTER-control-plane
 image=$("$e2e/images/boto3")
 "$(tool kind)" load docker-image --name "$DYNAMO_E2E_CLUSTER" --nodes "$machine" "$image" >/dev/null 2>&1

@@ -16,7 +16,6 @@ use clap::{
 use dynamo_client::{CallerFiles, Client, Config, Routing};
 use dynamo_local_cluster::{control, layout::Layout};
 pub use dynamo_terminal::formatting::shown;
-use dynamo_version::text;
 use serde::Deserialize;
 
 use crate::{failure::Failure, hints, output::Format, progress::Progress, tables::find, timeout::Timeout};
@@ -357,17 +356,6 @@ pub fn to_copy(bucket: &str, key: &[u8]) -> String {
     format!("{bucket}{apart}{}", hints::word(OsString::from_vec(key.to_vec())))
 }
 
-/// Decodes a context as it was printed.
-pub fn context(given: Option<&str>) -> Result<Vec<u8>, Failure> {
-    let Some(given) = given else { return Ok(Vec::new()) };
-    text::decode(given.trim()).ok_or_else(|| {
-        Failure::usage(
-            "the context is damaged: it is no base64url. Nothing was written; \
-             pass it exactly as `put` or `get -o json` printed it",
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -443,13 +431,5 @@ mod tests {
         assert_eq!(to_copy("b", b"two words"), "--bucket b 'two words'");
         assert_eq!(to_copy("b", b"-k"), "--bucket b -- -k");
         assert_eq!(to_copy("default", b"it's $HOME"), "'it'\\''s $HOME'");
-    }
-
-    #[test]
-    fn a_context_comes_back_as_it_was_printed_and_a_damaged_one_is_wrong_usage() {
-        let printed = text::encode(&[1, 2, 250, 255]);
-        assert_eq!(context(Some(&format!(" {printed}\n"))).unwrap(), [1, 2, 250, 255]);
-        assert_eq!(context(None).unwrap(), [0u8; 0]);
-        assert!(matches!(context(Some("not base64!")), Err(Failure::Told(Exit::Usage, _))));
     }
 }

@@ -6,14 +6,11 @@ mod bulk;
 mod change;
 mod commands;
 mod confirm;
-mod console;
-mod consumers;
 mod moment;
 mod output;
-mod replicator;
+mod region_flags;
 mod tables;
 mod timeout;
-mod typed;
 
 use std::process::ExitCode;
 

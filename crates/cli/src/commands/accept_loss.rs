@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use clap::Args;
 use dynamo_client::Client;
+use dynamo_reports::status::loss_document;
 use dynamo_wire::v1::PossibleLoss;
-use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::{args, confirm, failure::Failure, output};
@@ -78,7 +78,7 @@ impl Command {
 
     fn finish(&self, accepted: Option<&PossibleLoss>, ring_works: bool, words: String) -> Result<(), Failure> {
         if self.output.json() {
-            return output::document(&json!({ "accepted": accepted.map(document), "ring_frozen": !ring_works }));
+            return output::document(&json!({ "accepted": accepted.map(loss_document), "ring_frozen": !ring_works }));
         }
         output::line(words)
     }
@@ -114,18 +114,6 @@ pub fn advice(loss: &PossibleLoss) -> &'static str {
             "The cluster serves what is left, and backups wait. Restore what you need, then run `dynamo accept-loss`."
         }
     }
-}
-
-/// A loss for programs.
-pub fn document(loss: &PossibleLoss) -> Value {
-    let noticed = Timestamp::from_second(loss.noticed_ms.div_ceil(1000) as i64).unwrap_or_default();
-    json!({
-        "id": loss.id,
-        "noticed": format!("{noticed:.0}"),
-        "nodes": loss.nodes,
-        "partitions": loss.partitions,
-        "ring_frozen": loss.ring_frozen,
-    })
 }
 
 /// The first ranges of ascending numbers, such as `0-3, 7`.

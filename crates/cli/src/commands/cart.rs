@@ -6,14 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use dynamo_client::{Client, Fetched, Put, Typed, Update};
+use dynamo_reports::keys::{self, Content};
 use serde_json::json;
 
-use crate::{
-    args,
-    failure::Failure,
-    output,
-    typed::{self, Content},
-};
+use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -184,7 +180,7 @@ impl Common {
         let no_cart = |problem: String| {
             Failure::usage(format!("cart:{cart} holds something that is no cart ({problem}). It was left as it is"))
         };
-        match typed::read(client, &self.bucket.bucket, &key(cart), self.r).await? {
+        match keys::read(client, &self.bucket.bucket, &key(cart), self.r).await? {
             Content::Plain(found) => {
                 let items = merge(&found.values).map_err(|problem| no_cart(problem.to_string()))?;
                 let items = items.into_iter().map(|item| (item, 1)).collect();

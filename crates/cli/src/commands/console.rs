@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use dynamo_client::{Client, Routing};
+use dynamo_console::Source;
 use dynamo_dynamodb_client::DynamoDb;
 use dynamo_local_cluster::{control, layout::Layout};
 use dynamo_process::signals::Stop;
 
 use crate::{
     args,
-    console::{self, Source},
     failure::Failure,
     tables::find::{self, ApiEndpoint},
 };
@@ -55,7 +55,7 @@ impl Command {
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let may = if source.may_write() { "It can change data" } else { "It only reads, unless you add --write" };
         let page = if matches!(source, Source::Tables { .. }) { "&page=tables" } else { "" };
-        let (url, serving) = console::listen(source, self.port).await?;
+        let (url, serving) = dynamo_console::listen(source, self.port).await?;
         dynamo_output::outln!("The console is at {url}{page}\n{may}. Ctrl-C ends it.");
         tokio::select! {
             never = serving => match never {},

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use bytes::Bytes;
 use clap::Args;
 use dynamo_client::{Delete, Update, Version};
+use dynamo_reports::keys::{self, Content};
 use dynamo_version::text;
 use serde_json::json;
 
@@ -12,13 +13,7 @@ use super::{
     conditional, delete_prefix,
     items::{self, Item},
 };
-use crate::{
-    args,
-    failure::Failure,
-    output,
-    tables::find::ApiEndpoint,
-    typed::{self, Content},
-};
+use crate::{args, failure::Failure, output, tables::find::ApiEndpoint};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -97,7 +92,7 @@ impl Command {
             let prefix = args::key_bytes(prefix, self.key_base64)?;
             return self.many.run(&self.bucket.bucket, prefix, &self.endpoint.cluster, self.output).await;
         }
-        let given = args::context(self.context.as_deref())?;
+        let given = keys::parse_context(self.context.as_deref())?;
         let key = args::key_bytes(&self.key.unwrap_or_default(), self.key_base64)?;
         let client = self.endpoint.cluster.connect().await?;
         let bucket = self.bucket.bucket;
@@ -106,8 +101,8 @@ impl Command {
             return conditional::report(&result, &bucket, &key, self.output);
         }
         let (context, is_typed) = match self.context {
-            Some(_) => (Bytes::from(given), false),
-            None => match typed::read(&client, &bucket, &key, self.r).await? {
+            Some(_) => (given, false),
+            None => match keys::read(&client, &bucket, &key, self.r).await? {
                 Content::Typed(fetched) if fetched.exists => (fetched.context, true),
                 // In a table the context would be a condition, for which the user has not asked.
                 Content::Plain(found) if found.version().is_some() => (Bytes::new(), false),
@@ -121,14 +116,14 @@ impl Command {
         let delete = Delete { bucket: bucket.clone(), key: key.clone(), context: context.clone(), w: self.w };
         let deleted =
             if is_typed { Ok(Bytes::new()) } else { client.delete(delete).await.map(|written| written.context) };
-        let context = if is_typed || typed::is_refused_as_typed(&deleted, &client, &bucket).await {
+        let context = if is_typed || keys::is_refused_as_typed(&deleted, &client, &bucket).await {
             client.apply(Update::of(&bucket, key.clone()).clear().context(context).quorums(None, self.w)).await?;
             Bytes::new()
         } else {
             deleted?
         };
         // A concurrent write survives the deletion, and only a read shows that.
-        let exists = typed::read(&client, &bucket, &key, self.r).await.map(|content| content.exists());
+        let exists = keys::read(&client, &bucket, &key, self.r).await.map(|content| content.exists());
         if self.output.json() {
             return output::document(&json!({
                 "key": output::bytes_to_json(&key),

@@ -19,7 +19,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{find::ApiEndpoint, store::Listeners},
+    tables::{find::ApiEndpoint, listeners::Listeners},
     timeout::Timeout,
 };
 

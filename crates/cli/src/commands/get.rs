@@ -4,7 +4,8 @@ use std::{ffi::OsString, io::Write};
 
 use bytes::Bytes;
 use clap::Args;
-use dynamo_client::{Client, Found};
+use dynamo_client::{Client, Found, Typed};
+use dynamo_reports::keys::{self, Content};
 use dynamo_version::text;
 use serde_json::Value;
 
@@ -15,11 +16,9 @@ use super::{
 };
 use crate::{
     args,
-    failure::Exit,
-    failure::Failure,
+    failure::{Exit, Failure},
     hints, output,
     tables::find::ApiEndpoint,
-    typed::{self, Content},
 };
 
 const EXAMPLES: &str = "\
@@ -90,7 +89,7 @@ impl Command {
         let bucket = &self.bucket.bucket;
         let (content, timeline) = match self.explain {
             true => self.explained(&client, &key).await?,
-            false => (typed::read(&client, bucket, &key, self.r).await?, None),
+            false => (keys::read(&client, bucket, &key, self.r).await?, None),
         };
         let (mut document, exists) = match &content {
             Content::Plain(found) => (document(&key, bucket, found), !found.values.is_empty()),
@@ -107,15 +106,15 @@ impl Command {
             _ if !exists => Err(Failure::not_found(format!("the key {} is not there", args::shown(&key)))),
             _ if self.output.json() => Ok(()),
             Content::Plain(found) => self.print(&key, &found),
-            Content::Typed(fetched) if self.raw => output::raw(typed::lines(&fetched.value).as_bytes()),
-            Content::Typed(fetched) => output::line(typed::lines(&fetched.value)),
+            Content::Typed(fetched) if self.raw => output::raw(typed_lines(&fetched.value).as_bytes()),
+            Content::Typed(fetched) => output::line(typed_lines(&fetched.value)),
         }
     }
 
     async fn explained(&self, client: &Client, key: &Bytes) -> Result<(Content, Option<Value>), Failure> {
         let bucket = &self.bucket.bucket;
         let plain = client.explain_get(bucket, key.clone(), self.r).await?;
-        if !typed::is_refused_as_typed(&plain.result, client, bucket).await {
+        if !keys::is_refused_as_typed(&plain.result, client, bucket).await {
             return explain::report(plain, self.output).map(|(found, timeline)| (Content::Plain(found), timeline));
         }
         let (fetched, timeline) =
@@ -154,6 +153,17 @@ impl Command {
                 Ok(())
             }
         }
+    }
+}
+
+/// One line for each entry, without the last line's end.
+fn typed_lines(value: &Typed) -> String {
+    let entry =
+        |(name, value): (&String, &Bytes)| format!("{}={}", output::key_line(name.as_bytes()), output::key_line(value));
+    match value {
+        Typed::Set(members) => Vec::from_iter(members.iter().map(|member| output::key_line(member))).join("\n"),
+        Typed::Map(entries) => Vec::from_iter(entries.iter().map(entry)).join("\n"),
+        Typed::Counter(sum) => sum.to_string(),
     }
 }
 

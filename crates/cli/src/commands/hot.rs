@@ -1,11 +1,10 @@
 //! `dynamo hot`: names the busiest keys of the whole cluster.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use clap::Args;
-use dynamo_wire::v1::{HotKey, HotKeysResponse, MissingNode, Ranking};
-use jiff::Timestamp;
-use serde_json::{Value, json};
+use dynamo_reports::hot::{began, document, is_even, seconds, warnings};
+use dynamo_wire::v1::{HotKey, HotKeysResponse, Ranking};
 
 use crate::{
     args,
@@ -63,32 +62,6 @@ impl Command {
     }
 }
 
-fn seconds(report: &HotKeysResponse) -> f64 {
-    f64::from(report.duration_ms) / 1000.0
-}
-
-fn began(report: &HotKeysResponse) -> Timestamp {
-    Timestamp::from_second((report.began_ms / 1000) as i64).unwrap_or_default()
-}
-
-/// Whether even the highest count is below its error, so that the order of the keys means nothing.
-fn is_even(ranking: &Ranking) -> bool {
-    ranking.keys.first().is_none_or(|first| first.count <= first.error)
-}
-
-/// One sentence for each reason, so that a lost zone does not push the keys off the screen.
-fn warnings(missing: &[MissingNode]) -> Vec<String> {
-    const NAMED: usize = 5;
-    let mut by_reason = BTreeMap::<_, Vec<_>>::new();
-    missing.iter().for_each(|node| by_reason.entry(&node.why).or_default().push(node.name.as_str()));
-    let sentence = |(why, names): (_, Vec<_>)| {
-        let (named, others) = names.split_at(names.len().min(NAMED));
-        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        format!("The requests that reached {}{more} are missing: {why}.", named.join(", "))
-    };
-    by_reason.into_iter().map(sentence).collect()
-}
-
 fn print(report: &HotKeysResponse) -> Result<(), Failure> {
     let seconds = seconds(report);
     let nodes = counted(report.counted.len() as u64, "node");
@@ -139,50 +112,5 @@ fn dataset(key: &HotKey) -> String {
         (false, _) => format!("bucket/{}", key.dataset),
         (true, "") => format!("table/{}", key.dataset),
         (true, index) => format!("table/{}/index/{index}", key.dataset),
-    }
-}
-
-/// The report for programs, and for the console.
-pub fn document(report: &HotKeysResponse) -> Value {
-    let rate = |count: u64| count as f64 / seconds(report);
-    let key = |key: &HotKey| {
-        json!({
-            "dataset": key.dataset,
-            "dynamodb": key.dynamodb,
-            "index": Some(&key.index).filter(|name| !name.is_empty()),
-            "key": (!key.key.is_empty()).then(|| output::bytes_to_json(&key.key)),
-            "partition": key.partition,
-            "homes": key.homes,
-            "per_s": rate(key.count),
-            "error_per_s": rate(key.error),
-        })
-    };
-    let missing: Value = report.missing.iter().map(|node| json!({ "id": node.name, "error": node.why })).collect();
-    let mut document =
-        json!({ "began": began(report), "seconds": seconds(report), "counted": report.counted, "missing": missing });
-    document["warnings"] = warnings(&report.missing).into();
-    for ranking in &report.rankings {
-        document[&ranking.measure] = json!({
-            "per_s": rate(ranking.total),
-            "even": is_even(ranking),
-            "others_at_most_per_s": rate(ranking.others_at_most),
-            "keys": ranking.keys.iter().map(key).collect::<Value>(),
-        });
-    }
-    document
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn missing_nodes_with_one_reason_share_a_sentence() {
-        let node = |at| MissingNode { name: format!("n{at}"), why: if at == 2 { "old" } else { "silent" }.into() };
-        let expected = [
-            "The requests that reached n2 are missing: old.",
-            "The requests that reached n1, n3, n4, n5, n6 and 93 more are missing: silent.",
-        ];
-        assert_eq!(warnings(&Vec::from_iter((1..100).map(node))), expected);
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     failure::{Exit, Failure},
     hints, output,
     progress::{Progress, counted},
-    tables::{find::ApiEndpoint, store::Listeners},
+    tables::{find::ApiEndpoint, listeners::Listeners},
     timeout::Timeout,
 };
 

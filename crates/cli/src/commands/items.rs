@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 
 use dynamo_client::Code;
 use dynamo_dynamodb_client::{DynamoDb, definition::Key, types::TableDescription};
+use dynamo_dynamodb_http::Api;
 use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
@@ -13,7 +14,6 @@ use crate::{
     failure::{Exit, Failure},
     hints, output,
     tables::{
-        api::Api,
         cells::{self, inert},
         find::ApiEndpoint,
     },

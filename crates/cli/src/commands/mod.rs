@@ -36,14 +36,6 @@ mod update;
 mod verify;
 mod watch;
 
-/// The JSON of commands, which the console shows too.
-pub mod documents {
-    pub use super::{
-        hot::document as hot, region::status::of_cluster as regions, ring::status::document as progress,
-        status::document as status, status::without_majority, tasks::of_all as tasks,
-    };
-}
-
 use std::{ffi::OsString, process::ExitCode};
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};

@@ -9,6 +9,7 @@ use std::{
 use bytes::Bytes;
 use clap::Args;
 use dynamo_client::{Put, Version, Written};
+use dynamo_reports::keys::parse_context;
 use dynamo_version::text;
 use serde_json::{Value, json};
 
@@ -97,7 +98,7 @@ impl Command {
 
     async fn put(&mut self) -> Result<(), Failure> {
         items::check_no_sort_key(self.item.as_deref())?;
-        let context = Bytes::from(args::context(self.context.as_deref())?);
+        let context = parse_context(self.context.as_deref())?;
         let key = self.key.bytes()?;
         if let Some(amount) = self.add {
             return self.add(key, amount).await;

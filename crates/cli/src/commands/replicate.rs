@@ -1,23 +1,14 @@
 //! `dynamo replicate`: runs a cluster's replicator.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::path::PathBuf;
 
-use bytes::Bytes;
 use clap::Args;
-use dynamo_client::{CallerFiles, Config, RegionLink};
+use dynamo_client::Config;
 use dynamo_process::signals::Stop;
-use futures_util::{FutureExt, future::BoxFuture};
+use dynamo_replicator::{Links, RemoteLink, Replicator, certificates_in};
 use jiff::Timestamp;
-use parking_lot::Mutex;
 
-use crate::{
-    args,
-    failure::Failure,
-    replicator::{self, Link, Links},
-};
+use crate::{args, failure::Failure, region_flags};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -33,13 +24,13 @@ nothing, so it may be killed at any time: the cluster keeps the writes until the
 #[command(after_help = EXAMPLES)]
 pub struct Command {
     /// The name of this cluster's region
-    #[arg(long, value_name = "NAME", value_parser = replicator::region_name)]
+    #[arg(long, value_name = "NAME", value_parser = region_flags::region_name)]
     region: String,
     /// Another region, and the clients' port of its cluster; may be given often
-    #[arg(long = "link", value_name = "NAME=HOST:PORT", value_parser = replicator::named_place)]
+    #[arg(long = "link", value_name = "NAME=HOST:PORT", value_parser = region_flags::region_and_value)]
     links: Vec<(String, String)>,
     /// Use TLS for this link. The folder has ca.crt, and a token or else tls.crt and tls.key, and may have server-name
-    #[arg(long, value_name = "NAME=FOLDER", value_parser = replicator::named_place)]
+    #[arg(long, value_name = "NAME=FOLDER", value_parser = region_flags::region_and_value)]
     credentials: Vec<(String, String)>,
     /// A file with this cluster's authorities and the certificates of the links to it. The other regions renew their
     /// links from it
@@ -53,84 +44,48 @@ pub struct Command {
     endpoint: args::Endpoint,
 }
 
-/// A link whose credentials may appear later, or change. So one missing Secret stops no other link.
-struct RemoteLink {
-    place: String,
-    config: Config,
-    folder: Option<PathBuf>,
-    open: Mutex<Option<(Option<CallerFiles>, Arc<RegionLink>)>>,
-}
-
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        replicator::check_links(&self.region, &self.links)?;
-        if let Some((name, _)) = self.credentials.iter().find(|(name, _)| self.links.iter().all(|its| its.0 != *name)) {
-            return Err(Failure::usage(format!(
-                "--credentials {name}: there is no --link {name}. Nothing was started"
-            )));
-        }
-        let mut links = Links::new();
-        for (name, place) in self.links {
-            let folder = self.credentials.iter().find(|its| its.0 == name).map(|(_, folder)| PathBuf::from(folder));
-            let config = Config::parse(&place)?;
-            links.insert(name, Box::new(RemoteLink { place, config, folder, open: Mutex::default() }));
-        }
-        let own = Config { routing: self.endpoint.routing(), ..self.endpoint.config()? };
+        let links = self.links()?;
+        let cluster = Config { routing: self.endpoint.routing(), ..self.endpoint.config()? };
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         dynamo_output::in_background();
-        let tell = |sentence: &str| dynamo_output::errln!("{:.0} {sentence}", Timestamp::now());
-        if let Some(file) = &self.announce
-            && let Err(why) = replicator::certificates_in(file)
+
+        // The file may appear later, so this is no reason to stop.
+        let announced = self.announce.as_deref();
+        if let Some(file) = announced
+            && let Err(why) = certificates_in(file)
         {
-            tell(&format!("{} {why}, so the other regions can't renew their links.", file.display()));
+            log(&format!("{} {why}, so the other regions can't renew their links.", file.display()));
         }
-        let work = replicator::run(own, self.region, links, self.announce.as_deref(), self.standby, tell);
+
+        let replicator = Replicator { cluster, region: self.region, links, announced, may_stand_by: self.standby, log };
         tokio::select! {
-            never = work => match never {},
+            never = replicator.run() => match never {},
             _ = stop.told() => Ok(()),
         }
     }
-}
 
-fn credentials(folder: &Path) -> CallerFiles {
-    let file = |name: &str| Some(folder.join(name)).filter(|path| path.exists());
-    let server_name = std::fs::read(folder.join("server-name")).ok().and_then(|bytes| dynamo_text::decode(bytes).ok());
-    CallerFiles {
-        trust: folder.join("ca.crt"),
-        certificate: file("tls.crt").map(|certificate| (certificate, folder.join("tls.key"))),
-        token: file("token"),
-        server_name: server_name.map(|name| name.trim().to_owned()),
-    }
-}
-
-impl RemoteLink {
-    fn opened(&self) -> Result<Arc<RegionLink>, dynamo_client::Error> {
-        let tls = self.folder.as_deref().map(credentials);
-        let mut open = self.open.lock();
-        if let Some((_, link)) = open.as_ref().filter(|(files, _)| *files == tls) {
-            return Ok(link.clone());
+    /// Joins each `--link` with its `--credentials`.
+    fn links(&self) -> Result<Links, Failure> {
+        region_flags::check_links(&self.region, &self.links)?;
+        for (name, _) in &self.credentials {
+            if self.links.iter().all(|(region, _)| region != name) {
+                let why = format!("--credentials {name}: there is no --link {name}. Nothing was started");
+                return Err(Failure::usage(why));
+            }
         }
-        let link = RegionLink::new(&Config { tls: tls.clone(), ..self.config.clone() })?;
-        Ok(open.insert((tls, link.into())).1.clone())
+
+        let mut links = Links::new();
+        for (name, endpoint) in &self.links {
+            let credentials = self.credentials.iter().find(|(region, _)| region == name);
+            let folder = credentials.map(|(_, folder)| PathBuf::from(folder));
+            links.insert(name.clone(), Box::new(RemoteLink::new(endpoint.clone(), folder)?));
+        }
+        Ok(links)
     }
 }
 
-impl Link for RemoteLink {
-    fn call(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
-        async { self.opened()?.call(body).await }.map(|response| response.map_err(|error| error.message)).boxed()
-    }
-
-    fn place(&self) -> String {
-        self.place.clone()
-    }
-
-    fn not_after_s(&self) -> Option<i64> {
-        self.opened().ok()?.caller()?.not_after_s()
-    }
-
-    fn renew(&self, pem: &str) {
-        if let Ok(link) = self.opened() {
-            link.caller().inspect(|caller| caller.renew(pem));
-        }
-    }
+fn log(sentence: &str) {
+    dynamo_output::errln!("{:.0} {sentence}", Timestamp::now());
 }

@@ -8,6 +8,7 @@ use std::{
 };
 
 use clap::Args;
+use dynamo_console::Source;
 use dynamo_local_cluster::{
     archiver,
     balancer::{self, Target},
@@ -25,10 +26,9 @@ use tokio::{net::TcpListener, sync::watch, time::sleep};
 
 use crate::{
     args,
-    console::{self, Source},
     failure::Failure,
     output::{self, Format},
-    tables::seed::SeedFlags,
+    tables::flags::SeedFlags,
 };
 
 const EXAMPLES: &str = "\
@@ -98,7 +98,8 @@ impl Command {
         let own = dynamo_client::Config::new(vec![client.to_string()]);
         let source = Source::Remote { config: Box::new(own.clone()), dynamodb: urls.clone(), may_write: true };
         let (console_url, console) =
-            if self.console.is_some() { Some(console::listen(source, self.console).await?) } else { None }.unzip();
+            if self.console.is_some() { Some(dynamo_console::listen(source, self.console).await?) } else { None }
+                .unzip();
         let config = self.config(dir.path(), [api, client, peer, http])?;
         let filter = log::filter(&config.log.level).map_err(|error| Failure::usage(format!("log.level: {error}")))?;
         log::init(log::Format::Text, filter, |panic, backtrace| dynamo_output::errln!("{panic}\n{backtrace}"));

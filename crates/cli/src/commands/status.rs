@@ -1,13 +1,9 @@
 //! `dynamo status`: the cluster as one of its nodes sees it (§4.8.3: failure detection is local).
 
-use std::{collections::BTreeSet, time::Duration};
-
 use clap::Args;
-use dynamo_client::{Client, Config, Routing};
-use dynamo_ring::Ring;
+use dynamo_client::Routing;
+use dynamo_reports::status::{document, partitions_without_majority, refresh};
 use dynamo_wire::v1;
-use serde_json::{Value, json};
-use tokio::task::JoinSet;
 
 use super::accept_loss;
 use crate::{args, failure::Failure, output};
@@ -23,9 +19,6 @@ started shows the others as unknown, until they answer or count as down. Figures
 that can't be asked are the last that gossip carried, marked ~ (\"live\": false). DISK is what the records take; a \
 node whose disk is full or failing refuses writes, and serves reads, until that is mended: no restart is needed.";
 
-/// How long to wait for a node's own figures. A node that is up sends them at once.
-const TIMEOUT: Duration = Duration::from_secs(2);
-
 /// Shows the nodes as the asked one sees them
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -40,9 +33,9 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let (config, client) = self.endpoint.reach(Routing::Coordinator).await?;
         let mut status = client.status().await?;
-        let live = freshen(&mut status, &config).await;
+        let live = refresh(&mut status, &config).await;
         let ring = client.ring();
-        let lacking = without_majority(&ring, &status);
+        let lacking = partitions_without_majority(&ring, &status);
         if self.output.json() {
             let mut document = document(&status, &live);
             document["partitions_without_majority"] = lacking.into();
@@ -79,44 +72,6 @@ impl Command {
         }
         Ok(())
     }
-}
-
-/// The number of partitions in which at least half of the replicas are down. An unknown replica may well be up.
-pub fn without_majority(ring: &Ring, status: &v1::StatusResponse) -> usize {
-    let runs = status.nodes.iter().filter(|node| node.state != "down");
-    let running = BTreeSet::from_iter(runs.map(|node| &node.name));
-    let replicas_up =
-        |partition| ring.walk(partition).take(ring.replicas()).filter(|home| running.contains(&home.name)).count();
-    ring.partitions().iter().filter(|partition| 2 * replicas_up(*partition) <= ring.replicas()).count()
-}
-
-/// Asks each node for its own figures. Those of the asked node are as old as the last round of gossip. Its view of the
-/// nodes' states is kept. Returns the ids of the nodes that have sent their own figures.
-async fn freshen(status: &mut v1::StatusResponse, config: &Config) -> BTreeSet<String> {
-    let asked = status.asked.clone();
-    let mut questions = JoinSet::new();
-    let may_answer = |node: &&v1::NodeStatus| node.state != "down" && !node.client_address.is_empty();
-    for node in status.nodes.iter().filter(may_answer).filter(|node| node.name != asked) {
-        let id = node.id.clone();
-        let config = Config { endpoints: vec![node.client_address.clone()], ..config.clone() };
-        questions.spawn(async move { tokio::time::timeout(TIMEOUT, own_figures(id, config)).await.ok().flatten() });
-    }
-    let mut live: BTreeSet<String> =
-        status.nodes.iter().filter(|node| node.name == asked).map(|node| node.id.clone()).collect();
-    while let Some(response) = questions.join_next().await {
-        let Ok(Some(own)) = response else { continue };
-        let Some(node) = status.nodes.iter_mut().find(|node| node.id == own.id) else { continue };
-        live.insert(own.id.clone());
-        let state = std::mem::take(&mut node.state);
-        let last_heard_ms = node.last_heard_ms;
-        *node = v1::NodeStatus { state, last_heard_ms, ..own };
-    }
-    live
-}
-
-async fn own_figures(id: String, config: Config) -> Option<v1::NodeStatus> {
-    let client = Client::connect(config).await.ok()?;
-    client.status().await.ok()?.nodes.into_iter().find(|node| node.id == id)
 }
 
 fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
@@ -179,76 +134,9 @@ fn compaction_line(node: &v1::NodeStatus) -> Option<String> {
     Some(format!("{} {does}{gain}", node.name))
 }
 
-fn compaction_document(compaction: &v1::Compaction) -> Value {
-    json!({
-        "phase": compaction.phase,
-        "percent": compaction.percent,
-        "waits_for": Some(&compaction.waits_for).filter(|name| !name.is_empty()),
-        "reclaimable_bytes": compaction.reclaimable_bytes,
-        "needs_bytes": compaction.needs_bytes,
-        "completed": compaction.completed,
-        "failed": compaction.failed,
-        "reclaimed_bytes": compaction.reclaimed_bytes,
-        "compressed": compaction.compressed,
-    })
-}
-
-/// The cluster, for programs.
-pub fn document(status: &v1::StatusResponse, live: &BTreeSet<String>) -> Value {
-    let nodes: Vec<Value> = status
-        .nodes
-        .iter()
-        .map(|node| {
-            json!({
-                "id": node.name,
-                "node_id": node.id,
-                "zone": node.zone,
-                "state": node.state,
-                "keys": node.keys,
-                "tombstones": node.tombstones,
-                "hints": node.hints,
-                "disk": node.disk,
-                "disk_bytes": node.disk_bytes,
-                "disk_free_bytes": node.disk_free_bytes,
-                "ring_epoch": node.ring_epoch,
-                "endpoint": node.client_address,
-                "last_heard_ms": node.last_heard_ms,
-                "incarnation": node.incarnation,
-                "certificate": node.certificate,
-                "certificate_until_s": node.certificate_until_s,
-                "certificate_signed_by": node.certificate_signed_by,
-                "trusted": node.trusted,
-                "certificate_problem": node.certificate_problem,
-                "peer_protocol": node.peer_protocol,
-                "refilling": node.refilling,
-                "leftovers": node.leftovers,
-                "given_up_files": node.given_up_files,
-                "compaction": node.compaction.as_ref().map(compaction_document),
-                "clock_skew_s": node.clock_skew_s,
-                "live": live.contains(&node.id),
-            })
-        })
-        .collect();
-    json!({
-        "cluster": status.cluster, "asked": status.asked, "ring_epoch": status.ring_epoch, "nodes": nodes,
-        "possible_loss": status.possible_loss.as_ref().map(accept_loss::document),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn programs_find_the_name_as_id_and_the_uuid_beside_it() {
-        let node = v1::NodeStatus { id: "uuid".into(), name: "node-1".into(), hints: 7, ..Default::default() };
-        let status = v1::StatusResponse { cluster: "local".into(), nodes: vec![node], ..Default::default() };
-        let document = document(&status, &BTreeSet::from(["uuid".to_owned()]));
-        assert_eq!(document["nodes"][0]["id"], "node-1");
-        assert_eq!(document["nodes"][0]["node_id"], "uuid");
-        assert_eq!(document["nodes"][0]["hints"], 7);
-        assert_eq!(document["nodes"][0]["live"], true);
-    }
 
     #[test]
     fn a_disk_that_is_not_well_says_how_much_is_free() {

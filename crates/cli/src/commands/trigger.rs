@@ -7,7 +7,9 @@ use dynamo_copy_and_trigger::trigger::{
     Gap, Handler, Settings, State, Store, Trigger,
     filter::{self, PATTERNS_MAX, Pattern},
 };
+use dynamo_copy_and_trigger_host::HttpFunction;
 use dynamo_dynamodb_client::host::Transport;
+use dynamo_dynamodb_http::{HttpTransport, Process, failure, unsent, wall_ms};
 use dynamo_dynamodb_server::streams::{Start, Watermark};
 use dynamo_process::signals::Stop;
 use indicatif::HumanCount;
@@ -18,12 +20,11 @@ use tokio::{signal::unix::SignalKind, sync::Notify};
 use super::region::status::span;
 use crate::{
     args, confirm,
-    consumers::{self, HttpFunction, HttpTransport, Process, failure, wall_ms},
     failure::{Exit, Failure},
     moment::time,
     output,
     progress::{Progress, counted},
-    tables::{api::unsent, cells::inert, find::ApiEndpoint},
+    tables::{cells::inert, find::ApiEndpoint},
     timeout,
 };
 
@@ -166,7 +167,7 @@ fn no_windows(text: &str) -> Result<u8, &'static str> {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let progress = Progress::default();
-        let client = consumers::client(&self.endpoint.api().await?, &progress);
+        let client = dynamo_dynamodb_http::client(&self.endpoint.api().await?, &progress);
         let store = Store::new(client, &self.table, self.name.as_deref().unwrap_or_default());
         if !(self.status || self.dead_letters || self.redrive || self.accept_gap || self.delete) {
             return self.serve(&store).await;

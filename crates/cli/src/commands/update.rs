@@ -4,6 +4,7 @@ use std::{ffi::OsString, os::unix::ffi::OsStringExt};
 
 use clap::Args;
 use dynamo_client::Update;
+use dynamo_reports::keys::parse_context;
 use serde_json::json;
 
 use super::explain;
@@ -89,8 +90,8 @@ impl Changes {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let key = self.key.bytes()?;
-        let context = args::context(self.context.as_deref())?;
-        let update = Update::of(&self.bucket, key.clone()).context(context.into()).quorums(self.r, self.w);
+        let context = parse_context(self.context.as_deref())?;
+        let update = Update::of(&self.bucket, key.clone()).context(context).quorums(self.r, self.w);
         let update = self.changes.added_to(update)?;
         let client = self.endpoint.connect().await?;
         let ((), timeline) = match self.explain {

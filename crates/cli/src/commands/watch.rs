@@ -14,6 +14,7 @@ use dynamo_dynamodb_client::{
     stream::{CaughtUp, Position, Search, Shard, StreamEnd, StreamReader},
     types::DescribeTable,
 };
+use dynamo_dynamodb_http::{failure, unsent};
 use dynamo_dynamodb_server::{
     Operation,
     streams::{Bookmark, Start},
@@ -24,15 +25,12 @@ use dynamo_wire::v1::{ReadStreamRequest, ReadStreamResponse};
 use serde_json::{Value, json};
 
 use crate::{
-    args, consumers,
+    args,
     exchange::checkpoint::{Checkpoint, Pace},
     failure::Failure,
     output,
     progress::Progress,
-    tables::{
-        api::unsent,
-        find::{self, ApiEndpoint},
-    },
+    tables::find::{self, ApiEndpoint},
     timeout::Timeout,
 };
 
@@ -144,7 +142,7 @@ impl From<Failure> for WatchFailure {
 impl From<Error> for WatchFailure {
     fn from(error: Error) -> Self {
         // A script tells a table that is gone from a wrong command by the exit code.
-        Self(if error.is_not_found() { Failure::not_found(error.to_string()) } else { consumers::failure(error) })
+        Self(if error.is_not_found() { Failure::not_found(error.to_string()) } else { failure(error) })
     }
 }
 
@@ -187,11 +185,14 @@ impl Command {
         if let Some(api) = self.endpoint.named_api().await? {
             // A wrong URL or key shows at once.
             api.find_table(&DescribeTable::new(&self.table)).await?;
-            return Ok(consumers::client(&api, &progress));
+            return Ok(dynamo_dynamodb_http::client(&api, &progress));
         }
         let cluster = self.endpoint.cluster.connect().await?;
         find::note_unused_key(find::TO_USE_THE_KEY);
-        Ok(consumers::client_with(Box::new(ClientsPort(self.timeout.records(&cluster, &progress))), &progress))
+        Ok(dynamo_dynamodb_http::client_with(
+            Box::new(ClientsPort(self.timeout.records(&cluster, &progress))),
+            &progress,
+        ))
     }
 
     fn no_stream(&self) -> Failure {

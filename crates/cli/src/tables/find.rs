@@ -4,16 +4,13 @@ use std::{sync::Once, time::Duration};
 
 use clap::Args;
 use dynamo_client::{Client, Config};
+use dynamo_dynamodb_http::{Api, parse_url};
 use futures_util::future::join_all;
 use reqwest::{Url, redirect::Policy};
 use tokio::time::timeout;
 
-use super::api::Api;
 use crate::{args, failure::Failure};
 
-/// What to tell a user whose cluster shows no API.
-pub const UNKNOWN: &str = "no DynamoDB API of this cluster is known: nothing was read or written. Give its URL with \
-    --dynamodb-endpoint. In Kubernetes, the cluster needs spec.dynamodb";
 /// For [`note_unused_key`], if the command can use one.
 pub const TO_USE_THE_KEY: &str = "To use the key, give the URL of the DynamoDB API as --endpoint";
 /// A command knows this many nodes, so that it gets past a lost one.
@@ -25,7 +22,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Args)]
 pub struct ApiEndpoint {
     /// The URL of the DynamoDB API [default: the one that the cluster names]
-    #[arg(long, env = "DYNAMO_DYNAMODB_ENDPOINT", value_name = "URL", hide_env_values = true, value_parser = url)]
+    #[arg(long, env = "DYNAMO_DYNAMODB_ENDPOINT", value_name = "URL", hide_env_values = true, value_parser = parse_url)]
     pub dynamodb_endpoint: Option<Url>,
     #[command(flatten)]
     pub cluster: args::Endpoint,
@@ -72,7 +69,9 @@ impl ApiEndpoint {
     /// The clients' port has no path, so an endpoint with one is the API.
     fn api_behind_path(&self) -> Result<Option<Api>, Failure> {
         let given = self.cluster.endpoint.as_deref().filter(|list| !list.contains(','));
-        let Some(url) = given.and_then(|text| url(text).ok()).filter(|url| url.path() != "/") else { return Ok(None) };
+        let Some(url) = given.and_then(|text| parse_url(text).ok()).filter(|url| url.path() != "/") else {
+            return Ok(None);
+        };
         let mut cluster = self.cluster.clone();
         cluster.endpoint = url.host_str().zip(url.port_or_known_default()).map(|(host, port)| format!("{host}:{port}"));
         let url = self.flag().cloned().unwrap_or(url);
@@ -124,7 +123,7 @@ async fn urls_of(client: &Client, nodes: usize) -> Result<Vec<Url>, Failure> {
     let others =
         join_all(others.take(nodes - 1).map(|node| timeout(PROBE_TIMEOUT, client.status_at(&node.client_address))));
     let others = others.await.into_iter().flatten().flatten().map(|status| status.dynamodb_url);
-    Ok([status.dynamodb_url.clone()].into_iter().chain(others).filter_map(|text| url(&text).ok()).collect())
+    Ok([status.dynamodb_url.clone()].into_iter().chain(others).filter_map(|text| parse_url(&text).ok()).collect())
 }
 
 /// A port of the DynamoDB API.
@@ -144,29 +143,19 @@ pub async fn api_port(config: &Config) -> Option<ApiPort> {
         if !config.wants_tls || tls.certificate.is_some() || tls.token.is_some() {
             return None;
         }
-        let url = url(&format!("https://{address}")).ok()?;
+        let url = parse_url(&format!("https://{address}")).ok()?;
         let is_api = Api::new(std::slice::from_ref(&url), Some(tls)).ok()?.is_there().await;
         return is_api.then_some(ApiPort { url, endpoint: None });
     }
     if config.wants_tls {
-        return Some(ApiPort { url: url(&format!("https://{address}")).ok()?, endpoint: None });
+        return Some(ApiPort { url: parse_url(&format!("https://{address}")).ok()?, endpoint: None });
     }
     let builder =
         reqwest::Client::builder().no_proxy().redirect(Policy::none()).tls_certs_only([]).timeout(PROBE_TIMEOUT);
-    let url = url(address).ok()?;
+    let url = parse_url(address).ok()?;
     let response = builder.build().ok()?.get(url.clone()).send().await.ok()?;
     let is_on_loopback = response.remote_addr().is_some_and(|node| node.ip().is_loopback());
     let named = response.headers().get(dynamo_wire::ENDPOINT_HEADER).and_then(|address| address.to_str().ok());
     let endpoint = named.filter(|address| is_on_loopback && address.starts_with("127.0.0.1:")).map(str::to_owned);
     response.headers().contains_key("x-amzn-requestid").then_some(ApiPort { url, endpoint })
-}
-
-/// Without a scheme, it is plaintext. It may have a path, by which a proxy routes.
-pub fn url(text: &str) -> Result<Url, &'static str> {
-    let is_plain = |url: &Url| {
-        ["http", "https"].contains(&url.scheme()) && url.as_str() == url.origin().ascii_serialization() + url.path()
-    };
-    let whole = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
-    let expected = "expected http://HOST:PORT or https://HOST:PORT, which may have a path, but no user and no query";
-    Url::parse(&whole).ok().filter(is_plain).ok_or(expected)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use dynamo_client::{Client, Code};
 use dynamo_dynamodb_client::DynamoDb;
+use dynamo_dynamodb_http::Api;
 use dynamo_dynamodb_server::Operation;
 use dynamo_process::signals::Stop;
 use dynamo_wire::v1;
@@ -14,7 +15,7 @@ use super::table::PARTITION_KEY;
 use crate::{
     commands::bucket_delete,
     failure::{Exit, Failure},
-    tables::{api::Api, find::ApiEndpoint},
+    tables::find::ApiEndpoint,
     timeout::Timeout,
 };
 

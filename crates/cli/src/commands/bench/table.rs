@@ -3,6 +3,7 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_dynamodb_client::{DynamoDb, Error};
+use dynamo_dynamodb_http::{Api, CallError};
 use dynamo_dynamodb_server::Operation;
 use dynamo_load_generator::{
     RequestError,
@@ -10,10 +11,7 @@ use dynamo_load_generator::{
 };
 use serde_json::{Value, json};
 
-use crate::{
-    failure::Failure,
-    tables::api::{Api, CallError},
-};
+use crate::failure::Failure;
 
 /// The table's partition key, which is a string.
 pub const PARTITION_KEY: &str = "id";

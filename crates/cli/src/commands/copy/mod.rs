@@ -13,22 +13,19 @@ use dynamo_copy_and_trigger::{
     copy::{End, Goal, Move, Phase, Plan, Proof, Role, Run, Settings, TableNames, TableState},
     host::Folder,
 };
+use dynamo_copy_and_trigger_host::StateFolder;
 use dynamo_dynamodb_client::{Client, Error};
+use dynamo_dynamodb_http::{HttpTransport, Process, Server, ServerFlags, TIMEOUT, failure};
 use dynamo_process::signals::Stop;
 use jiff::Timestamp;
 
 use crate::{
     args, confirm,
-    consumers::{HttpTransport, Process, StateFolder, failure},
     exchange::checkpoint::Pace,
     failure::Failure,
     hints,
     moment::{self, time},
     progress::Progress,
-    tables::{
-        api::TIMEOUT,
-        server::{Server, ServerFlags},
-    },
     timeout::Timeout,
 };
 

@@ -2,21 +2,15 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use dynamo_client::Config;
 use dynamo_local_cluster::{
     layout::Layout,
     links::{self, Fault, LocalLink, Region},
 };
-use futures_util::future::BoxFuture;
+use dynamo_replicator::{Links, Replicator};
 
-use crate::{
-    failure::Failure,
-    output,
-    replicator::{self, Link, Links},
-    timeout,
-};
+use crate::{failure::Failure, output, timeout};
 
 /// Cuts, delays or heals the way to another region, in both directions
 #[derive(Debug, Args)]
@@ -59,16 +53,6 @@ impl Command {
     }
 }
 
-impl Link for LocalLink {
-    fn call(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
-        Box::pin(LocalLink::call(self, body))
-    }
-
-    fn place(&self) -> String {
-        self.other_dir().display().to_string()
-    }
-}
-
 /// Runs the replicator for as long as the cluster runs, if the cluster is a region. `others` has the names and the
 /// directories of the other regions.
 pub async fn replicate(
@@ -84,7 +68,7 @@ pub async fn replicate(
         let other = Region { name: name.clone(), dir: dir.into() };
         links.insert(name.clone(), Box::new(LocalLink::new(own.clone(), other)));
     }
-    let config = Config { tls: layout.caller(), ..Config::new(endpoints) };
-    replicator::run(config, region, links, None, false, |sentence| dynamo_output::errln!("replicator: {sentence}"))
-        .await
+    let cluster = Config { tls: layout.caller(), ..Config::new(endpoints) };
+    let log = |sentence: &str| dynamo_output::errln!("replicator: {sentence}");
+    Replicator { cluster, region, links, announced: None, may_stand_by: false, log }.run().await
 }

@@ -10,6 +10,7 @@ use std::{fs, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand, ValueEnum};
 use dynamo_client::{Client, Config};
+use dynamo_console::Source;
 use dynamo_local_cluster::{
     archiver,
     balancer::{self, Target},
@@ -22,17 +23,11 @@ use dynamo_local_cluster::{
     supervisor::Supervisor,
 };
 use dynamo_process::signals::Stop;
+use dynamo_table_admin::seed::Seeds;
 use dynamo_wire::v1::ProgressResponse;
 use tokio::sync::mpsc;
 
-use crate::{
-    args,
-    change::watch,
-    console::{self, Source},
-    failure::Failure,
-    hints, output, replicator,
-    tables::seed::{SeedFlags, Seeds},
-};
+use crate::{args, change::watch, failure::Failure, hints, output, region_flags, tables::flags::SeedFlags};
 
 /// How long to wait until the replicas of a new cluster are complete. The nodes serve requests in any case.
 const FOUNDED_WITHIN: Duration = Duration::from_secs(15);
@@ -111,10 +106,10 @@ pub struct Command {
     #[arg(long, value_name = "DURATION", value_parser = crate::timeout::duration)]
     zone_delay: Option<Duration>,
     /// Make the cluster a region of this name, for global tables
-    #[arg(long, value_name = "NAME", value_parser = replicator::region_name)]
+    #[arg(long, value_name = "NAME", value_parser = region_flags::region_name)]
     region: Option<String>,
     /// Another region, and the --dir of its local cluster; may be given often
-    #[arg(long = "link", value_name = "NAME=DIR", requires = "region", value_parser = replicator::named_place)]
+    #[arg(long = "link", value_name = "NAME=DIR", requires = "region", value_parser = region_flags::region_and_value)]
     links: Vec<(String, String)>,
     /// Any other setting of the nodes, as in their YAML file; may be given often
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
@@ -223,7 +218,7 @@ impl Command {
         dynamo_output::in_background();
         let seeds = self.seeds.read()?;
         if let Some(region) = &self.region {
-            replicator::check_links(region, &self.links)?;
+            region_flags::check_links(region, &self.links)?;
         }
         let layout = Layout::new(&self.dir.dir)?;
         let _lock = layout.lock()?;
@@ -243,7 +238,7 @@ impl Command {
             let healed = kept.links.iter().map(|(name, _)| (name.clone(), Default::default())).collect();
             links::set_faults(layout.dir(), &healed)?;
         }
-        let (url, console) = console::listen(Source::Local(layout.clone()), self.console_port).await?;
+        let (url, console) = dynamo_console::listen(Source::Local(layout.clone()), self.console_port).await?;
         check_ports(&settings.present(&layout))?;
         let front = balancer::listen(kept.api_port, settings.port).await?;
         let balancer = front.local_addr().map_err(|error| Failure::file("can't listen for applications", &error))?;

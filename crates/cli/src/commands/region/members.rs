@@ -6,15 +6,12 @@ use clap::Args;
 use dynamo_client::Records;
 use dynamo_dynamodb_client::{DynamoDb, types::UpdateTable};
 use dynamo_dynamodb_server::regions::{RegionStatus, TableRegions};
+use dynamo_reports::regions::time;
 use dynamo_table_layer::regions::records::FlowState;
 use dynamo_wire::v1::{RegionOrder, region_order::Order};
 
-use super::{
-    chosen, connect, describe,
-    status::{state, time},
-    waiting,
-};
-use crate::{confirm, failure::Failure, output, replicator::region_name, tables::find::ApiEndpoint};
+use super::{chosen, connect, describe, status::state, waiting};
+use crate::{confirm, failure::Failure, output, region_flags::region_name, tables::find::ApiEndpoint};
 
 /// Copies a table to another region, and keeps both equal from then on
 #[derive(Debug, Args)]

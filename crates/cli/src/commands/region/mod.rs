@@ -12,6 +12,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use dynamo_client::{Client, Code, Records};
 use dynamo_dynamodb_server::regions::{RegionStatus, TableRegions};
+use dynamo_reports::regions::{describe, parse};
 
 use crate::{args, failure::Failure, progress::Progress, timeout::Timeout};
 
@@ -63,16 +64,6 @@ impl Command {
 
 async fn connect(endpoint: &args::Endpoint) -> Result<Records, Failure> {
     Ok(Timeout { patience: TIMEOUT }.records(&endpoint.connect().await?, &Progress::default()))
-}
-
-async fn describe(records: &Records) -> Result<RegionStatus, Failure> {
-    parse(&records.describe_regions().await?)
-}
-
-fn parse(json: &[u8]) -> Result<RegionStatus, Failure> {
-    let unreadable =
-        |why| Failure::unavailable(format!("the answer about regions can't be read ({why}): upgrade this command"));
-    serde_json::from_slice(json).map_err(unreadable)
 }
 
 /// The warnings for a restore that writes to some tables.

@@ -24,7 +24,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    replicator::region_name,
+    region_flags::region_name,
     timeout::Timeout,
 };
 

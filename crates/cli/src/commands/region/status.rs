@@ -1,16 +1,14 @@
 //! `dynamo region status`: each link's state and skew, and what each table has sent and received.
 
 use clap::Args;
-use dynamo_client::Client;
 use dynamo_dynamodb_server::regions::{RegionStatus, TableRegions};
+use dynamo_reports::regions::{document, missing_settings_note, time};
 use dynamo_table_layer::regions::{
     Completeness,
     records::{FlowReport, FlowState, LinkReport},
 };
 use dynamo_terminal::progress::counted;
 use indicatif::HumanCount;
-use jiff::Timestamp;
-use serde_json::{Value, json};
 
 use crate::{args, failure::Failure, output};
 
@@ -33,79 +31,9 @@ impl Command {
     }
 }
 
-/// The command's JSON, for the console.
-pub async fn of_cluster(client: &Client) -> Result<Value, Failure> {
-    Ok(document(&super::describe(&client.records().with_patience(std::time::Duration::ZERO)).await?))
-}
-
-/// `None` for 0, which stands for never.
-pub(super) fn time(ms: u64) -> Option<String> {
-    if ms == 0 {
-        return None;
-    }
-    let time = Timestamp::from_millisecond(ms.try_into().ok()?).ok()?;
-    Some(format!("{time:.0}"))
-}
-
-fn document(status: &RegionStatus) -> Value {
-    let flow = |flow: &FlowReport| {
-        let check = flow.check.as_ref().map(|check| {
-            json!({
-                "ended": time(check.ended_ms), "items": check.items, "differences": check.differences,
-                "cut_short": check.is_cut_short, "examples": check.examples,
-            })
-        });
-        json!({
-            "table": flow.table, "state": flow.state, "problem": flow.problem, "lag_ms": flow.lag_ms,
-            "backlog_entries": flow.backlog, "copied_percent": flow.copied_percent, "copied_items": flow.copied_items,
-            "ahead_ms": flow.ahead_ms, "split": flow.is_split, "last_check": check,
-        })
-    };
-    let link = |link: &LinkReport| {
-        json!({
-            "region": link.region, "endpoint": link.endpoint, "up": link.problem.is_none(), "problem": link.problem,
-            "last_up": time(link.heard_ms), "round_trip_ms": link.round_trip_ms, "skew_ms": link.skew_ms,
-            "certificate_expires": link.expires_ms.and_then(time),
-            "tables": Value::from_iter(link.tables.iter().map(flow)),
-        })
-    };
-    let received = |(from, completeness): (&String, &Completeness)| {
-        let until_ms = completeness.until_ms();
-        let age_ms = until_ms.map(|ms| status.now_ms.saturating_sub(ms));
-        let until = until_ms.and_then(time);
-        json!({ "from": from, "state": completeness.name(), "complete_until": until, "age_ms": age_ms })
-    };
-    let tables = status.tables.iter().map(|table| {
-        let received = Value::from_iter(table.received.iter().map(received));
-        let split = table
-            .split
-            .map(|split| json!({ "cause": split.cause, "since": time(split.since_ms), "open": split.is_open }));
-        json!({
-            "name": table.name, "regions": table.regions, "failures": table.failures, "received": received,
-            "split": split, "note": lacks(table),
-        })
-    });
-    let site = status.site.as_ref();
-    let replicator =
-        site.map(|site| json!({ "running": site.is_alive(status.now_ms), "reported": time(site.seen_ms) }));
-    json!({
-        "region": site.map(|site| &site.region),
-        "replicator": replicator,
-        "links": Value::from_iter(site.iter().flat_map(|site| &site.links).map(link)),
-        "tables": Value::from_iter(tables),
-        "problems": status.problems(),
-    })
-}
-
 /// A text that may come from another region, without the characters that steer a terminal.
 pub(super) fn printable(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() && letter != '\n', "?")
-}
-
-fn lacks(TableRegions { name, lacks, .. }: &TableRegions) -> Option<String> {
-    let settings = lacks.join(" and ");
-    (!lacks.is_empty())
-        .then(|| format!("{name} was rebuilt from its other regions, without {settings}. Set what you need."))
 }
 
 /// Such as 250 ms, 3.2 s or 4 h.
@@ -244,7 +172,7 @@ fn notes(status: &RegionStatus, links: &[LinkReport]) -> Vec<String> {
                 span(ahead_ms)
             ));
         }
-        notes.extend(lacks(table));
+        notes.extend(missing_settings_note(table));
     }
     notes
 }

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use dynamo_client::Client;
+use dynamo_reports::ring::document;
 use dynamo_wire::v1::{ProgressResponse, RingChange};
-use serde_json::{Value, json};
 
 use crate::{
     args,
@@ -131,24 +131,6 @@ fn under_way(progress: &ProgressResponse, change: &RingChange) -> Vec<String> {
     ];
     lines.extend(change.blocked_by.iter().map(|why| format!("  waits: {why}")));
     lines
-}
-
-/// The progress, for programs.
-pub fn document(progress: &ProgressResponse) -> Value {
-    let change = progress.change.as_ref().map(|change| {
-        json!({
-            "change": change.change, "what": change.what, "cancelled": change.cancelled,
-            "steps": change.steps, "steps_done": change.steps_done, "phase": change.phase,
-            "copies": change.copies, "copies_done": change.copies_done,
-            "bytes_moved": change.bytes_moved, "bytes_expected": change.bytes_expected,
-            "blocked_by": change.blocked_by, "accept_loss": change.accept_loss,
-        })
-    });
-    json!({
-        "settled": change.is_none(), "version": progress.version, "epoch": progress.epoch, "change": change,
-        "behind": progress.behind, "leftovers": progress.leftovers, "refilling": progress.refilling,
-        "collecting_waits_for": progress.collecting_waits_for,
-    })
 }
 
 #[cfg(test)]

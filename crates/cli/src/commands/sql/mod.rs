@@ -11,6 +11,7 @@ use std::{
 
 use clap::Args;
 use dynamo_dynamodb_client::{DynamoDb, Error, json::list, types::TableDescription};
+use dynamo_dynamodb_http::{Api, CallError, only_reads};
 use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
@@ -20,11 +21,7 @@ use crate::{
     exchange::plain,
     failure::Failure,
     progress::counted,
-    tables::{
-        api::{self, Api, CallError},
-        cells::inert,
-        find::ApiEndpoint,
-    },
+    tables::{cells::inert, find::ApiEndpoint},
 };
 
 const EXAMPLES: &str = "\
@@ -113,7 +110,7 @@ impl Command {
     async fn execute(&self, api: &Api, statement: &str, may_ask: bool) -> Result<(), Failure> {
         let mut call =
             json!({ "Statement": statement, "Parameters": Some(&self.values).filter(|values| !values.is_empty()) });
-        let is_select = api::only_reads(Operation::ExecuteStatement, &call);
+        let is_select = only_reads(Operation::ExecuteStatement, &call);
         let (table, is_of_index) = statements::table(statement);
         let described = if is_select { self.describe(api, &table).await? } else { None };
         let described = described.unwrap_or_default();

@@ -3,10 +3,11 @@
 use std::{env, fs, path::PathBuf};
 
 use dynamo_dynamodb_client::DynamoDb;
+use dynamo_dynamodb_http::Api;
 use rustyline::{Config, DefaultEditor, error::ReadlineError};
 
 use super::{Command, statements};
-use crate::{failure::Failure, output, tables::api::Api};
+use crate::{failure::Failure, output};
 
 const HELP: &str = "\
 End a statement with a semicolon, as in: SELECT * FROM Users WHERE id = 'alice';

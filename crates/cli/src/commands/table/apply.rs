@@ -7,6 +7,11 @@ use dynamo_dynamodb_client::{
     DynamoDb,
     types::{Call, DescribeTable, TableDescription},
 };
+use dynamo_dynamodb_http::Api;
+use dynamo_table_admin::{
+    changes::{self, TableChange},
+    create,
+};
 use serde_json::json;
 
 use super::create::summary;
@@ -16,13 +21,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{
-        api::Api,
-        cells::inert,
-        changes::{self, TableChange},
-        create::{self, Parameters},
-        find::ApiEndpoint,
-    },
+    tables::{cells::inert, find::ApiEndpoint, flags::Parameters},
 };
 
 const EXAMPLES: &str = "\

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use dynamo_table_admin::create;
 use serde_json::{Value, json};
 
 use super::features::{self, Features};
@@ -12,11 +13,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{
-        cells::inert,
-        create::{self, Parameters},
-        find::ApiEndpoint,
-    },
+    tables::{cells::inert, find::ApiEndpoint, flags::Parameters},
 };
 
 const EXAMPLES: &str = "\

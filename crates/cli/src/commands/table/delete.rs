@@ -5,14 +5,16 @@ use dynamo_dynamodb_client::{
     Client, DynamoDb,
     types::{DeleteTable, TableDescription},
 };
+use dynamo_dynamodb_http::Api;
+use dynamo_table_admin::truncate::truncate;
 use serde_json::json;
 
 use crate::{
-    args, confirm, consumers,
+    args, confirm,
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{api::Api, find::ApiEndpoint, truncate::truncate},
+    tables::find::ApiEndpoint,
     timeout::Timeout,
 };
 
@@ -44,8 +46,10 @@ impl Truncate {
         let api = self.table.endpoint.api().await?;
         let (table, _) = self.table.confirmed(&api, "delete them all, in each of its regions").await?;
         let progress = Progress::default();
-        let client =
-            Client { timeout_ms: self.timeout.patience.as_millis() as u64, ..consumers::client(&api, &progress) };
+        let client = Client {
+            timeout_ms: self.timeout.patience.as_millis() as u64,
+            ..dynamo_dynamodb_http::client(&api, &progress)
+        };
         progress.stage(format!("emptying {}", table.name()));
         let deleted = truncate(&client, &table, &progress).await;
         progress.finish();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use dynamo_dynamodb_client::{DynamoDb, types::RestoreTableToPointInTime};
+use dynamo_dynamodb_http::Api;
 use serde_json::json;
 
 use super::show;
@@ -13,7 +14,7 @@ use crate::{
     moment::{self, Moment},
     output,
     progress::{Progress, counted},
-    tables::{api::Api, find::ApiEndpoint},
+    tables::find::ApiEndpoint,
 };
 
 const EXAMPLES: &str = "\

@@ -6,6 +6,7 @@ use dynamo_dynamodb_client::{
     definition::{Definition, Key, Throughput},
     types::{DescribeTable, IndexDescription, Recovery, TableDescription},
 };
+use dynamo_dynamodb_http::Api;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use serde_json::json;
@@ -14,7 +15,7 @@ use crate::{
     args,
     failure::Failure,
     output::{self, bytes_for_people},
-    tables::{api::Api, cells::inert, find::ApiEndpoint},
+    tables::{cells::inert, find::ApiEndpoint},
 };
 
 /// A description asks every partition for its count.

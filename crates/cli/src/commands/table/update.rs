@@ -6,6 +6,7 @@ use dynamo_dynamodb_client::{
     definition::Definition,
     types::{Call, Request, TableDescription, UpdateContinuousBackups, UpdateTable, UpdateTimeToLive},
 };
+use dynamo_dynamodb_http::Api;
 use dynamo_dynamodb_server::portable::{
     definition_in,
     settings::{self, list},
@@ -16,11 +17,7 @@ use super::{
     features::{self, Features, Index},
     show,
 };
-use crate::{
-    args,
-    failure::Failure,
-    tables::{api::Api, find::ApiEndpoint},
-};
+use crate::{args, failure::Failure, tables::find::ApiEndpoint};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -56,7 +56,7 @@ fn only_the_engine_knows_fjall_and_its_trees() {
     let engine = Path::new("crates/storage/engine/Cargo.toml");
     assert_eq!(users_of("lsm-tree"), [engine]);
     // `dynamo copy` sorts its keys in a database of its own, which has nothing to do with a node's files.
-    assert_eq!(users_of("fjall"), [Path::new("crates/cli/Cargo.toml"), engine]);
+    assert_eq!(users_of("fjall"), [engine, Path::new("crates/tools/copy-and-trigger-host/Cargo.toml")]);
 }
 
 #[test]

@@ -3,7 +3,11 @@
 use std::ffi::OsStr;
 
 use dynamo_client::Code;
-use dynamo_dynamodb_client::{DynamoDb, definition::Key, types::TableDescription};
+use dynamo_dynamodb_client::{
+    DynamoDb,
+    definition::Key,
+    types::{DeleteItem, GetItem, TableDescription},
+};
 use dynamo_dynamodb_http::Api;
 use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
@@ -43,10 +47,10 @@ impl Item {
     pub async fn get(&self, is_consistent: bool, is_typed: bool) -> Result<(), Failure> {
         let name = self.table.name();
         let key = self.whole_key()?;
-        let get = json!({ "TableName": name, "Key": key, "ConsistentRead": is_consistent });
-        match self.api.call(Operation::GetItem, &get).await?.get("Item") {
-            Some(item) => output::line(cells::json(item, &self.table, &self.table.key_names(), is_typed)),
-            None => Err(Failure::not_found(format!("the table {name} has no item {}", self.shown(&key)))),
+        let get = GetItem { table_name: name.to_owned(), key, consistent_read: is_consistent };
+        match self.api.send(&get).await? {
+            Some(item) => output::line(cells::json(&item, &self.table, &self.table.key_names(), is_typed)),
+            None => Err(Failure::not_found(format!("the table {name} has no item {}", self.shown(&get.key)))),
         }
     }
 
@@ -87,15 +91,16 @@ impl Item {
                 Exit::ConditionFailed,
                 format!("the item {} exists. Nothing was changed", self.shown(&key)),
             )),
-            ended => ended.map_err(Failure::from).and_then(|_| self.report("wrote", &key)),
+            Err(error) => Err(error.into()),
+            Ok(_) => self.report("wrote", &key),
         }
     }
 
     pub async fn delete(&self) -> Result<(), Failure> {
         let name = self.table.name();
         let key = self.whole_key()?;
-        let delete = json!({ "TableName": name, "Key": key, "ReturnValues": "ALL_OLD" });
-        match self.api.call(Operation::DeleteItem, &delete).await?.get("Attributes") {
+        let delete = DeleteItem { table_name: name.to_owned(), key: key.clone(), return_values: Some("ALL_OLD") };
+        match self.api.send(&delete).await? {
             Some(_) => self.report("deleted", &key),
             None => {
                 Err(Failure::not_found(format!("the table {name} has no item {}; nothing to delete", self.shown(&key))))
@@ -140,7 +145,7 @@ pub fn check_no_sort_key(given: Option<&OsStr>) -> Result<(), Failure> {
 /// Names the right command if one has failed because its bucket is a DynamoDB table. `advice` is that command, with
 /// `TABLE` in the place of the name.
 pub async fn or_table(
-    ended: Result<(), Failure>,
+    result: Result<(), Failure>,
     endpoint: &ApiEndpoint,
     bucket: &str,
     advice: &str,
@@ -150,9 +155,9 @@ pub async fn or_table(
         client.describe_bucket(bucket).await.err().filter(|error| error.code == Code::UnknownBucket)?;
         endpoint.api().await.ok()?.describe_table(bucket).await.ok()
     };
-    let is_refused = matches!(ended, Err(Failure::Told(Exit::Usage, _))) && bucket != dynamo_wire::DEFAULT_BUCKET;
+    let is_refused = matches!(result, Err(Failure::Told(Exit::Usage, _))) && bucket != dynamo_wire::DEFAULT_BUCKET;
     if !is_refused || Box::pin(is_table).await.is_none() {
-        return ended;
+        return result;
     }
     let command = endpoint.command(&advice.replace("TABLE", &hints::word(bucket)));
     Err(Failure::usage(format!(

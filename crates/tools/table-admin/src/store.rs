@@ -13,7 +13,7 @@ use dynamo_client::Stored;
 use dynamo_dynamodb_client::{
     DynamoDb,
     retry::{RetryContext, RetryMode},
-    types::{DescribeTable, Scan, TableDescription},
+    types::{DescribeTable, GetItem, Scan, TableDescription},
 };
 use dynamo_dynamodb_http::{Api, CallError, now_ms};
 use dynamo_dynamodb_server::{
@@ -138,19 +138,17 @@ impl ApiStore {
     async fn compare(&self, table: &Keyed<'_>, item: &Value, record: &Record) -> Result<Option<Stored>, Failure> {
         static NOTED: Once = Once::new();
         let key: Value = table.keys.iter().map(|name| (name, item[name].clone())).collect();
-        let response = match self
-            .call(Operation::GetItem, &json!({ "TableName": table.name, "Key": key, "ConsistentRead": true }))
-            .await
-        {
+        let get = GetItem { table_name: table.name.to_owned(), key, consistent_read: true };
+        let found = match self.send(&get).await {
             Err(error) if error.is("AccessDeniedException") => {
                 NOTED.call_once(|| {
                     self.progress.note("note: the access key may not read, so each existing item counts as different")
                 });
                 return Ok(Some(Stored::Kept));
             }
-            reply => reply?,
+            response => response?,
         };
-        let found = response.get("Item").map(|item| table.record(item)).transpose()?;
+        let found = found.map(|item| table.record(&item)).transpose()?;
         Ok(found.map(|found| if found.values == record.values { Stored::Written } else { Stored::Kept }))
     }
 }

@@ -10,10 +10,12 @@ use std::{
 };
 
 use clap::Args;
-use dynamo_dynamodb_client::{DynamoDb, Error, json::list, types::TableDescription};
-use dynamo_dynamodb_http::{Api, CallError, only_reads};
-use dynamo_dynamodb_server::Operation;
-use serde_json::{Value, json};
+use dynamo_dynamodb_client::{
+    DynamoDb, Error,
+    types::{ExecuteStatement, TableDescription},
+};
+use dynamo_dynamodb_http::{Api, CallError};
+use serde_json::Value;
 
 use self::printer::{Format, Printer};
 use crate::{
@@ -86,10 +88,11 @@ impl Command {
         let (mut all, unfinished) = statements::split(&script);
         all.extend(unfinished);
         for (done, statement) in all.iter().enumerate() {
-            let place = format!("This was statement {} of {}, and only those before it have run", done + 1, all.len());
+            let position =
+                format!("This was statement {} of {}, and only those before it have run", done + 1, all.len());
             self.execute(&api, statement, false)
                 .await
-                .map_err(|failure| if all.len() > 1 { failure.and(&place) } else { failure })?;
+                .map_err(|failure| if all.len() > 1 { failure.and(&position) } else { failure })?;
         }
         if all.is_empty() { Err(Failure::usage("nothing was done: there is no statement")) } else { Ok(()) }
     }
@@ -108,29 +111,29 @@ impl Command {
 
     /// With `may_ask`, it pauses after each screen of items.
     async fn execute(&self, api: &Api, statement: &str, may_ask: bool) -> Result<(), Failure> {
-        let mut call =
-            json!({ "Statement": statement, "Parameters": Some(&self.values).filter(|values| !values.is_empty()) });
-        let is_select = only_reads(Operation::ExecuteStatement, &call);
+        let is_select = dynamo_dynamodb_server::is_select(statement);
         let (table, is_of_index) = statements::table(statement);
-        let described = if is_select { self.describe(api, &table).await? } else { None };
-        let described = described.unwrap_or_default();
-        let first = statements::columns(statement).unwrap_or_else(|| described.key_names());
+        let description = if is_select { self.describe(api, &table).await? } else { None };
+        let description = description.unwrap_or_default();
+        let first_columns = statements::columns(statement).unwrap_or_else(|| description.key_names());
         let format = if self.typed { Format::Json } else { self.output };
-        let mut printer = Printer::new(format, self.typed, described, first)?;
-        call["ConsistentRead"] = (is_select && !is_of_index && !self.eventual).then_some(true).into();
-        let most = self.limit.unwrap_or(u64::MAX);
+        let mut printer = Printer::new(format, self.typed, description, first_columns)?;
+
+        // A global index has no consistent reads.
+        let consistent_read = if is_select && !is_of_index && !self.eventual { Some(true) } else { None };
+        let mut request = ExecuteStatement { statement, parameters: &self.values, consistent_read, next_token: None };
+        let limit = self.limit.unwrap_or(u64::MAX);
         let mut printed = 0;
         let mut next_question_at = SCREEN_ITEMS;
         let has_more = loop {
-            let mut page = api.call(Operation::ExecuteStatement, &call).await.map_err(|error| match error {
-                CallError(Error::Api { name, message }) if message.ends_with("not found") && is_select => {
-                    CallError(Error::Api { name, message: format!("{message}: {table}") })
-                }
-                other => other,
-            })?;
-            call["NextToken"] = page["NextToken"].take();
-            let mut items = list(&page["Items"]);
-            while printed < most
+            let page = match api.send(&request).await {
+                Ok(page) => page,
+                Err(error) if is_select => return Err(name_missing_table(error, &table).into()),
+                Err(error) => return Err(error.into()),
+            };
+            request.next_token = page.next_token;
+            let mut items = page.items.iter();
+            while printed < limit
                 && let Some(item) = items.next()
             {
                 if may_ask && printed == next_question_at {
@@ -143,21 +146,36 @@ impl Command {
                 printer.add(item)?;
                 printed += 1;
             }
-            if printed == most || call["NextToken"].is_null() {
-                break items.next().is_some() || !call["NextToken"].is_null();
+            if printed == limit || request.next_token.is_none() {
+                break items.next().is_some() || request.next_token.is_some();
             }
         };
-        let is_for_people = self.output == Format::Text && !self.typed;
         printer.finish()?;
-        if let Some(name) = statements::quoted_operand(statement).filter(|_| is_select && printed == 0).map(inert) {
+
+        if is_select
+            && printed == 0
+            && let Some(name) = statements::quoted_operand(statement).map(inert)
+        {
             dynamo_output::errln!("note: \"{name}\" names an attribute. A string has single quotes: '{name}'");
         }
-        match (has_more, is_select) {
-            (true, _) => dynamo_output::errln!("{}, and there may be more", counted(printed, "item")),
-            (false, true) if is_for_people => dynamo_output::errln!("{}", counted(printed, "item")),
-            (false, false) if is_for_people => dynamo_output::errln!("done"),
-            _ => {}
+        let is_for_people = self.output == Format::Text && !self.typed;
+        if has_more {
+            dynamo_output::errln!("{}, and there may be more", counted(printed, "item"));
+        } else if is_for_people && is_select {
+            dynamo_output::errln!("{}", counted(printed, "item"));
+        } else if is_for_people {
+            dynamo_output::errln!("done");
         }
         Ok(())
+    }
+}
+
+/// The API's message does not say which table is missing.
+fn name_missing_table(error: CallError, table: &str) -> CallError {
+    match error {
+        CallError(Error::Api { name, message }) if message.ends_with("not found") => {
+            CallError(Error::Api { name, message: format!("{message}: {table}") })
+        }
+        other => other,
     }
 }

@@ -14,6 +14,7 @@ macro_rules! request {
 }
 
 mod description;
+mod items;
 mod scan;
 mod settings;
 mod streams;
@@ -23,7 +24,7 @@ use dynamo_dynamodb_server::Operation;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-pub use self::{description::*, scan::*, settings::*, streams::*, tables::*};
+pub use self::{description::*, items::*, scan::*, settings::*, streams::*, tables::*};
 use crate::{Error, Result};
 
 /// The parameters of one operation.
@@ -49,6 +50,11 @@ pub trait Request: Serialize {
 pub struct Call {
     pub operation: Operation,
     pub parameters: Value,
+}
+
+/// Reads the members of a response that are left after its items were moved out.
+fn read_rest<R: Request>(response: Value) -> Result<R::Response> {
+    read(response).map_err(|why| unreadable(R::OPERATION, &why))
 }
 
 /// Some emulators write null for a member that AWS leaves out.

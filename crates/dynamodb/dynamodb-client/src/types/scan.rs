@@ -4,8 +4,8 @@ use dynamo_dynamodb_server::Operation;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::Request;
-use crate::{Result, json::take_list};
+use super::{Request, items::take_items, read_rest};
+use crate::Result;
 
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -33,9 +33,8 @@ impl Request for Scan {
 
     /// Moves the items out of the response, because serde would build each of them again.
     fn read_response(mut response: Value) -> Result<ScanPage> {
-        let items = response.get_mut("Items").map(take_list).unwrap_or_default();
-        let page: ScanPage = super::read(response).map_err(|why| super::unreadable(Self::OPERATION, &why))?;
-        Ok(ScanPage { items, ..page })
+        let items = take_items(&mut response);
+        Ok(ScanPage { items, ..read_rest::<Self>(response)? })
     }
 }
 

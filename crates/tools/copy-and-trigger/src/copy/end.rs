@@ -4,12 +4,12 @@ use std::{cell::Cell, fmt};
 
 use dynamo_dynamodb_client::{
     Client, DynamoDb, Error, Result,
-    json::{item_bytes, take_list},
+    json::item_bytes,
     retry::Backoff,
-    types::{DescribeStream, DescribeTable, Scan, TableDescription, UpdateTable},
+    types::{BatchGetItem, DescribeStream, DescribeTable, Scan, TableDescription, UpdateTable},
 };
 use dynamo_dynamodb_server::Operation;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::Mutex;
 
 use super::{TAG, state::Segment};
@@ -236,15 +236,13 @@ impl End {
             let attempt = async |left: &mut Vec<Value>| {
                 let paid = left.len() as f64;
                 self.pay(paid).await;
-                let wanted = json!({ table: { "Keys": left, "ConsistentRead": true } });
-                let call = json!({ "RequestItems": wanted, "ReturnConsumedCapacity": "TOTAL" });
-                let mut response = self.client.call(Operation::BatchGetItem, &call).await?;
-                let found = take_list(&mut response["Responses"][table]);
+                let mut response = self.client.send(&BatchGetItem::consistent(table, left)).await?;
+                let found = response.responses.remove(table).unwrap_or_default();
                 let estimate = found.iter().map(|item| item_bytes(item).div_ceil(UNIT_BYTES)).sum();
-                let reported = response["ConsumedCapacity"][0]["CapacityUnits"].as_f64().unwrap_or_default();
+                let reported = response.consumed_capacity.first().map_or(0.0, |consumed| consumed.capacity_units);
                 self.charge(units(reported, estimate) - paid);
                 items.extend(found);
-                *left = take_list(&mut response["UnprocessedKeys"][table]["Keys"]);
+                *left = response.unprocessed_keys.remove(table).unwrap_or_default().keys;
                 Ok(())
             };
             let read = self.client.until_processed(&mut keys.to_vec(), attempt).await;

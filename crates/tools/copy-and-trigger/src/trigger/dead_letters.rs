@@ -1,9 +1,6 @@
 //! Dead letters: the records that a trigger has discarded. They stay in its [`Store`] until a redrive sends them again.
 
-use dynamo_dynamodb_client::{
-    Error, Result,
-    json::{list, text},
-};
+use dynamo_dynamodb_client::{Error, Result, json::text, types::Query};
 use dynamo_dynamodb_server::Operation;
 use dynamo_text::counted;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -65,20 +62,21 @@ impl Store {
 
     /// It stops counting after some thousands.
     pub async fn count_dead_letters(&self) -> Result<u64> {
-        let page = self.query(&self.letters_partition(), "", json!({ "Select": "COUNT" })).await?;
-        Ok(page["Count"].as_u64().unwrap_or_default())
+        let query = Query { select: Some("COUNT"), ..self.query(&self.letters_partition(), "") };
+        Ok(self.page(&query).await?.count)
     }
 
     /// Up to so many dead letters, the oldest first.
     pub async fn letters(&self, after: Option<&Letter>, most: usize) -> Result<Vec<Letter>> {
         let partition = self.letters_partition();
-        let call = json!({ "Limit": most, "ExclusiveStartKey": after.map(|letter| key(&partition, &letter.id)) });
+        let exclusive_start_key = after.map(|letter| key(&partition, &letter.id));
+        let query = Query { limit: Some(most), exclusive_start_key, ..self.query(&partition, "") };
         let letter = |item: &Value| Letter {
             id: text(&item["name"]["S"]).to_owned(),
             chunks: number(&item["pieces"]),
             why: text(&item["why"]["S"]).to_owned(),
         };
-        Ok(list(&self.query(&partition, "", call).await?["Items"]).map(letter).collect())
+        Ok(self.page(&query).await?.items.iter().map(letter).collect())
     }
 
     /// The record of a dead letter.
@@ -87,11 +85,6 @@ impl Store {
         let json: String = chunks.iter().map(|chunk| text(&chunk["json"]["S"])).collect();
         let damaged = |_| Error::Unavailable(format!("the dead letter {} is incomplete", letter.id));
         Ok(Event::of(&serde_json::from_str(&json).map_err(damaged)?, self.client.host.wall_ms()))
-    }
-
-    async fn delete(&self, key: Value) -> Result<()> {
-        self.call(Operation::DeleteItem, json!({ "Key": key })).await?;
-        Ok(())
     }
 
     async fn delete_letters(&self, letters: &[Letter]) -> Result<()> {

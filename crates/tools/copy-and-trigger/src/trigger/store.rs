@@ -3,8 +3,9 @@
 
 use dynamo_dynamodb_client::{
     Client, DynamoDb, Error, Result,
-    json::{take_list, text},
+    json::text,
     stream::Position,
+    types::{DeleteItem, Query, QueryPage},
 };
 use dynamo_dynamodb_server::Operation;
 use dynamo_wire::TRIGGERS_SUFFIX;
@@ -137,14 +138,25 @@ impl Store {
         Self { client, table: format!("{table}{TRIGGERS_SUFFIX}"), name: name.to_owned() }
     }
 
+    /// Makes an untyped call to the table of the states.
     pub(super) async fn call(&self, operation: Operation, mut parameters: Value) -> Result<Value> {
-        let table = &self.table;
-        parameters["TableName"] = table.as_str().into();
-        match self.client.call(operation, &parameters).await {
-            Err(error) if error.is("AccessDeniedException") => Err(error
-                .and(&format!("A trigger keeps its state in {table}, so its key has to read, write and manage that"))),
-            response => response,
+        parameters["TableName"] = self.table.as_str().into();
+        self.client.call(operation, &parameters).await.map_err(|error| self.explain(error))
+    }
+
+    /// The user may not know that a trigger has a table of its own.
+    fn explain(&self, error: Error) -> Error {
+        if !error.is("AccessDeniedException") {
+            return error;
         }
+        let table = &self.table;
+        error.and(&format!("A trigger keeps its state in {table}, so its key has to read, write and manage that"))
+    }
+
+    pub(super) async fn delete(&self, key: Value) -> Result<()> {
+        let request = DeleteItem { table_name: self.table.clone(), key, return_values: None };
+        self.client.send(&request).await.map_err(|error| self.explain(error))?;
+        Ok(())
     }
 
     /// Creates the table unless it exists.
@@ -162,32 +174,42 @@ impl Store {
         }
     }
 
-    /// One page of a partition's items that begin with `prefix`. A missing table has none.
-    pub(super) async fn query(&self, partition: &str, prefix: &str, mut call: Value) -> Result<Value> {
-        call["ConsistentRead"] = true.into();
-        call["KeyConditionExpression"] = "#kind = :kind".into();
-        call["ExpressionAttributeNames"] = json!({ "#kind": "kind" });
-        call["ExpressionAttributeValues"] = json!({ ":kind": { "S": partition } });
+    /// A consistent query for a partition's items whose names begin with `prefix`.
+    pub(super) fn query(&self, partition: &str, prefix: &str) -> Query {
+        let mut query = Query {
+            table_name: self.table.clone(),
+            consistent_read: true,
+            key_condition_expression: "#kind = :kind",
+            expression_attribute_names: [("#kind", "kind")].into(),
+            expression_attribute_values: [(":kind", json!({ "S": partition }))].into(),
+            ..Query::default()
+        };
         if !prefix.is_empty() {
-            call["KeyConditionExpression"] = "#kind = :kind AND begins_with(#name, :prefix)".into();
-            call["ExpressionAttributeNames"]["#name"] = "name".into();
-            call["ExpressionAttributeValues"][":prefix"] = json!({ "S": prefix });
+            query.key_condition_expression = "#kind = :kind AND begins_with(#name, :prefix)";
+            query.expression_attribute_names.insert("#name", "name");
+            query.expression_attribute_values.insert(":prefix", json!({ "S": prefix }));
         }
-        match self.call(Operation::Query, call).await {
-            Err(error) if error.is_not_found() => Ok(Value::Null),
-            response => response,
+        query
+    }
+
+    /// One page of a query. A missing table has no items.
+    pub(super) async fn page(&self, query: &Query) -> Result<QueryPage> {
+        match self.client.send(query).await {
+            Ok(page) => Ok(page),
+            Err(error) if error.is_not_found() => Ok(QueryPage::default()),
+            Err(error) => Err(self.explain(error)),
         }
     }
 
-    /// All pages of [`Store::query`].
+    /// The items of all pages of [`Store::query`].
     pub(super) async fn all(&self, partition: &str, prefix: &str) -> Result<Vec<Value>> {
+        let mut query = self.query(partition, prefix);
         let mut items = Vec::new();
-        let mut after = Value::Null;
         loop {
-            let mut page = self.query(partition, prefix, json!({ "ExclusiveStartKey": after })).await?;
-            items.extend(take_list(&mut page["Items"]));
-            after = page["LastEvaluatedKey"].take();
-            if after.is_null() {
+            let page = self.page(&query).await?;
+            items.extend(page.items);
+            query.exclusive_start_key = page.last_evaluated_key;
+            if query.exclusive_start_key.is_none() {
                 return Ok(items);
             }
         }

@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use dynamo_client::{Client, Error, Records};
 use dynamo_wire::v1::{Bucket, Coverage, Dataset, Record, ScanRequest};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, stream};
 
 use crate::{output, progress::Progress, timeout::Timeout};
 
@@ -55,7 +55,9 @@ impl Keys {
     pub async fn count(&self) -> Result<Count, Error> {
         let count = RefCell::new(Count::default());
         let add = async |page: Vec<Record>| {
-            page.iter().for_each(|record| count.borrow_mut().add(&record.key));
+            for record in &page {
+                count.borrow_mut().add(&record.key);
+            }
             Ok(())
         };
         self.scan("counting", add).await?;
@@ -69,7 +71,10 @@ impl Keys {
         let delete = async |page| {
             let results = self.records.store(&self.dataset, page, false).await?;
             self.deleted.set(self.deleted() + results.iter().flatten().count() as u64);
-            results.into_iter().try_for_each(|result| result.map(drop))
+            for result in results {
+                result?;
+            }
+            Ok(())
         };
         self.scan(stage, delete).await?;
         Ok(self.deleted() > before)
@@ -80,24 +85,30 @@ impl Keys {
         self.deleted.get()
     }
 
-    async fn scan(&self, stage: &str, take: impl AsyncFn(Vec<Record>) -> Result<(), Error>) -> Result<(), Error> {
+    /// Passes each page of keys to `on_page`, from several partitions at once.
+    async fn scan(&self, stage: &str, on_page: impl AsyncFn(Vec<Record>) -> Result<(), Error>) -> Result<(), Error> {
         self.progress.stage(stage);
         let scan = rand::random::<u64>().max(1);
-        let partitions = stream::iter(0..self.partitions).map(|partition| self.scan_partition(scan, partition, &take));
-        let ended = partitions.buffer_unordered(PARTITIONS_AT_ONCE).try_fold(1, async |done, ()| {
+        let scans = stream::iter(0..self.partitions).map(|partition| self.scan_partition(scan, partition, &on_page));
+        let mut scans = scans.buffer_unordered(PARTITIONS_AT_ONCE);
+        let mut done = 0;
+        let result = loop {
+            match scans.next().await {
+                Some(Ok(())) => done += 1,
+                Some(Err(error)) => break Err(error),
+                None => break Ok(()),
+            }
             self.progress.position(done, self.partitions.into());
-            Ok(done + 1)
-        });
-        let ended = ended.await;
+        };
         self.progress.finish();
-        ended.map(drop)
+        result
     }
 
     async fn scan_partition(
         &self,
         scan: u64,
         partition: u32,
-        take: &impl AsyncFn(Vec<Record>) -> Result<(), Error>,
+        on_page: &impl AsyncFn(Vec<Record>) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut request = ScanRequest {
             scan,
@@ -111,7 +122,7 @@ impl Keys {
         loop {
             let page = self.records.scan(request.clone()).await?;
             let keys = page.records.len() as u64;
-            take(page.records).await?;
+            on_page(page.records).await?;
             self.progress.add(keys, 0);
             if page.next.is_empty() {
                 return Ok(());
@@ -133,7 +144,9 @@ impl Count {
     /// Prints a heading and the examples to standard error.
     pub fn show(&self, heading: &str) {
         dynamo_output::errln!("{heading}{}", if self.keys == 0 { "." } else { ":" });
-        self.examples.iter().for_each(|key| dynamo_output::errln!("  {}", output::key_line(key)));
+        for key in &self.examples {
+            dynamo_output::errln!("  {}", output::key_line(key));
+        }
         if self.keys > EXAMPLES as u64 {
             dynamo_output::errln!("  ...");
         }

@@ -16,8 +16,8 @@ pub fn answer(prompt: &str, advice: &str) -> Result<String, Failure> {
         return Err(Failure::usage(format!("nothing was changed: there is no terminal to ask on. {advice}")));
     }
     let mut answer = String::new();
-    let asked = io::stderr().write_all(prompt.as_bytes()).and_then(|()| io::stdin().lock().read_line(&mut answer));
-    asked.map_err(|error| Failure::file("nothing was changed: the answer can't be read", &error))?;
+    let read = io::stderr().write_all(prompt.as_bytes()).and_then(|()| io::stdin().lock().read_line(&mut answer));
+    read.map_err(|error| Failure::file("nothing was changed: the answer can't be read", &error))?;
     Ok(answer.trim().to_owned())
 }
 

@@ -1,5 +1,8 @@
 //! `dynamo`: runs a cluster on a laptop, and has the commands to use and manage one. Each command has a file in
-//! `commands`.
+//! `commands`. The other modules have the flags, questions and output that several commands share.
+//!
+//! A command parses its flags, calls the client library or a crate in `crates/tools`, and prints the result. Servers,
+//! transports and file formats of data belong into those crates.
 
 mod args;
 mod bulk;
@@ -14,7 +17,6 @@ mod timeout;
 
 use std::process::ExitCode;
 
-use dynamo_import_export as exchange;
 use dynamo_terminal::{failure, hints, progress};
 
 /// Runs the command that the arguments of this process name.

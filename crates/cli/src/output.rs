@@ -44,13 +44,23 @@ pub fn document(document: &impl Serialize) -> Result<(), Failure> {
     line(serde_json::to_string(document).expect("plain data can be written"))
 }
 
+/// A duration for users, such as 250 ms, 3.2 s or 4 h.
+pub fn duration(ms: u64) -> String {
+    match ms {
+        0..1000 => format!("{ms} ms"),
+        1000..120_000 => format!("{:.1} s", ms as f64 / 1000.0),
+        120_000..7_200_000 => format!("{} min", ms / 60_000),
+        _ => format!("{} h", ms / 3_600_000),
+    }
+}
+
 /// A table without borders, so that `awk` and `cut` can read it. `right` lists the columns with numbers.
 pub fn table(header: &[&str], right: &[&str], rows: Vec<Vec<String>>) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     // The table library omits attributes if the output is no terminal.
     let bold = |name| Cell::new(name).add_attribute(Attribute::Bold);
-    table.set_header(header.iter().map(|name| if plain() { Cell::new(name) } else { bold(name) }));
+    table.set_header(header.iter().map(|name| if wants_no_style() { Cell::new(name) } else { bold(name) }));
     table.add_rows(rows);
     for (index, name) in header.iter().enumerate() {
         if let Some(column) = table.column_mut(index) {
@@ -64,7 +74,7 @@ pub fn table(header: &[&str], right: &[&str], rows: Vec<Vec<String>>) -> Table {
 }
 
 /// Whether the user or the terminal wants no attributes (<https://no-color.org>).
-fn plain() -> bool {
+fn wants_no_style() -> bool {
     env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty())
         || env::var_os("TERM").is_some_and(|term| term == "dumb")
 }

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 use super::{preview::counted, watch};
 use crate::failure::Failure;
 
-/// The pause between two questions.
-const EVERY: Duration = Duration::from_millis(500);
+/// The pause between two requests.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// After a node has handed over its part, it may take this long to delete the rest. Then its proof of decommission is
 /// shown as it is.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -24,26 +24,26 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// # Errors
 /// The node can't be asked, or the user stopped waiting.
 pub async fn wait_for(client: &Client, node: &str) -> Result<ReceiptResponse, Failure> {
-    let until = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     // Draws only on a terminal.
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(Duration::from_millis(100));
     let waiting = async {
         loop {
             let proof = client.ring_changes().receipt(node).await?;
-            if proof.complete || Instant::now() >= until {
+            if proof.complete || Instant::now() >= deadline {
                 return Ok(proof);
             }
             spinner.set_message(format!("{node}: {}", proof.missing.first().map_or("not done yet", String::as_str)));
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
-    let ended = tokio::select! {
-        ended = waiting => ended,
-        _ = tokio::signal::ctrl_c() => Err(watch::stopped()),
+    let result = tokio::select! {
+        result = waiting => result,
+        _ = tokio::signal::ctrl_c() => Err(watch::interrupted()),
     };
     spinner.finish_and_clear();
-    ended
+    result
 }
 
 /// The proof as text.
@@ -58,15 +58,13 @@ pub fn text(proof: &ReceiptResponse) -> String {
     if proof.complete {
         return format!(
             "{node} may be switched off for good: at epoch {epoch} it owns nothing, holds nothing for others, and all \
-             that \
-             it had is elsewhere."
+             that it had is elsewhere."
         );
     }
     let missing: String = missing.iter().map(|sentence| format!("\n  - {sentence}")).collect();
     format!(
         "{node} must not be switched off for good yet. At epoch {epoch} it owns {}, is a home of {}, has records left \
-         of {}, \
-         and holds {} for others.{missing}",
+         of {}, and holds {} for others.{missing}",
         counted(*tokens, "token"),
         counted(*replicas, "partition"),
         counted(*leftovers, "partition"),
@@ -91,9 +89,13 @@ mod tests {
     fn nobody_who_reads_an_incomplete_proof_takes_it_for_a_complete_one() {
         let missing = vec!["17 hints wait for node-3, which is down".to_owned()];
         let mut proof = ReceiptResponse { node: "node-1".into(), hints: 17, epoch: 4, missing, ..Default::default() };
-        let told = text(&proof);
-        assert!(told.contains("must not") && told.contains("17 hints for others") && told.contains("- 17 hints wait"));
-        assert!(!told.contains("may be"));
+        let sentence = text(&proof);
+        assert!(
+            sentence.contains("must not")
+                && sentence.contains("17 hints for others")
+                && sentence.contains("- 17 hints wait")
+        );
+        assert!(!sentence.contains("may be"));
         proof.complete = true;
         proof.hints = 0;
         assert!(text(&proof).contains("may be switched off"));

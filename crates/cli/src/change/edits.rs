@@ -27,10 +27,10 @@ pub struct Edits {
     #[arg(long = "remove", value_name = "NODE", value_parser = remove)]
     removals: Vec<Edit>,
     /// A member gets another weight
-    #[arg(long = "weight", value_name = "NODE=WEIGHT", value_parser = reweigh)]
+    #[arg(long = "weight", value_name = "NODE=WEIGHT", value_parser = set_weight)]
     weights: Vec<Edit>,
     /// A member is in another zone
-    #[arg(long = "zone", value_name = "NODE=ZONE", value_parser = rezone)]
+    #[arg(long = "zone", value_name = "NODE=ZONE", value_parser = set_zone)]
     zones: Vec<Edit>,
 }
 
@@ -41,11 +41,12 @@ impl Edits {
         let mut edits: Vec<Edit> = [joins, leaves, replacements, removals].into_iter().flatten().cloned().collect();
         for edit in weights.iter().chain(zones) {
             let Update(update) = edit else { unreachable!("weights and zones are read as updates") };
-            let same = edits.iter_mut().find_map(|edit| match edit {
+            let earlier = edits.iter_mut().find_map(|edit| match edit {
                 Update(known) if known.node == update.node => Some(known),
                 _ => None,
             });
-            match same {
+            // Only a zone joins an earlier weight. The cluster judges any other repetition of a node.
+            match earlier {
                 Some(known) if known.zone.is_empty() && update.weight == 0 => known.zone.clone_from(&update.zone),
                 _ => edits.push(edit.clone()),
             }
@@ -63,67 +64,74 @@ pub fn each(nodes: &[String], edit: impl Fn(&str) -> Result<Edit, String>) -> Re
 /// `NODE[:WEIGHT]`
 pub fn join(text: &str) -> Result<Edit, String> {
     match text.rsplit_once(':') {
-        Some((node, weight)) => Ok(Join(JoinEdit { node: name(node)?, weight: weigh(weight)? })),
-        None => Ok(Join(JoinEdit { node: name(text)?, weight: 0 })),
+        Some((node, weight)) => Ok(Join(JoinEdit { node: parse_name(node)?, weight: parse_weight(weight)? })),
+        None => Ok(Join(JoinEdit { node: parse_name(text)?, weight: 0 })),
     }
 }
 
 /// `NODE`
 pub fn leave(text: &str) -> Result<Edit, String> {
-    Ok(Leave(LeaveEdit { node: name(text)? }))
+    Ok(Leave(LeaveEdit { node: parse_name(text)? }))
 }
 
 /// `NODE`
 pub fn remove(text: &str) -> Result<Edit, String> {
-    Ok(Remove(RemoveEdit { node: name(text)? }))
+    Ok(Remove(RemoveEdit { node: parse_name(text)? }))
 }
 
 /// `OLD=NEW`
 fn replace(text: &str) -> Result<Edit, String> {
     let (old, new) = pair(text, "OLD=NEW, the member that is down and the node that takes its place")?;
-    Ok(Replace(ReplaceEdit { node: name(old)?, with: name(new)? }))
+    Ok(Replace(ReplaceEdit { node: parse_name(old)?, with: parse_name(new)? }))
 }
 
 /// `NODE=WEIGHT`
-fn reweigh(text: &str) -> Result<Edit, String> {
+fn set_weight(text: &str) -> Result<Edit, String> {
     let (node, weight) = pair(text, "NODE=WEIGHT, for example node-2=3")?;
-    Ok(Update(UpdateEdit { node: name(node)?, weight: weigh(weight)?, zone: String::new() }))
+    Ok(Update(UpdateEdit { node: parse_name(node)?, weight: parse_weight(weight)?, zone: String::new() }))
 }
 
 /// `NODE=ZONE`
-fn rezone(text: &str) -> Result<Edit, String> {
+fn set_zone(text: &str) -> Result<Edit, String> {
     let (node, zone) = pair(text, "NODE=ZONE, for example node-2=zone-c")?;
-    Ok(Update(UpdateEdit { node: name(node)?, weight: 0, zone: name(zone)? }))
+    Ok(Update(UpdateEdit { node: parse_name(node)?, weight: 0, zone: parse_name(zone)? }))
 }
 
 fn pair<'a>(text: &'a str, form: &str) -> Result<(&'a str, &'a str), String> {
     text.split_once('=').ok_or_else(|| format!("expected {form}"))
 }
 
-fn name(text: &str) -> Result<String, String> {
+fn parse_name(text: &str) -> Result<String, String> {
     if text.is_empty() { Err("a name is empty".to_owned()) } else { Ok(text.to_owned()) }
 }
 
-fn weigh(text: &str) -> Result<u32, String> {
+fn parse_weight(text: &str) -> Result<u32, String> {
     let weight = text.parse().ok().filter(|weight| (1..=WEIGHT_MAX).contains(weight));
     weight.ok_or_else(|| format!("{text:?} is no weight: a whole number from 1 to {WEIGHT_MAX}"))
 }
 
 /// The edits as flags for a shell.
 pub fn flags(edits: &[RingEdit]) -> String {
-    let flags = edits.iter().filter_map(|edit| edit.edit.as_ref()).map(|edit| match edit {
-        Join(JoinEdit { node, weight: 0 }) => format!("--join {}", word(node)),
-        Join(JoinEdit { node, weight }) => format!("--join {}", word(format!("{node}:{weight}"))),
-        Leave(LeaveEdit { node }) => format!("--leave {}", word(node)),
-        Replace(ReplaceEdit { node, with }) => format!("--replace {}", word(format!("{node}={with}"))),
-        Remove(RemoveEdit { node }) => format!("--remove {}", word(node)),
-        Update(UpdateEdit { node, weight, zone }) => {
-            let weight = (*weight > 0).then(|| format!("--weight {}", word(format!("{node}={weight}"))));
-            let zone = (!zone.is_empty()).then(|| format!("--zone {}", word(format!("{node}={zone}"))));
-            weight.into_iter().chain(zone).collect::<Vec<_>>().join(" ")
+    let mut flags = Vec::new();
+    let mut add = |flag: &str, value: &str| flags.push(format!("{flag} {}", word(value)));
+    for edit in edits.iter().filter_map(|edit| edit.edit.as_ref()) {
+        match edit {
+            Join(JoinEdit { node, weight: 0 }) => add("--join", node),
+            Join(JoinEdit { node, weight }) => add("--join", &format!("{node}:{weight}")),
+            Leave(LeaveEdit { node }) => add("--leave", node),
+            Replace(ReplaceEdit { node, with }) => add("--replace", &format!("{node}={with}")),
+            Remove(RemoveEdit { node }) => add("--remove", node),
+            Update(UpdateEdit { node, weight, zone }) => {
+                if *weight > 0 {
+                    add("--weight", &format!("{node}={weight}"));
+                }
+                if !zone.is_empty() {
+                    add("--zone", &format!("{node}={zone}"));
+                }
+            }
         }
-    });
-    flags.collect::<Vec<_>>().join(" ")
+    }
+    flags.join(" ")
 }
 
 #[cfg(test)]

@@ -10,10 +10,10 @@ use dynamo_wire::v1::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::confirmation::Meant;
+use super::risks::AcceptedRisks;
 use crate::failure::Failure;
 
-const HEAD: &str =
+const HEADER: &str =
     "# A planned change of the ring. `dynamo ring apply --plan FILE` applies it to the version of the ring that
 # it was planned on, and refuses it when the ring has changed since.
 ";
@@ -64,11 +64,11 @@ fn is_unset(weight: &u32) -> bool {
 }
 
 /// A saved plan.
-pub struct Kept {
+pub struct SavedPlan {
     /// The version on which it was planned.
     pub version: u64,
     /// The losses that the user accepts.
-    pub meant: Meant,
+    pub risks: AcceptedRisks,
     /// The edits.
     pub edits: Vec<RingEdit>,
 }
@@ -77,7 +77,7 @@ pub struct Kept {
 ///
 /// # Errors
 /// The file can't be read, or is no plan.
-pub fn read(path: &Path) -> Result<Kept, Failure> {
+pub fn read(path: &Path) -> Result<SavedPlan, Failure> {
     let shown = path.display();
     let unreadable = |why: String| {
         Failure::usage(format!("the plan {shown} can't be read: {why}. Nothing was changed; check the path"))
@@ -97,18 +97,18 @@ pub fn read(path: &Path) -> Result<Kept, Failure> {
     }
     let edits = file.edits.into_iter().map(to_wire).collect();
     let PlanFile { version, allow_fewer_than_n, accept_loss, .. } = file;
-    Ok(Kept { version, meant: Meant { allow_fewer_than_n, accept_loss }, edits })
+    Ok(SavedPlan { version, risks: AcceptedRisks { allow_fewer_than_n, accept_loss }, edits })
 }
 
 /// Writes a plan to a file.
 ///
 /// # Errors
 /// The file can't be written.
-pub fn write(path: &Path, kept: &Kept) -> Result<(), Failure> {
-    let edits = kept.edits.iter().filter_map(of_wire).collect();
-    let Meant { allow_fewer_than_n, accept_loss } = kept.meant;
-    let file = PlanFile { version: kept.version, allow_fewer_than_n, accept_loss, edits };
-    let text = HEAD.to_owned() + &serde_yaml::to_string(&file).expect("plain data can be written");
+pub fn write(path: &Path, plan: &SavedPlan) -> Result<(), Failure> {
+    let edits = plan.edits.iter().filter_map(from_wire).collect();
+    let AcceptedRisks { allow_fewer_than_n, accept_loss } = plan.risks;
+    let file = PlanFile { version: plan.version, allow_fewer_than_n, accept_loss, edits };
+    let text = HEADER.to_owned() + &serde_yaml::to_string(&file).expect("plain data can be written");
     write_atomically(path, text.as_bytes(), Readers::All)
         .map_err(|error| Failure::file(format!("can't write {}", path.display()), &error))
 }
@@ -125,7 +125,7 @@ fn to_wire(entry: Entry) -> RingEdit {
     }
 }
 
-fn of_wire(edit: &RingEdit) -> Option<Entry> {
+fn from_wire(edit: &RingEdit) -> Option<Entry> {
     Some(match edit.edit.clone()? {
         Join(JoinEdit { node, weight }) => Entry::Join { node, weight },
         Leave(LeaveEdit { node }) => Entry::Leave { node },
@@ -151,11 +151,11 @@ mod tests {
             Entry::Remove { node: "c".into() },
             Entry::Update { node: "d".into(), weight: 0, zone: "zone-b".into() },
         ];
-        let meant = Meant { allow_fewer_than_n: true, accept_loss: true };
+        let risks = AcceptedRisks { allow_fewer_than_n: true, accept_loss: true };
         let edits: Vec<RingEdit> = entries.into_iter().map(to_wire).collect();
-        write(&path, &Kept { version: 12, meant, edits: edits.clone() }).unwrap();
-        let kept = read(&path).unwrap();
-        assert_eq!((kept.version, kept.meant, kept.edits), (12, meant, edits));
+        write(&path, &SavedPlan { version: 12, risks, edits: edits.clone() }).unwrap();
+        let plan = read(&path).unwrap();
+        assert_eq!((plan.version, plan.risks, plan.edits), (12, risks, edits));
         let text = fs::read_to_string(&path).unwrap();
         assert!(text.starts_with("# A planned change") && text.contains("- join:\n    node: node-6\n"), "{text}");
     }

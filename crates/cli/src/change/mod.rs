@@ -1,7 +1,7 @@
 //! Ring changes (§4.9) for users: reads the flags, plans, asks for confirmation, applies and waits.
 //!
 //! - [`edits`]: the edits from the flags
-//! - [`confirmation`]: the losses that the user accepts
+//! - [`risks`]: the losses that the user accepts
 //! - [`preview`]: shows a plan
 //! - [`file`](mod@file): saves a plan
 //! - [`confirm`]: asks for confirmation
@@ -11,11 +11,11 @@
 //! - [`decommission_proof`]: whether a node may be switched off afterwards
 
 pub mod confirm;
-pub mod confirmation;
 pub mod decommission_proof;
 pub mod edits;
 pub mod file;
 pub mod flow;
 pub mod preview;
+pub mod risks;
 pub mod tracker;
 pub mod watch;

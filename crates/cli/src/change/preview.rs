@@ -1,6 +1,6 @@
 //! Shows a plan: each node and zone before and after, how much data moves, and what prevents the change.
 
-use dynamo_wire::v1::{PlanResponse, PlannedNode};
+use dynamo_wire::v1::{PlanResponse, PlannedNode, PlannedZone};
 use serde_json::{Value, json};
 
 use crate::{failure::Failure, output};
@@ -17,37 +17,27 @@ pub fn print(plan: &PlanResponse) -> Result<(), Failure> {
     let zones = plan.zones.iter().map(|zone| {
         vec![
             zone.name.clone(),
-            turned(zone.tokens_before, zone.tokens_after),
-            turned(zone.replicas_before, zone.replicas_after),
+            before_and_after(zone.tokens_before, zone.tokens_after),
+            before_and_after(zone.replicas_before, zone.replicas_after),
         ]
     });
     output::print_table(&output::table(&["ZONE", "TOKENS", "REPLICAS"], &["TOKENS", "REPLICAS"], zones.collect()))?;
-    print_sums(plan)
+    print_totals(plan)
 }
 
 /// Prints only what changes, before the user confirms.
 pub fn print_summary(plan: &PlanResponse) -> Result<(), Failure> {
-    let mut changed = plan.nodes.iter().filter(|node| node.change != "stays" || differs(node)).peekable();
+    let mut changed = plan.nodes.iter().filter(|node| node.change != "stays" || share_changes(node)).peekable();
     if changed.peek().is_some() {
         print_nodes(changed)?;
     }
-    print_sums(plan)
+    print_totals(plan)
 }
 
 /// The plan as JSON.
 pub fn document(plan: &PlanResponse) -> Value {
     let nodes: Vec<Value> = plan.nodes.iter().map(node_document).collect();
-    let zones: Vec<Value> = plan
-        .zones
-        .iter()
-        .map(|zone| {
-            json!({
-                "zone": zone.name,
-                "tokens_before": zone.tokens_before, "tokens_after": zone.tokens_after,
-                "replicas_before": zone.replicas_before, "replicas_after": zone.replicas_after,
-            })
-        })
-        .collect();
+    let zones: Vec<Value> = plan.zones.iter().map(zone_document).collect();
     json!({
         "version": plan.version, "epoch": plan.epoch, "n": plan.n, "partitions": plan.partitions,
         "tokens_moved": plan.tokens_moved, "replicas_moved": plan.replicas_moved,
@@ -55,6 +45,14 @@ pub fn document(plan: &PlanResponse) -> Value {
         "seconds_at_most": plan.seconds_at_most,
         "steps": plan.steps, "skips": plan.skips, "blocked_by": plan.blocked_by, "warnings": plan.warnings,
         "nodes": nodes, "zones": zones,
+    })
+}
+
+fn zone_document(zone: &PlannedZone) -> Value {
+    json!({
+        "zone": zone.name,
+        "tokens_before": zone.tokens_before, "tokens_after": zone.tokens_after,
+        "replicas_before": zone.replicas_before, "replicas_after": zone.replicas_after,
     })
 }
 
@@ -74,8 +72,8 @@ fn print_nodes<'a>(nodes: impl Iterator<Item = &'a PlannedNode>) -> Result<(), F
             node.zone.clone(),
             node.change.clone(),
             node.weight.to_string(),
-            turned(node.tokens_before, node.tokens_after),
-            turned(node.replicas_before, node.replicas_after),
+            before_and_after(node.tokens_before, node.tokens_after),
+            before_and_after(node.replicas_before, node.replicas_after),
             format!("{:.1}", node.fair_after),
             output::bytes_for_people(node.bytes),
         ]
@@ -85,8 +83,8 @@ fn print_nodes<'a>(nodes: impl Iterator<Item = &'a PlannedNode>) -> Result<(), F
     output::print_table(&output::table(&header, &right, rows.collect()))
 }
 
-fn print_sums(plan: &PlanResponse) -> Result<(), Failure> {
-    output::line(format!("\n{}", sums(plan)))?;
+fn print_totals(plan: &PlanResponse) -> Result<(), Failure> {
+    output::line(format!("\n{}", totals(plan)))?;
     for warning in &plan.warnings {
         output::line(format!("Note: {warning}"))?;
     }
@@ -96,7 +94,8 @@ fn print_sums(plan: &PlanResponse) -> Result<(), Failure> {
     Ok(())
 }
 
-fn sums(plan: &PlanResponse) -> String {
+/// How much data moves, and how long that takes.
+fn totals(plan: &PlanResponse) -> String {
     if plan.steps == 0 && plan.tokens_moved == 0 && plan.replicas_moved == 0 {
         return "Nothing moves.".to_owned();
     }
@@ -138,11 +137,11 @@ pub fn blocked(sentences: &[String]) -> String {
 }
 
 /// A number before and after the change, or one number if it stays the same.
-fn turned(before: u32, after: u32) -> String {
+fn before_and_after(before: u32, after: u32) -> String {
     if before == after { after.to_string() } else { format!("{before}->{after}") }
 }
 
-fn differs(node: &PlannedNode) -> bool {
+fn share_changes(node: &PlannedNode) -> bool {
     (node.tokens_before, node.replicas_before) != (node.tokens_after, node.replicas_after)
 }
 
@@ -157,6 +156,7 @@ pub fn counted(count: u32, one: &str) -> String {
 
 /// An approximate time.
 pub fn time_for_people(seconds: u64) -> String {
+    // Each unit is rounded to the nearest. Minutes reach to 90, and hours to 48.
     match seconds {
         0 => "a moment".to_owned(),
         1..90 => format!("{seconds} s"),
@@ -187,12 +187,12 @@ mod tests {
     fn the_sums_say_how_far_the_plan_is_from_the_least() {
         let plan =
             PlanResponse { steps: 1, tokens_moved: 3, replicas_moved: 9, replicas_least: 9, ..Default::default() };
-        assert!(sums(&plan).contains("9 copies of partitions are made (the least possible)"));
+        assert!(totals(&plan).contains("9 copies of partitions are made (the least possible)"));
         let more = PlanResponse { replicas_least: 7, ..plan };
-        assert!(sums(&more).contains("(7 is the least possible)"));
+        assert!(totals(&more).contains("(7 is the least possible)"));
         // A node whose share is off by less than one token is left as it is.
         let fewer = PlanResponse { replicas_least: 11, ..more };
-        assert!(sums(&fewer).contains("(11 would give an exact balance)"));
-        assert_eq!(sums(&PlanResponse::default()), "Nothing moves.");
+        assert!(totals(&fewer).contains("(11 would give an exact balance)"));
+        assert_eq!(totals(&PlanResponse::default()), "Nothing moves.");
     }
 }

@@ -11,88 +11,82 @@ use dynamo_wire::v1::ProgressResponse;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep};
 
-use super::tracker::{Heard, Over, Tracker, UnderWay};
+use super::tracker::{ChangeEnd, Observation, Tracker, UnderWay};
 use crate::{
     failure::{Exit, Failure},
     hints,
 };
 
-/// The pause between two questions.
-const EVERY: Duration = Duration::from_millis(300);
+/// In the place of the number of a change: whichever is under way.
+pub const CURRENT_CHANGE: u64 = 0;
+/// The pause between two requests.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The command gives up if no node answers for this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The length of the progress bar, which stands for the whole change.
-const WHOLE: u64 = 1000;
+const BAR_LENGTH: u64 = 1000;
 const BAR: &str = "{spinner} {prefix}\n  [{bar:40}] {percent:>3}%  {msg}";
 
 /// Why the command stopped waiting.
-pub enum Waited {
-    Over(Over),
+pub enum WaitResult {
+    Ended(ChangeEnd),
     /// The user pressed Ctrl-C. The change continues.
-    Stopped,
+    Interrupted,
 }
 
-/// Waits for the end of a change. 0: of the change under way.
+/// Waits for the end of the change with this number, which may be [`CURRENT_CHANGE`].
 ///
 /// # Errors
 /// No node answered for a minute.
-pub async fn until_over(client: &Client, change: u64) -> Result<Waited, Failure> {
-    let mut show = Show::new();
+pub async fn until_ended(client: &Client, change: u64) -> Result<WaitResult, Failure> {
+    let mut display = ProgressDisplay::new();
     let mut tracker = Tracker::new(change);
     let began = Instant::now();
-    let waited = poll(client, |response| {
-        let heard = match response {
-            Ok(response) => tracker.hear(began.elapsed(), response),
-            Err(error) => {
-                show.error(error);
-                return None;
-            }
-        };
-        match heard {
-            Heard::Nothing => None,
-            Heard::UnderWay(under_way) => {
-                show.under_way(&under_way);
-                None
-            }
-            Heard::Over(over) => Some(over),
+    let end = poll(client, |response| {
+        match response.map(|response| tracker.observe(began.elapsed(), response)) {
+            Ok(Observation::Ended(end)) => return Some(end),
+            Ok(Observation::UnderWay(under_way)) => display.under_way(&under_way),
+            Ok(Observation::Stale) => {}
+            Err(error) => display.error(error),
         }
+        None
     })
     .await;
-    show.end();
-    Ok(waited?.map_or(Waited::Stopped, Waited::Over))
+    display.finish();
+    Ok(end?.map_or(WaitResult::Interrupted, WaitResult::Ended))
 }
 
-/// Asks for the progress again and again, until `look` returns a value. Returns `None` if the user pressed Ctrl-C
+/// Asks for the progress again and again, until `check` returns a value. Returns `None` if the user pressed Ctrl-C
 /// before.
 ///
 /// # Errors
 /// No node answered for a minute.
 pub async fn poll<T>(
     client: &Client,
-    mut look: impl FnMut(Result<&ProgressResponse, &dynamo_client::Error>) -> Option<T>,
+    mut check: impl FnMut(Result<&ProgressResponse, &dynamo_client::Error>) -> Option<T>,
 ) -> Result<Option<T>, Failure> {
-    let looking = async {
-        let mut answered = Instant::now();
+    let polling = async {
+        let mut last_response_at = Instant::now();
         loop {
             let response = client.ring_changes().progress().await;
-            if let Some(seen) = look(response.as_ref()) {
-                return Ok(seen);
+            if let Some(result) = check(response.as_ref()) {
+                return Ok(result);
             }
             match response {
-                Ok(_) => answered = Instant::now(),
-                Err(error) if answered.elapsed() > TIMEOUT => return Err(given_up(&error)),
+                Ok(_) => last_response_at = Instant::now(),
+                Err(error) if last_response_at.elapsed() > TIMEOUT => return Err(timed_out(&error)),
                 Err(_) => {}
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     tokio::select! {
-        seen = looking => seen.map(Some),
+        result = polling => result.map(Some),
         _ = tokio::signal::ctrl_c() => Ok(None),
     }
 }
 
-fn given_up(error: &dynamo_client::Error) -> Failure {
+fn timed_out(error: &dynamo_client::Error) -> Failure {
     Failure::unavailable(format!(
         "no node has answered for {} s, so this command stops waiting ({error}). The change goes on by itself once \
          they are back: see `{} ring status`",
@@ -102,7 +96,7 @@ fn given_up(error: &dynamo_client::Error) -> Failure {
 }
 
 /// Tells a user who has pressed Ctrl-C how to follow or cancel the change.
-pub fn stopped() -> Failure {
+pub fn interrupted() -> Failure {
     dynamo_output::errln!(
         "\nStopped waiting. The change goes on by itself:\n  \
          {dynamo} ring status --watch   # how far it is\n  \
@@ -113,27 +107,27 @@ pub fn stopped() -> Failure {
 }
 
 /// The same for a node that has not begun to join.
-pub fn stopped_before(id: &str) -> Failure {
+pub fn interrupted_before_join(id: &str) -> Failure {
     dynamo_output::errln!("\nStopped: {id} runs and has not joined. Go on with the same command.");
     Failure::Silent(Exit::Unavailable)
 }
 
-/// Shows the progress.
-struct Show {
+/// A bar on a terminal, and else a line for each new state.
+struct ProgressDisplay {
     bar: Option<ProgressBar>,
     /// The last line that was printed, if there is no progress bar.
-    told: String,
+    last_line: String,
 }
 
-impl Show {
+impl ProgressDisplay {
     fn new() -> Self {
-        let bar = io::stderr().is_terminal().then(|| {
-            let style = ProgressStyle::with_template(BAR).expect("the template is valid").progress_chars("=> ");
-            let bar = ProgressBar::new(WHOLE).with_style(style).with_prefix("waiting for the first news");
-            bar.enable_steady_tick(Duration::from_millis(100));
-            bar
-        });
-        Self { bar, told: String::new() }
+        if !io::stderr().is_terminal() {
+            return Self { bar: None, last_line: String::new() };
+        }
+        let style = ProgressStyle::with_template(BAR).expect("the template is valid").progress_chars("=> ");
+        let bar = ProgressBar::new(BAR_LENGTH).with_style(style).with_prefix("waiting for the first news");
+        bar.enable_steady_tick(Duration::from_millis(100));
+        Self { bar: Some(bar), last_line: String::new() }
     }
 
     fn under_way(&mut self, under_way: &UnderWay) {
@@ -142,29 +136,29 @@ impl Show {
         match &self.bar {
             Some(bar) => {
                 bar.set_prefix(format!("{}: {}", under_way.what(), under_way.phase()));
-                bar.set_position((under_way.done * WHOLE as f64) as u64);
-                bar.set_message(format!("{}{blocked}", under_way.figures()));
+                bar.set_position((under_way.done * BAR_LENGTH as f64) as u64);
+                bar.set_message(format!("{}{blocked}", under_way.statistics()));
             }
-            None => self.tell(format!("{}: {}{blocked}", under_way.what(), under_way.phase())),
+            None => self.print_once(format!("{}: {}{blocked}", under_way.what(), under_way.phase())),
         }
     }
 
     fn error(&mut self, error: &dynamo_client::Error) {
         match &self.bar {
             Some(bar) => bar.set_message(format!("no news: {error}")),
-            None => self.tell(format!("no news: {error}")),
+            None => self.print_once(format!("no news: {error}")),
         }
     }
 
     /// Prints a line, unless it is the same as the last one.
-    fn tell(&mut self, line: String) {
-        if self.told != line {
+    fn print_once(&mut self, line: String) {
+        if self.last_line != line {
             dynamo_output::errln!("{line}");
-            self.told = line;
+            self.last_line = line;
         }
     }
 
-    fn end(self) {
+    fn finish(self) {
         if let Some(bar) = self.bar {
             bar.finish_and_clear();
         }

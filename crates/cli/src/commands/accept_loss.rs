@@ -23,6 +23,7 @@ data: restore a backup first, if you need to.";
 
 /// How long the command waits until the ring can change again.
 const TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Accepts that writes may be lost, after too many disks were
 #[derive(Debug, Args)]
@@ -51,22 +52,14 @@ impl Command {
                 loss.id
             )));
         }
+
         if !self.output.json() {
             output::line(describe(&loss))?;
         }
-        let global = match super::region::global_tables(&client).await {
-            Ok(tables) => Vec::from_iter(tables.into_iter().map(|(table, _)| table)),
-            Err(_) => vec!["its global tables, if it has any,".to_owned()],
-        };
-        if !global.is_empty() {
-            dynamo_output::errln!(
-                "warning: accepting lets this region copy {} to the other regions. A table whose disks are too old for \
-                 that closes instead. See `dynamo region status` afterwards.",
-                global.join(", ")
-            );
-        }
+        warn_of_global_tables(&client).await;
         confirm::ask("Accept the loss? Backups then go on, and prune those from before it.", self.yes)?;
         client.accept_loss(&loss.id).await?;
+
         let ring_works = !loss.ring_frozen || has_majority(&client).await;
         let ring = match (loss.ring_frozen, ring_works) {
             (false, _) => "",
@@ -76,22 +69,36 @@ impl Command {
         self.finish(Some(&loss), ring_works, format!("Accepted {}.{ring}", loss.id))
     }
 
-    fn finish(&self, accepted: Option<&PossibleLoss>, ring_works: bool, words: String) -> Result<(), Failure> {
+    fn finish(&self, accepted: Option<&PossibleLoss>, ring_works: bool, sentence: String) -> Result<(), Failure> {
         if self.output.json() {
             return output::document(&json!({ "accepted": accepted.map(loss_document), "ring_frozen": !ring_works }));
         }
-        output::line(words)
+        output::line(sentence)
     }
 }
 
-/// Waits until a majority of the members confirms the ring. That takes all members, so it does not wait for one.
+async fn warn_of_global_tables(client: &Client) {
+    let global = match super::region::global_tables(client).await {
+        Ok(tables) => Vec::from_iter(tables.into_iter().map(|(table, _)| table)),
+        Err(_) => vec!["its global tables, if it has any,".to_owned()],
+    };
+    if !global.is_empty() {
+        dynamo_output::errln!(
+            "warning: accepting lets this region copy {} to the other regions. A table whose disks are too old for \
+             that closes instead. See `dynamo region status` afterwards.",
+            global.join(", ")
+        );
+    }
+}
+
+/// Waits until a majority of the members confirms the ring. That takes all members, so it gives up if one is down.
 async fn has_majority(client: &Client) -> bool {
-    let until = Instant::now() + TIMEOUT;
-    while Instant::now() < until {
+    let deadline = Instant::now() + TIMEOUT;
+    while Instant::now() < deadline {
         match client.ring_changes().view(true).await {
             Ok(view) if view.confirmed => return true,
             Ok(view) if view.nodes.iter().any(|node| node.member && node.state == "down") => return false,
-            _ => sleep(Duration::from_millis(200)).await,
+            _ => sleep(POLL_INTERVAL).await,
         }
     }
     false
@@ -108,11 +115,10 @@ pub fn describe(loss: &PossibleLoss) -> String {
 
 /// What to do about a loss.
 pub fn advice(loss: &PossibleLoss) -> &'static str {
-    match loss.partitions.is_empty() {
-        true => "Run `dynamo accept-loss`, which gives the new disks their votes.",
-        false => {
-            "The cluster serves what is left, and backups wait. Restore what you need, then run `dynamo accept-loss`."
-        }
+    if loss.partitions.is_empty() {
+        "Run `dynamo accept-loss`, which gives the new disks their votes."
+    } else {
+        "The cluster serves what is left, and backups wait. Restore what you need, then run `dynamo accept-loss`."
     }
 }
 

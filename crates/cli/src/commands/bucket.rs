@@ -90,18 +90,25 @@ enum Mode {
     Counter,
 }
 
+impl Mode {
+    fn to_wire(self, bucket: &str) -> i32 {
+        match self {
+            Mode::Siblings => v1::BucketMode::Siblings.into(),
+            Mode::LastWriteWins => v1::BucketMode::LastWriteWins.into(),
+            Mode::Table => v1::Bucket::table(bucket).mode,
+            Mode::Set => DataType::Set as i32,
+            Mode::Map => DataType::Map as i32,
+            Mode::Counter => DataType::Counter as i32,
+        }
+    }
+}
+
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         match self.action {
             Action::Create { name, mode, r, w, strict, endpoint, output } => {
-                let mode = match mode {
-                    Mode::Siblings => v1::BucketMode::Siblings.into(),
-                    Mode::LastWriteWins => v1::BucketMode::LastWriteWins.into(),
-                    Mode::Table => v1::Bucket::table(&name).mode,
-                    Mode::Set => DataType::Set as i32,
-                    Mode::Map => DataType::Map as i32,
-                    Mode::Counter => DataType::Counter as i32,
-                };
+                let mode = mode.to_wire(&name);
+                // An R or W of 0 stands for a majority.
                 let bucket = v1::Bucket { name, mode, r: r.unwrap_or(0), w: w.unwrap_or(0), strict };
                 let (bucket, created) = endpoint.connect().await?.create_bucket(bucket).await?;
                 if output.json() {
@@ -109,8 +116,8 @@ impl Command {
                     document["created"] = created.into();
                     return output::document(&document);
                 }
-                let what = if created { "created" } else { "was there already, with the same settings" };
-                output::line(format!("{} {what}", bucket.name))
+                let outcome = if created { "created" } else { "was there already, with the same settings" };
+                output::line(format!("{} {outcome}", bucket.name))
             }
             Action::List { endpoint, output } => {
                 let buckets = endpoint.connect().await?.bucket_states().await?;
@@ -143,16 +150,18 @@ fn document_with_state(state: &v1::BucketState) -> Value {
 
 /// The column STATE appears only while a bucket is being deleted.
 fn print(buckets: &[v1::BucketState]) -> Result<(), Failure> {
-    let chosen = |replicas: u32| if replicas == 0 { "majority".to_owned() } else { replicas.to_string() };
-    let quorum = |strict: bool| if strict { "strict" } else { "sloppy" }.to_owned();
+    let replicas_cell = |replicas: u32| if replicas == 0 { "majority".to_owned() } else { replicas.to_string() };
+    let quorum_cell = |strict: bool| if strict { "strict" } else { "sloppy" }.to_owned();
     let mut header = vec!["NAME", "MODE", "R", "W", "QUORUM"];
-    header.extend(buckets.iter().any(|state| state.deleting).then_some("STATE"));
+    if buckets.iter().any(|state| state.deleting) {
+        header.push("STATE");
+    }
     let row = |state: &v1::BucketState| {
         let bucket = state.bucket.as_ref()?;
         let state = if state.deleting { "deleting" } else { "live" };
-        let r = chosen(bucket.r);
-        let w = chosen(bucket.w);
-        let cells = [bucket.name.clone(), bucket.mode_name().into(), r, w, quorum(bucket.strict), state.into()];
+        let r = replicas_cell(bucket.r);
+        let w = replicas_cell(bucket.w);
+        let cells = [bucket.name.clone(), bucket.mode_name().into(), r, w, quorum_cell(bucket.strict), state.into()];
         Some(cells[..header.len()].to_vec())
     };
     output::print_table(&output::table(&header, &[], buckets.iter().filter_map(row).collect()))

@@ -56,7 +56,7 @@ impl Command {
                 format!("{error}. The bucket may be partly deleted, and refuse its clients. Run `{again}` again");
             Failure::Told(exit_of(&error.code), message)
         })?;
-        // The nodes help with a deletion that takes long.
+        // The nodes help with a deletion that takes long, so this command may have deleted only a part.
         let deleted = deleted.max(found);
         if self.output.json() {
             return output::document(&json!({ "bucket": self.name, "deleted": deleted }));
@@ -82,14 +82,15 @@ struct Deletion<'a> {
 }
 
 impl Deletion<'_> {
-    /// Returns the number of keys.
+    /// Counts the keys, and asks the user. Returns their number.
     async fn confirm(&self, yes: bool) -> Result<u64, Failure> {
         let name = self.name;
         let count = self.keys(self.state.deleting).await?.count().await?;
         let keys = counted(count.keys, "key");
         if self.state.deleting {
             count.show(&format!("Bucket {name} is being deleted, and has {keys} left"));
-            return confirm::ask("Finish the deletion?", yes).map(|()| count.keys);
+            confirm::ask("Finish the deletion?", yes)?;
+            return Ok(count.keys);
         }
         count.show(&format!("Bucket {name} has {keys}"));
         if yes {
@@ -104,6 +105,8 @@ impl Deletion<'_> {
         let Self { name, state, client, timeout, progress } = self;
         timeout.repeat(progress, || client.begin_bucket_deletion(name, state.generation)).await?;
         let keys = self.keys(true).await?;
+
+        // Scans again until a scan finds no key.
         let mut stage = "deleting";
         loop {
             match keys.delete(stage).await {
@@ -128,6 +131,7 @@ impl Deletion<'_> {
         Ok(!client.bucket_states().await?.iter().any(is_ours))
     }
 
+    /// A bucket that is being deleted refuses its own name, and is reached by the name of its generation.
     async fn keys(&self, deleting: bool) -> Result<Keys, Error> {
         let name = if deleting { generation_name(self.name, self.state.generation) } else { self.name.to_owned() };
         let bucket = Bucket { name, ..self.state.bucket.clone().unwrap_or_default() };

@@ -87,76 +87,92 @@ struct Common {
 type Items = BTreeSet<String>;
 
 /// A cart that was read.
-struct Read {
+struct Contents {
     /// With their quantities.
     items: BTreeMap<String, u64>,
     is_map: bool,
     /// The number of siblings. 0 for a cart that was never filled.
-    versions: usize,
+    siblings: usize,
     context: Bytes,
 }
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         match self.action {
-            Action::Add { change, quantity } => {
-                let (client, mut cart) = change.read().await?;
-                if !cart.is_map && quantity.is_some_and(|quantity| quantity > 1) {
-                    return Err(Failure::usage(format!(
-                        "only a cart in a bucket of maps has quantities: nothing was written; run `{}`, and add \
-                         --bucket carts",
-                        change.common.endpoint.command("bucket create carts --mode map")
-                    )));
-                }
-                let known = cart.items.entry(change.item.clone()).or_insert(1);
-                *known = quantity.unwrap_or(*known);
-                change.write(&client, cart).await
-            }
-            Action::Remove(change) => {
-                let (client, mut cart) = change.read().await?;
-                if cart.items.remove(&change.item).is_none() {
-                    return Err(Failure::not_found(format!("{} is not in {}'s cart", change.item, change.cart)));
-                }
-                change.write(&client, cart).await
-            }
-            Action::Show(show) => {
-                let client = show.common.endpoint.connect().await?;
-                let cart = show.common.read(&client, &show.cart).await?;
-                if cart.versions == 0 && !cart.is_map {
-                    if show.common.output.json() {
-                        show.common.print(&show.cart, &cart, 0)?;
-                    }
-                    return Err(Failure::not_found(format!("there is no cart of {}", show.cart)));
-                }
-                if cart.versions > 1 {
-                    dynamo_output::errln!(
-                        "note: shows {} siblings merged by union; the next add or remove writes them merged",
-                        cart.versions
-                    );
-                }
-                show.common.print(&show.cart, &cart, cart.versions)
-            }
+            Action::Add { change, quantity } => change.add(quantity).await,
+            Action::Remove(change) => change.remove().await,
+            Action::Show(cart) => cart.show().await,
         }
     }
 }
 
+impl Cart {
+    async fn show(&self) -> Result<(), Failure> {
+        let client = self.common.endpoint.connect().await?;
+        let cart = self.common.read(&client, &self.cart).await?;
+        if cart.siblings == 0 && !cart.is_map {
+            if self.common.output.json() {
+                self.common.print(&self.cart, &cart, 0)?;
+            }
+            return Err(Failure::not_found(format!("there is no cart of {}", self.cart)));
+        }
+        if cart.siblings > 1 {
+            dynamo_output::errln!(
+                "note: shows {} siblings merged by union; the next add or remove writes them merged",
+                cart.siblings
+            );
+        }
+        self.common.print(&self.cart, &cart, cart.siblings)
+    }
+}
+
 impl Change {
-    async fn read(&self) -> Result<(Client, Read), Failure> {
+    async fn add(&self, quantity: Option<u64>) -> Result<(), Failure> {
+        let (client, mut cart) = self.read().await?;
+        if !cart.is_map && quantity.is_some_and(|quantity| quantity > 1) {
+            return Err(Failure::usage(format!(
+                "only a cart in a bucket of maps has quantities: nothing was written; run `{}`, and add --bucket carts",
+                self.common.endpoint.command("bucket create carts --mode map")
+            )));
+        }
+        let current = cart.items.entry(self.item.clone()).or_insert(1);
+        if let Some(quantity) = quantity {
+            *current = quantity;
+        }
+        self.write(&client, cart).await
+    }
+
+    async fn remove(&self) -> Result<(), Failure> {
+        let (client, mut cart) = self.read().await?;
+        if cart.items.remove(&self.item).is_none() {
+            return Err(Failure::not_found(format!("{} is not in {}'s cart", self.item, self.cart)));
+        }
+        self.write(&client, cart).await
+    }
+
+    async fn read(&self) -> Result<(Client, Contents), Failure> {
         let client = self.common.endpoint.connect().await?;
         let cart = self.common.read(&client, &self.cart).await?;
         Ok((client, cart))
     }
 
-    async fn write(&self, client: &Client, cart: Read) -> Result<(), Failure> {
-        if cart.is_map {
-            let update = Update::of(&self.common.bucket.bucket, key(&self.cart)).context(cart.context.clone());
-            let update = match cart.items.get(&self.item) {
-                Some(quantity) => update.put(&self.item, quantity.to_string()),
-                None => update.remove(self.item.clone()),
-            };
-            client.apply(update.quorums(None, self.w)).await?;
-            return self.common.print(&self.cart, &cart, 1);
-        }
+    async fn write(&self, client: &Client, cart: Contents) -> Result<(), Failure> {
+        if cart.is_map { self.write_entry(client, cart).await } else { self.write_whole(client, cart).await }
+    }
+
+    /// A map takes only the change of the one item.
+    async fn write_entry(&self, client: &Client, cart: Contents) -> Result<(), Failure> {
+        let update = Update::of(&self.common.bucket.bucket, key(&self.cart)).context(cart.context.clone());
+        let update = match cart.items.get(&self.item) {
+            Some(quantity) => update.put(&self.item, quantity.to_string()),
+            None => update.remove(self.item.clone()),
+        };
+        client.apply(update.quorums(None, self.w)).await?;
+        self.common.print(&self.cart, &cart, 1)
+    }
+
+    /// The paper's cart is one value. The context makes it replace all siblings that were read.
+    async fn write_whole(&self, client: &Client, cart: Contents) -> Result<(), Failure> {
         let put = Put {
             bucket: self.common.bucket.bucket.clone(),
             key: key(&self.cart),
@@ -165,8 +181,8 @@ impl Change {
             w: self.w,
         };
         let written = client.put(put).await?;
-        if cart.versions > 1 {
-            dynamo_output::errln!("note: merged {} siblings by union", cart.versions);
+        if cart.siblings > 1 {
+            dynamo_output::errln!("note: merged {} siblings by union", cart.siblings);
         }
         if written.siblings > 1 {
             dynamo_output::errln!("note: somebody changed the cart at the same time; the next look at it merges both");
@@ -176,7 +192,7 @@ impl Change {
 }
 
 impl Common {
-    async fn read(&self, client: &Client, cart: &str) -> Result<Read, Failure> {
+    async fn read(&self, client: &Client, cart: &str) -> Result<Contents, Failure> {
         let no_cart = |problem: String| {
             Failure::usage(format!("cart:{cart} holds something that is no cart ({problem}). It was left as it is"))
         };
@@ -184,21 +200,21 @@ impl Common {
             Content::Plain(found) => {
                 let items = merge(&found.values).map_err(|problem| no_cart(problem.to_string()))?;
                 let items = items.into_iter().map(|item| (item, 1)).collect();
-                Ok(Read { items, is_map: false, versions: found.values.len(), context: found.context })
+                Ok(Contents { items, is_map: false, siblings: found.values.len(), context: found.context })
             }
             Content::Typed(Fetched { value: Typed::Map(entries), context, exists }) => {
-                let counted = |(item, digits): (String, Bytes)| match String::from_utf8_lossy(&digits).parse() {
+                let with_quantity = |(item, digits): (String, Bytes)| match String::from_utf8_lossy(&digits).parse() {
                     Ok(quantity) => Ok((item, quantity)),
                     Err(_) => Err(no_cart(format!("the value of {item:?} is no quantity"))),
                 };
-                let items = entries.into_iter().map(counted).collect::<Result<_, _>>()?;
-                Ok(Read { items, is_map: true, versions: exists.into(), context })
+                let items = entries.into_iter().map(with_quantity).collect::<Result<_, _>>()?;
+                Ok(Contents { items, is_map: true, siblings: exists.into(), context })
             }
             Content::Typed(other) => Err(no_cart(format!("a {}, and a cart needs a map", other.value.data_type()))),
         }
     }
 
-    fn print(&self, name: &str, Read { items, is_map, .. }: &Read, siblings: usize) -> Result<(), Failure> {
+    fn print(&self, name: &str, Contents { items, is_map, .. }: &Contents, siblings: usize) -> Result<(), Failure> {
         if self.output.json() {
             let mut document = json!({ "cart": name, "items": Vec::from_iter(items.keys()), "siblings": siblings });
             if *is_map {
@@ -206,14 +222,14 @@ impl Common {
             }
             return output::document(&document);
         }
+        if items.is_empty() {
+            return output::line(format!("{name}: empty"));
+        }
         let shown = |(item, quantity): (&String, &u64)| match quantity {
             1 => item.clone(),
             _ => format!("{quantity} x {item}"),
         };
-        match items.is_empty() {
-            true => output::line(format!("{name}: empty")),
-            false => output::line(format!("{name}: {}", Vec::from_iter(items.iter().map(shown)).join(", "))),
-        }
+        output::line(format!("{name}: {}", Vec::from_iter(items.iter().map(shown)).join(", ")))
     }
 }
 

@@ -48,15 +48,18 @@ pub struct Command {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let source = self.source().await?;
-        match &source {
-            Source::Tables { api, .. } => _ = api.table_names().await?,
-            _ => _ = Client::connect(source.config()?).await?,
+        // A wrong endpoint or key should fail here, and not later in the browser.
+        if let Source::Tables { api, .. } = &source {
+            api.table_names().await?;
+        } else {
+            Client::connect(source.config()?).await?;
         }
+
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
-        let may = if source.may_write() { "It can change data" } else { "It only reads, unless you add --write" };
+        let rights = if source.may_write() { "It can change data" } else { "It only reads, unless you add --write" };
         let page = if matches!(source, Source::Tables { .. }) { "&page=tables" } else { "" };
         let (url, serving) = dynamo_console::listen(source, self.port).await?;
-        dynamo_output::outln!("The console is at {url}{page}\n{may}. Ctrl-C ends it.");
+        dynamo_output::outln!("The console is at {url}{page}\n{rights}. Ctrl-C ends it.");
         tokio::select! {
             never = serving => match never {},
             _ = stopping.told() => Ok(()),
@@ -73,30 +76,29 @@ impl Command {
         {
             return Ok(here);
         }
-        let reached = if self.endpoint.is_only_api() {
-            None
-        } else {
-            Some(self.endpoint.cluster.reach(Routing::Coordinator).await)
-        };
-        let (config, client) = match reached {
-            Some(Ok(reached)) => reached,
-            failed => {
-                return match self.endpoint.named_api().await? {
-                    Some(api) => Ok(Source::Tables { api, may_write: self.write }),
-                    None => Err(failed.and_then(Result::err).expect("without the API's URL it has tried the cluster")),
-                };
-            }
+
+        if self.endpoint.is_only_api() {
+            return Ok(self.only_tables().await?.expect("the user has named the API"));
+        }
+        let (config, client) = match self.endpoint.cluster.reach(Routing::Coordinator).await {
+            Ok(reached) => reached,
+            Err(failure) => return self.only_tables().await?.ok_or(failure),
         };
         // The other pages work without the API.
         let dynamodb = self.endpoint.urls_with(&client, find::NODES).await.unwrap_or_default();
         Ok(Source::Remote { config: Box::new(config), dynamodb, may_write: self.write })
+    }
+
+    /// `None` unless the user has named the DynamoDB API.
+    async fn only_tables(&self) -> Result<Option<Source>, Failure> {
+        Ok(self.endpoint.named_api().await?.map(|api| Source::Tables { api, may_write: self.write }))
     }
 }
 
 /// Asks the supervisor. After a crash its files stay, and their ports may be forwarded to another cluster by now.
 async fn local(dir: &Path) -> Result<Source, Failure> {
     let layout = Layout::existing(dir)?;
-    let any = control::running(&layout).unwrap_or_default().pop().map(|row| row.id);
-    control::ask(&layout, &control::Request::Find(any.unwrap_or_default())).await?;
+    let any_node = control::running(&layout).unwrap_or_default().pop().map(|row| row.id);
+    control::ask(&layout, &control::Request::Find(any_node.unwrap_or_default())).await?;
     Ok(Source::Local(layout))
 }

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use bytes::Bytes;
 use clap::Args;
-use dynamo_client::{Delete, Update, Version};
+use dynamo_client::{Client, Delete, Update, Version};
 use dynamo_reports::keys::{self, Content};
 use dynamo_version::text;
 use serde_json::json;
@@ -81,58 +81,75 @@ impl Command {
             let values = self.key.iter().chain(&self.sort_key).map(OsString::as_os_str);
             return Item::new(&self.endpoint, table, values, self.output).await?.delete().await;
         }
-        let endpoint = self.endpoint.clone();
-        let bucket = self.bucket.bucket.clone();
-        items::or_table(self.delete().await, &endpoint, &bucket, "delete --table TABLE KEY").await
+        items::or_table(self.delete().await, &self.endpoint, &self.bucket.bucket, "delete --table TABLE KEY").await
     }
 
-    async fn delete(self) -> Result<(), Failure> {
+    /// Deletes one key of a bucket, or all with a prefix.
+    async fn delete(&self) -> Result<(), Failure> {
         items::check_no_sort_key(self.sort_key.as_deref())?;
         if let Some(prefix) = &self.prefix {
             let prefix = args::key_bytes(prefix, self.key_base64)?;
             return self.many.run(&self.bucket.bucket, prefix, &self.endpoint.cluster, self.output).await;
         }
-        let given = keys::parse_context(self.context.as_deref())?;
-        let key = args::key_bytes(&self.key.unwrap_or_default(), self.key_base64)?;
+        let given_context = keys::parse_context(self.context.as_deref())?;
+        let key = args::key_bytes(self.key.as_deref().unwrap_or_default(), self.key_base64)?;
         let client = self.endpoint.cluster.connect().await?;
-        let bucket = self.bucket.bucket;
-        if let Some(version) = self.if_version {
-            let result = client.delete_if_version(&bucket, key.clone(), version).await?;
-            return conditional::report(&result, &bucket, &key, self.output);
+        let bucket = &self.bucket.bucket;
+        if let Some(version) = self.if_version.clone() {
+            let result = client.delete_if_version(bucket, key.clone(), version).await?;
+            return conditional::report(&result, bucket, &key, self.output);
         }
-        let (context, is_typed) = match self.context {
-            Some(_) => (given, false),
-            None => match keys::read(&client, &bucket, &key, self.r).await? {
-                Content::Typed(fetched) if fetched.exists => (fetched.context, true),
-                // In a table the context would be a condition, for which the user has not asked.
-                Content::Plain(found) if found.version().is_some() => (Bytes::new(), false),
-                Content::Plain(found) if !found.values.is_empty() => (found.context, false),
-                _ => {
-                    let key = args::shown(&key);
-                    return Err(Failure::not_found(format!("the key {key} is not there; nothing to delete")));
-                }
-            },
-        };
-        let delete = Delete { bucket: bucket.clone(), key: key.clone(), context: context.clone(), w: self.w };
-        let deleted =
-            if is_typed { Ok(Bytes::new()) } else { client.delete(delete).await.map(|written| written.context) };
-        let context = if is_typed || keys::is_refused_as_typed(&deleted, &client, &bucket).await {
-            client.apply(Update::of(&bucket, key.clone()).clear().context(context).quorums(None, self.w)).await?;
-            Bytes::new()
+
+        let context = if self.context.is_some() {
+            self.delete_with(&client, &key, given_context).await?
         } else {
-            deleted?
+            self.read_and_delete(&client, &key).await?
         };
+        self.report(&client, &key, &context).await
+    }
+
+    /// Deletes all that a read finds. Returns the context of the tombstone.
+    async fn read_and_delete(&self, client: &Client, key: &Bytes) -> Result<Bytes, Failure> {
+        match keys::read(client, &self.bucket.bucket, key, self.r).await? {
+            Content::Typed(fetched) if fetched.exists => self.clear(client, key, fetched.context).await,
+            // In a table the context would be a condition, for which the user has not asked.
+            Content::Plain(found) if found.version().is_some() => self.delete_with(client, key, Bytes::new()).await,
+            Content::Plain(found) if !found.values.is_empty() => self.delete_with(client, key, found.context).await,
+            _ => Err(Failure::not_found(format!("the key {} is not there; nothing to delete", args::shown(key)))),
+        }
+    }
+
+    /// Deletes what a context covers, in a bucket of any mode. Returns the context of the tombstone.
+    async fn delete_with(&self, client: &Client, key: &Bytes, context: Bytes) -> Result<Bytes, Failure> {
+        let bucket = &self.bucket.bucket;
+        let delete = Delete { bucket: bucket.clone(), key: key.clone(), context: context.clone(), w: self.w };
+        let result = client.delete(delete).await;
+        if keys::is_refused_as_typed(&result, client, bucket).await {
+            return self.clear(client, key, context).await;
+        }
+        Ok(result?.context)
+    }
+
+    /// Empties a set, a map or a counter. Such an update returns no context, so the result is empty.
+    async fn clear(&self, client: &Client, key: &Bytes, context: Bytes) -> Result<Bytes, Failure> {
+        let update = Update::of(&self.bucket.bucket, key.clone()).clear().context(context);
+        client.apply(update.quorums(None, self.w)).await?;
+        Ok(Bytes::new())
+    }
+
+    async fn report(&self, client: &Client, key: &Bytes, context: &[u8]) -> Result<(), Failure> {
+        let bucket = &self.bucket.bucket;
         // A concurrent write survives the deletion, and only a read shows that.
-        let exists = keys::read(&client, &bucket, &key, self.r).await.map(|content| content.exists());
+        let exists = keys::read(client, bucket, key, self.r).await.map(|content| content.exists());
         if self.output.json() {
             return output::document(&json!({
-                "key": output::bytes_to_json(&key),
+                "key": output::bytes_to_json(key),
                 "bucket": bucket,
-                "context": text::encode(&context),
+                "context": text::encode(context),
                 "exists": exists.ok(),
             }));
         }
-        let key = args::shown(&key);
+        let key = args::shown(key);
         output::line(match exists {
             Ok(false) => format!("deleted {key}"),
             Ok(true) => format!("deleted what was read of {key}, but the key still has a value from another write"),

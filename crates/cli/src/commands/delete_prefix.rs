@@ -28,7 +28,7 @@ pub struct Flags {
 
 impl Flags {
     pub async fn run(
-        self,
+        &self,
         bucket: &str,
         prefix: Bytes,
         endpoint: &args::Endpoint,
@@ -47,20 +47,9 @@ impl Flags {
         let mut left = count.keys;
         if count.keys > 0 && !self.dry_run {
             confirm::ask(&format!("Delete {found}? This can't be undone."), self.yes)?;
-            keys.delete("deleting").await.map_err(|error| {
-                let rest = match keys.deleted() {
-                    0 if !error.is_transient() => String::new(),
-                    deleted => format!(". Deleted so far: at least {deleted}. Run the command again for the rest"),
-                };
-                Failure::Told(exit_of(&error.code), format!("{error}{rest}"))
-            })?;
-            // A concurrent write survives the deletion of its key, and only another scan shows that.
-            let recount = keys.count().await.map_err(|error| {
-                let deleted = counted(keys.deleted(), "key");
-                Failure::Told(exit_of(&error.code), format!("{error}. Deleted: {deleted}. Others may be left"))
-            })?;
-            left = recount.keys;
+            left = delete_and_recount(&keys).await?;
         }
+
         if format.json() {
             let prefix = output::bytes_to_json(&prefix);
             let deleted = keys.deleted();
@@ -75,6 +64,24 @@ impl Flags {
             _ => format!("deleted what was read of {deleted}, but other writes have left {}", counted(left, "key")),
         })
     }
+}
+
+/// Returns the number of keys that are left. An error says how far the deletion has come.
+async fn delete_and_recount(keys: &Keys) -> Result<u64, Failure> {
+    keys.delete("deleting").await.map_err(|error| {
+        let rest = match keys.deleted() {
+            0 if !error.is_transient() => String::new(),
+            deleted => format!(". Deleted so far: at least {deleted}. Run the command again for the rest"),
+        };
+        Failure::Told(exit_of(&error.code), format!("{error}{rest}"))
+    })?;
+
+    // A concurrent write survives the deletion of its key, and only another scan shows that.
+    let recount = keys.count().await.map_err(|error| {
+        let deleted = counted(keys.deleted(), "key");
+        Failure::Told(exit_of(&error.code), format!("{error}. Deleted: {deleted}. Others may be left"))
+    })?;
+    Ok(recount.keys)
 }
 
 /// An empty argument is most likely a shell variable that is not set. An empty bucket would mean the default one.

@@ -10,18 +10,27 @@ use crate::{args, failure::Failure, output};
 /// standard error, so that the usual output stays as it is.
 pub fn report<T>(explained: Explained<T>, format: args::Output) -> Result<(T, Option<Value>), Failure> {
     let Explained { result, explanation, .. } = explained;
-    let document = format.json().then(|| document(&explanation));
-    match (&document, &result) {
-        (Some(document), Err(error)) => drop(output::document(&json!({ "error": error.message, "explain": document }))),
-        (Some(_), Ok(_)) => {}
-        (None, _) if explanation.events.is_empty() => {}
-        (None, _) => dynamo_output::errln!("{}\n", text(&explanation)),
+    if !format.json() {
+        if !explanation.events.is_empty() {
+            dynamo_output::errln!("{}\n", text(&explanation));
+        }
+        return Ok((result?, None));
     }
-    Ok((result?, document))
+
+    let document = document(&explanation);
+    if let Err(error) = &result {
+        // The request's error decides the exit code, even if the output can't be written.
+        let _ = output::document(&json!({ "error": error.message, "explain": document }));
+    }
+    Ok((result?, Some(document)))
 }
 
+/// `None` for an event that concerns no node.
 fn role(explanation: &Explanation, event: &TimelineEvent) -> Option<&'static str> {
-    (!event.node.is_empty()).then(|| if explanation.homes.contains(&event.node) { "home" } else { "fallback" })
+    if event.node.is_empty() {
+        return None;
+    }
+    Some(if explanation.homes.contains(&event.node) { "home" } else { "fallback" })
 }
 
 fn text(explanation: &Explanation) -> String {

@@ -8,14 +8,14 @@ use std::{
 };
 
 use clap::Args;
+use dynamo_import_export::{
+    Name,
+    export::{Export, Exported, Format},
+};
 use serde_json::json;
 
 use crate::{
     args,
-    exchange::{
-        Name,
-        export::{Export, Exported, Format},
-    },
     failure::Failure,
     output,
     progress::{Progress, counted},
@@ -83,21 +83,24 @@ impl Command {
             name: name.unwrap_or_default(),
             prefix: args::key_bytes(self.prefix.as_deref().unwrap_or_default(), self.key_base64)?,
             format: self.format,
+            // Lines that reach the terminal would tear a progress bar.
             shows_progress: path.is_some() || !io::stderr().is_terminal() || super::list::is_redirected_to_file(),
             path,
             resume: self.resume,
             force: self.force,
             concurrency: self.concurrency.into(),
         };
+
+        let listeners = Listeners { endpoint: &self.endpoint, timeout: self.timeout, progress: &progress };
         let started = Instant::now();
-        let exported = export
-            .run(&Listeners { endpoint: &self.endpoint, timeout: self.timeout, progress: &progress }, &progress)
-            .await;
+        let exported = export.run(&listeners, &progress).await;
         progress.finish();
+
         let summary = summary(&export.name, &exported?, started.elapsed().as_secs_f64(), self.output.json());
         if export.path.is_some() {
             return output::line(summary);
         }
+        // The export itself has gone to standard output.
         progress.note(summary);
         Ok(())
     }

@@ -73,10 +73,9 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let values = [Some(self.key.given()), self.sort_key.as_deref()].into_iter().flatten();
         if let Some(table) = &self.table {
-            return Item::new(&self.endpoint, table, values, self.output)
-                .await?
-                .get(self.r != Some(1), self.typed)
-                .await;
+            let is_consistent = self.r != Some(1);
+            let item = Item::new(&self.endpoint, table, values, self.output).await?;
+            return item.get(is_consistent, self.typed).await;
         }
         let advice = format!("get --table TABLE {}", Vec::from_iter(values.map(hints::word)).join(" "));
         items::or_table(self.get().await, &self.endpoint, &self.bucket.bucket, &advice).await
@@ -87,30 +86,38 @@ impl Command {
         let key = self.key.bytes()?;
         let client = self.endpoint.cluster.connect().await?;
         let bucket = &self.bucket.bucket;
-        let (content, timeline) = match self.explain {
-            true => self.explained(&client, &key).await?,
-            false => (keys::read(&client, bucket, &key, self.r).await?, None),
+        let (content, timeline) = if self.explain {
+            self.explained(&client, &key).await?
+        } else {
+            (keys::read(&client, bucket, &key, self.r).await?, None)
         };
-        let (mut document, exists) = match &content {
-            Content::Plain(found) => (document(&key, bucket, found), !found.values.is_empty()),
-            Content::Typed(fetched) => (dynamo_json::fetched(&key, bucket, fetched), fetched.exists),
-        };
+
+        let exists = content.exists();
         if self.output.json() {
+            let mut document = match &content {
+                Content::Plain(found) => document(&key, bucket, found),
+                Content::Typed(fetched) => dynamo_json::fetched(&key, bucket, fetched),
+            };
             if let Some(timeline) = timeline {
                 document["explain"] = timeline;
             }
-            // A missing key decides the exit code, even if the output could not be written.
-            output::document(&document).or_else(|failure| if exists { Err(failure) } else { Ok(()) })?;
+            let printed = output::document(&document);
+            if exists {
+                return printed;
+            }
+        }
+        // A missing key decides the exit code, even if the output could not be written.
+        if !exists {
+            return Err(Failure::not_found(format!("the key {} is not there", args::shown(&key))));
         }
         match content {
-            _ if !exists => Err(Failure::not_found(format!("the key {} is not there", args::shown(&key)))),
-            _ if self.output.json() => Ok(()),
             Content::Plain(found) => self.print(&key, &found),
             Content::Typed(fetched) if self.raw => output::raw(typed_lines(&fetched.value).as_bytes()),
             Content::Typed(fetched) => output::line(typed_lines(&fetched.value)),
         }
     }
 
+    /// Does what [`keys::read`] does, and also reports the timeline of the request.
     async fn explained(&self, client: &Client, key: &Bytes) -> Result<(Content, Option<Value>), Failure> {
         let bucket = &self.bucket.bucket;
         let plain = client.explain_get(bucket, key.clone(), self.r).await?;

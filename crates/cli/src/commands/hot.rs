@@ -66,45 +66,55 @@ fn print(report: &HotKeysResponse) -> Result<(), Failure> {
     let seconds = seconds(report);
     let nodes = counted(report.counted.len() as u64, "node");
     output::line(format!("Counted for {seconds} s from {}, on {nodes}.", began(report)))?;
-    warnings(&report.missing).into_iter().try_for_each(output::line)?;
+    for warning in warnings(&report.missing) {
+        output::line(warning)?;
+    }
     if report.rankings.iter().all(|ranking| ranking.total == 0) {
         return output::line("No read or write was counted. Count again while your application runs.");
     }
-    for ranking @ Ranking { measure, total, keys, others_at_most } in &report.rankings {
-        let rate = |count: u64| match count as f64 / seconds {
-            rate if measure == "bytes" => output::bytes_for_people(rate as u64),
-            rate => format!("{rate:.1}"),
-        };
-        output::line(format!("\nAll {measure}: {} a second", rate(*total)))?;
-        if is_even(ranking) {
-            let most = keys.iter().map(|key| key.count + key.error).fold(*others_at_most, u64::max);
-            if most > 0 {
-                output::line(format!("No key stands out: none has more than {} a second.", rate(most)))?;
-            }
-            continue;
-        }
-        let row = |key: &HotKey| {
-            let share = format!("{:.1}%", 100.0 * key.count as f64 / *total as f64);
-            let name = if key.key.is_empty() { "(hidden)".into() } else { output::key_line(&key.key).into_owned() };
-            vec![
-                rate(key.count),
-                rate(key.error),
-                share,
-                dataset(key),
-                key.partition.to_string(),
-                key.homes.join(","),
-                name,
-            ]
-        };
-        let first = format!("{}/S", measure.to_uppercase());
-        let header = [&first, "ERROR", "SHARE", "DATASET", "PARTITION", "HOMES", "KEY"];
-        let numbers = [&first, "ERROR", "SHARE", "PARTITION"];
-        output::print_table(&output::table(&header, &numbers, keys.iter().map(row).collect()))?;
+    for ranking in &report.rankings {
+        print_ranking(ranking, seconds)?;
     }
     if report.rankings.iter().flat_map(|ranking| &ranking.keys).any(|key| key.key.is_empty()) {
         output::line("\nThe keys of buckets need the role `list`, and those of DynamoDB tables the role `backup`.")?;
     }
     Ok(())
+}
+
+/// Prints the busiest keys by one measure: reads, writes or bytes.
+fn print_ranking(ranking: &Ranking, seconds: f64) -> Result<(), Failure> {
+    let Ranking { measure, total, keys, others_at_most } = ranking;
+    let rate = |count: u64| match count as f64 / seconds {
+        rate if measure == "bytes" => output::bytes_for_people(rate as u64),
+        rate => format!("{rate:.1}"),
+    };
+    output::line(format!("\nAll {measure}: {} a second", rate(*total)))?;
+    if is_even(ranking) {
+        // The bound of any key: those that are named, with their errors, and all others.
+        let most = keys.iter().map(|key| key.count + key.error).fold(*others_at_most, u64::max);
+        if most > 0 {
+            output::line(format!("No key stands out: none has more than {} a second.", rate(most)))?;
+        }
+        return Ok(());
+    }
+
+    let row = |key: &HotKey| {
+        let share = format!("{:.1}%", 100.0 * key.count as f64 / *total as f64);
+        let name = if key.key.is_empty() { "(hidden)".into() } else { output::key_line(&key.key).into_owned() };
+        vec![
+            rate(key.count),
+            rate(key.error),
+            share,
+            dataset(key),
+            key.partition.to_string(),
+            key.homes.join(","),
+            name,
+        ]
+    };
+    let rate_header = format!("{}/S", measure.to_uppercase());
+    let header = [&rate_header, "ERROR", "SHARE", "DATASET", "PARTITION", "HOMES", "KEY"];
+    let numbers = [&rate_header, "ERROR", "SHARE", "PARTITION"];
+    output::print_table(&output::table(&header, &numbers, keys.iter().map(row).collect()))
 }
 
 fn dataset(key: &HotKey) -> String {

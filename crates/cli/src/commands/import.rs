@@ -3,15 +3,15 @@
 use std::{ffi::OsString, path::PathBuf, time::Instant};
 
 use clap::Args;
+use dynamo_import_export::{
+    Name,
+    definitions::Definitions,
+    import::{Import, Imported, TYPES, Winner},
+};
 use serde_json::{Value, json};
 
 use crate::{
     args,
-    exchange::{
-        Name,
-        definitions::Definitions,
-        import::{Import, Imported, TYPES, Winner},
-    },
     failure::{Exit, Failure},
     hints, output,
     progress::{Progress, counted},
@@ -117,21 +117,25 @@ impl Command {
         let progress = Progress::default();
         let listeners = Listeners { endpoint: &self.endpoint, timeout: self.timeout, progress: &progress };
         let paths = import.paths.clone();
-        let mut ended = Ok(());
-        for import in import.for_each_table(&listeners, &progress).await.inspect_err(|_| progress.finish())? {
+        let imports = import.for_each_table(&listeners, &progress).await.inspect_err(|_| progress.finish())?;
+
+        // A table with missing keys does not keep the next one from being imported. The first failure is reported.
+        let mut result = Ok(());
+        for import in imports {
             let started = Instant::now();
             let imported = import.run(&listeners, &progress).await;
             progress.finish();
             let imported = imported.map_err(|failure| or_definition(failure, &paths, &self.endpoint))?;
             let seconds = started.elapsed().as_secs_f64();
-            let printed = match self.output.json() {
-                true => output::document(&document(&imported, import.dry_run, seconds)),
-                false => output::line(sentence(&imported, &import, seconds)),
+            let printed = if self.output.json() {
+                output::document(&document(&imported, import.dry_run, seconds))
+            } else {
+                output::line(sentence(&imported, &import, seconds))
             };
             // Missing keys decide the exit code, even if the summary could not be written.
-            ended = ended.and(verdict(imported, import.winner).and(printed));
+            result = result.and(verdict(imported, import.winner).and(printed));
         }
-        ended
+        result
     }
 }
 
@@ -150,6 +154,7 @@ fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &ApiEndpoint) ->
     }
 }
 
+/// Fails if a key of the input has not reached the cluster, unless the user has accepted that with `--winner`.
 fn verdict(Imported { counts, ended, .. }: Imported, winner: Option<Winner>) -> Result<(), Failure> {
     ended?;
     if counts.kept > 0 && counts.repeated > 0 && winner.is_none() {
@@ -190,22 +195,27 @@ fn document(Imported { name, created, counts, resumed_keys, ended }: &Imported, 
 fn sentence(Imported { name, created, counts, .. }: &Imported, import: &Import, seconds: f64) -> String {
     let keys = counted(counts.keys, "key");
     let bytes = output::bytes_for_people(counts.bytes);
-    let mut sentence = match (import.dry_run, if *created { "new " } else { "" }) {
-        (true, _) => format!("would import {keys} ({bytes}) into the {name}"),
-        (false, new) => format!("imported {keys} ({bytes}) into the {new}{name} in {seconds:.1} s"),
+    let mut sentence = if import.dry_run {
+        format!("would import {keys} ({bytes}) into the {name}")
+    } else {
+        let new = if *created { "new " } else { "" };
+        format!("imported {keys} ({bytes}) into the {new}{name} in {seconds:.1} s")
+    };
+
+    let mut mention = |count: u64, noun: &str, what: &str| {
+        if count > 0 {
+            sentence += &format!(", {} {what}", counted(count, noun));
+        }
     };
     let replaces = import.winner == Some(Winner::File) && !import.dry_run;
-    for (count, noun, what) in [
-        (counts.keys_with_siblings, "key", "with siblings"),
-        (counts.repeated, "line", if replaces { "replaced an earlier one" } else { "repeated a key" }),
-        if counts.repeated == 0 {
-            (counts.kept, "key", "kept another value")
-        } else {
-            (counts.kept, "line", "left out")
-        },
-        (counts.failures, "line", "failed"),
-    ] {
-        sentence.extend((count > 0).then(|| format!(", {} {what}", counted(count, noun))));
+    mention(counts.keys_with_siblings, "key", "with siblings");
+    mention(counts.repeated, "line", if replaces { "replaced an earlier one" } else { "repeated a key" });
+    // If lines repeat a key, the value that stays may be that of an earlier line.
+    if counts.repeated == 0 {
+        mention(counts.kept, "key", "kept another value");
+    } else {
+        mention(counts.kept, "line", "left out");
     }
+    mention(counts.failures, "line", "failed");
     sentence
 }

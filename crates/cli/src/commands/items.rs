@@ -10,11 +10,11 @@ use dynamo_dynamodb_client::{
 };
 use dynamo_dynamodb_http::Api;
 use dynamo_dynamodb_server::Operation;
+use dynamo_import_export::plain;
 use serde_json::{Value, json};
 
 use crate::{
     args,
-    exchange::plain,
     failure::{Exit, Failure},
     hints, output,
     tables::{

@@ -6,12 +6,12 @@ use clap::Args;
 use dynamo_client::Listing;
 use serde_json::json;
 
-use crate::tables::find::ApiEndpoint;
 use crate::{
     args,
     failure::{Failure, exit_of},
     output,
     progress::{Progress, counted},
+    tables::find::ApiEndpoint,
     timeout::Timeout,
 };
 
@@ -55,11 +55,10 @@ pub struct Command {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let endpoint = ApiEndpoint { dynamodb_endpoint: None, cluster: self.endpoint.clone() };
-        let bucket = self.bucket.clone();
-        super::items::or_table(self.list().await, &endpoint, &bucket, "sql 'SELECT * FROM \"TABLE\"'").await
+        super::items::or_table(self.list().await, &endpoint, &self.bucket, "sql 'SELECT * FROM \"TABLE\"'").await
     }
 
-    async fn list(self) -> Result<(), Failure> {
+    async fn list(&self) -> Result<(), Failure> {
         let prefix = args::key_bytes(self.prefix.as_deref().unwrap_or_default(), self.key_base64)?;
         let client = self.endpoint.connect().await?;
         let progress = Progress::default();
@@ -69,12 +68,21 @@ impl Command {
         let listing = self.timeout.records(&client, &progress).list_keys(&self.bucket, prefix);
         let count = self.print_keys(listing, &progress).await;
         progress.finish();
-        match (count?, self.output.json()) {
-            (count, true) if self.count => output::document(&json!({ "bucket": self.bucket, "count": count })),
-            (count, false) if self.count => output::line(count.to_string()),
-            (0, true) => output::document(&json!({ "bucket": self.bucket, "keys": [], "count": 0 })),
-            (count, true) => output::line(format!("\n],\"count\":{count}}}")),
-            (_, false) => Ok(()),
+        self.print_end(count?)
+    }
+
+    /// Prints what follows the keys, or takes their place.
+    fn print_end(&self, count: u64) -> Result<(), Failure> {
+        if !self.output.json() {
+            return if self.count { output::line(count.to_string()) } else { Ok(()) };
+        }
+        if self.count {
+            output::document(&json!({ "bucket": self.bucket, "count": count }))
+        } else if count == 0 {
+            output::document(&json!({ "bucket": self.bucket, "keys": [], "count": 0 }))
+        } else {
+            // The first key has opened the document.
+            output::line(format!("\n],\"count\":{count}}}"))
         }
     }
 
@@ -84,7 +92,9 @@ impl Command {
         while let Some(page) = listing.next().await.map_err(|error| incomplete(error, count))? {
             if !self.count {
                 let mut text = Vec::new();
-                (count..).zip(&page.keys).try_for_each(|(index, key)| self.write_key(index, key, &mut text))?;
+                for (index, key) in (count..).zip(&page.keys) {
+                    self.write_key(index, key, &mut text)?;
+                }
                 output::raw(&text)?;
             }
             count += page.keys.len() as u64;
@@ -113,7 +123,8 @@ impl Command {
     }
 }
 
-/// Otherwise the keys may reach the terminal, also through a pipe, and would tear a progress bar.
+/// Whether standard output is a file. Otherwise the keys may reach the terminal, also through a pipe, and would tear a
+/// progress bar.
 pub(super) fn is_redirected_to_file() -> bool {
     rustix::fs::fstat(io::stdout()).is_ok_and(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
 }

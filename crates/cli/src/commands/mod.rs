@@ -124,9 +124,9 @@ pub fn storage_node(args: impl Iterator<Item = OsString>) -> Option<Vec<OsString
     let args: Vec<OsString> = args.collect();
     let (command, rest) = args.split_first()?;
     let flag = rest.first()?.to_str()?;
-    let is_ours = ["--help", "--version"].contains(&flag);
-    let is_the_nodes = (flag.starts_with("--") && !is_ours) || flag == "prestop";
-    (command == "node" && is_the_nodes).then(|| rest.to_vec())
+    let is_for_this_command = ["--help", "--version"].contains(&flag);
+    let is_for_node = (flag.starts_with("--") && !is_for_this_command) || flag == "prestop";
+    if command == "node" && is_for_node { Some(rest.to_vec()) } else { None }
 }
 
 impl Cli {
@@ -147,10 +147,10 @@ impl Cli {
             Ok(runtime) => runtime,
             Err(error) => return Failure::unavailable(format!("can't start threads: {error}")).report(),
         };
-        let ended = runtime.block_on(self.dispatch());
+        let result = runtime.block_on(self.dispatch());
         // A thread may still be reading standard input, and nothing can interrupt that.
         runtime.shutdown_background();
-        match ended {
+        match result {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => failure.report(),
         }

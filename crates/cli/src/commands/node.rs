@@ -9,9 +9,9 @@ use crate::{
     args,
     change::{
         confirm::Question,
-        confirmation::Meant,
         decommission_proof, edits,
-        flow::{self, Change, How, Made},
+        flow::{self, AppliedChange, ApplyFlags, Change},
+        risks::AcceptedRisks,
     },
     failure::{Exit, Failure},
     output,
@@ -95,9 +95,9 @@ enum Action {
 #[derive(Debug, Args)]
 struct Common {
     #[command(flatten)]
-    meant: Meant,
+    risks: AcceptedRisks,
     #[command(flatten)]
-    how: How,
+    flags: ApplyFlags,
     #[command(flatten)]
     endpoint: args::Endpoint,
     #[command(flatten)]
@@ -107,15 +107,17 @@ struct Common {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         match self.action {
-            Action::Join { nodes, common } => common.finish(edits::each(&nodes, edits::join)?, Question::Apply).await,
+            Action::Join { nodes, common } => {
+                common.make_and_print(edits::each(&nodes, edits::join)?, Question::Apply).await
+            }
             Action::Leave { nodes, common } => common.leave(&nodes).await,
             Action::Replace { node, with, common } => {
                 let edit = RingEdit { edit: Some(Edit::Replace(ReplaceEdit { node, with })) };
-                common.finish(vec![edit], Question::Apply).await
+                common.make_and_print(vec![edit], Question::Apply).await
             }
             Action::Remove { nodes, common } => {
                 let edits = edits::each(&nodes, edits::remove)?;
-                common.finish(edits, Question::Names(nodes)).await
+                common.make_and_print(edits, Question::Names(nodes)).await
             }
             Action::Receipt { node, endpoint, output } => {
                 let proof = endpoint.connect().await?.ring_changes().receipt(&node).await?;
@@ -124,45 +126,48 @@ impl Command {
                 } else {
                     output::line(decommission_proof::text(&proof))?;
                 }
-                succeeded(&[proof])
+                check_complete(&[proof])
             }
         }
     }
 }
 
 impl Common {
-    async fn make(&self, client: &Client, edits: Vec<RingEdit>, question: Question) -> Result<Made, Failure> {
-        let change = Change { edits, meant: self.meant, planned: None, question };
-        flow::make(client, change, &self.how, self.output.json()).await
+    async fn make(&self, client: &Client, edits: Vec<RingEdit>, question: Question) -> Result<AppliedChange, Failure> {
+        let change = Change { edits, risks: self.risks, planned_version: None, question };
+        flow::make(client, change, &self.flags, self.output.json()).await
     }
 
-    async fn finish(&self, edits: Vec<RingEdit>, question: Question) -> Result<(), Failure> {
+    async fn make_and_print(&self, edits: Vec<RingEdit>, question: Question) -> Result<(), Failure> {
         let client = self.endpoint.connect().await?;
-        let made = self.make(&client, edits, question).await?;
-        if self.output.json() { output::document(&made.document()) } else { Ok(()) }
+        let applied = self.make(&client, edits, question).await?;
+        if self.output.json() { output::document(&applied.document()) } else { Ok(()) }
     }
 
     /// Shows the proofs of decommission at the end, because the user needs them before switching off the nodes.
     async fn leave(&self, nodes: &[String]) -> Result<(), Failure> {
         let client = self.endpoint.connect().await?;
-        let made = self.make(&client, edits::each(nodes, edits::leave)?, Question::Apply).await?;
+        let applied = self.make(&client, edits::each(nodes, edits::leave)?, Question::Apply).await?;
         let mut proofs = Vec::new();
-        if self.how.waits() {
+        if self.flags.waits() {
             for node in nodes {
                 proofs.push(decommission_proof::wait_for(&client, node).await?);
             }
         }
         if self.output.json() {
-            let mut document = made.document();
+            let mut document = applied.document();
             document["receipts"] = json!(proofs.iter().map(decommission_proof::document).collect::<Vec<_>>());
             output::document(&document)?;
         } else {
-            proofs.iter().try_for_each(|proof| output::line(decommission_proof::text(proof)))?;
+            for proof in &proofs {
+                output::line(decommission_proof::text(proof))?;
+            }
         }
-        succeeded(&proofs)
+        check_complete(&proofs)
     }
 }
 
-fn succeeded(proofs: &[ReceiptResponse]) -> Result<(), Failure> {
+/// Scripts switch a node off only after exit code 0.
+fn check_complete(proofs: &[ReceiptResponse]) -> Result<(), Failure> {
     if proofs.iter().all(|proof| proof.complete) { Ok(()) } else { Err(Failure::Silent(Exit::NotFound)) }
 }

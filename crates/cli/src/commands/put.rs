@@ -84,9 +84,11 @@ pub struct Command {
 impl Command {
     pub async fn run(mut self) -> Result<(), Failure> {
         let Some(table) = &self.table else {
-            let ended = self.put().await;
-            return items::or_table(ended, &self.endpoint, &self.bucket.bucket, "put --table TABLE JSON").await;
+            let result = self.put().await;
+            return items::or_table(result, &self.endpoint, &self.bucket.bucket, "put --table TABLE JSON").await;
         };
+
+        // The last argument is the item. Those before it are the values of its key.
         let mut values =
             Vec::from_iter([Some(self.key.given()), self.value.as_deref(), self.item.as_deref()].into_iter().flatten());
         let json = match values.pop().filter(|json| *json != "-") {
@@ -96,6 +98,7 @@ impl Command {
         Item::new(&self.endpoint, table, values, self.output).await?.put(json, self.typed, self.if_absent).await
     }
 
+    /// Writes a key of a bucket.
     async fn put(&mut self) -> Result<(), Failure> {
         items::check_no_sort_key(self.item.as_deref())?;
         let context = parse_context(self.context.as_deref())?;
@@ -107,21 +110,25 @@ impl Command {
             Some(value) if value != "-" => value.into_vec(),
             _ => standard_input().await?,
         };
+
         let client = self.endpoint.cluster.connect().await?;
         let bucket = &self.bucket.bucket;
-        let result = match self.if_version.take() {
-            Some(version) => client.put_if_version(bucket, key.clone(), value, version).await?,
-            None if self.if_absent => client.put_if_absent(bucket, key.clone(), value).await?,
-            None => {
-                let put = Put { bucket: bucket.clone(), key: key.clone(), value: value.into(), context, w: self.w };
-                let (written, timeline) = match self.explain {
-                    true => explain::report(client.explain_put(put).await?, self.output)?,
-                    false => (client.put(put).await?, None),
-                };
-                return self.report(&key, &written, timeline);
-            }
+        if let Some(version) = self.if_version.take() {
+            let result = client.put_if_version(bucket, key.clone(), value, version).await?;
+            return conditional::report(&result, bucket, &key, self.output);
+        }
+        if self.if_absent {
+            let result = client.put_if_absent(bucket, key.clone(), value).await?;
+            return conditional::report(&result, bucket, &key, self.output);
+        }
+
+        let put = Put { bucket: bucket.clone(), key: key.clone(), value: value.into(), context, w: self.w };
+        let (written, timeline) = if self.explain {
+            explain::report(client.explain_put(put).await?, self.output)?
+        } else {
+            (client.put(put).await?, None)
         };
-        conditional::report(&result, bucket, &key, self.output)
+        self.report(&key, &written, timeline)
     }
 
     async fn add(&self, key: Bytes, amount: i64) -> Result<(), Failure> {
@@ -167,19 +174,19 @@ impl Command {
 
 /// Reads all of standard input. No node accepts more than the limit here.
 async fn standard_input() -> Result<Vec<u8>, Failure> {
-    const MOST: u64 = 64 << 20;
+    const VALUE_BYTES_MAX: u64 = 64 << 20;
     if io::stdin().is_terminal() {
         dynamo_output::errln!("reading the value from standard input; end it with Ctrl-D on a line of its own");
     }
     let read = tokio::task::spawn_blocking(|| {
         let mut value = Vec::new();
-        io::stdin().lock().take(MOST + 1).read_to_end(&mut value).map(|_| value)
+        io::stdin().lock().take(VALUE_BYTES_MAX + 1).read_to_end(&mut value).map(|_| value)
     });
     let value = read
         .await
         .expect("reading does not panic")
         .map_err(|error| Failure::file("can't read the value from standard input", &error))?;
-    if value.len() as u64 > MOST {
+    if value.len() as u64 > VALUE_BYTES_MAX {
         return Err(Failure::usage("the value on standard input is over 64 MiB. Nothing was written"));
     }
     Ok(value)

@@ -41,6 +41,10 @@ Examples:
 It accepts any access key and any region. Its data is deleted when it stops. To keep data, or to kill one of several \
 nodes, use `dynamo local`.";
 
+/// Short, because tests start many sandboxes and wait for each.
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(2);
+const PARENT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
 /// Runs a throw-away database for tests, in one process
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -77,6 +81,14 @@ pub struct Command {
     output: Format,
 }
 
+/// Where the node listens.
+struct NodeAddresses {
+    api: SocketAddr,
+    client: SocketAddr,
+    peer: SocketAddr,
+    http: SocketAddr,
+}
+
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let parent = parent_id();
@@ -85,72 +97,94 @@ impl Command {
         let dir = tempfile::Builder::new().prefix("dynamo-sandbox-").tempdir();
         let dir = dir.map_err(|error| Failure::file("nothing was started: set TMPDIR to a writable folder", &error))?;
         let layout = Layout::new(dir.path())?;
+
         let (public_socket, public) = listen("--port", SocketAddr::new(self.host, self.port)).await?;
         let twin = balancer::twin(public).await;
-        let any = async || listen("sandbox", (Ipv4Addr::LOCALHOST, 0).into()).await;
-        let (client_socket, client) = any().await?;
-        let (peer_socket, peer) = any().await?;
-        let (http_socket, http) = any().await?;
-        // With seeds, the connections of applications wait at the public port until all is loaded.
-        let ((api_socket, api), front) =
-            if seeds.is_some() { (any().await?, Some(public_socket)) } else { ((public_socket, public), None) };
-        let urls = Vec::from_iter(url_of(api).parse());
-        let own = dynamo_client::Config::new(vec![client.to_string()]);
-        let source = Source::Remote { config: Box::new(own.clone()), dynamodb: urls.clone(), may_write: true };
-        let (console_url, console) =
-            if self.console.is_some() { Some(dynamo_console::listen(source, self.console).await?) } else { None }
-                .unzip();
-        let config = self.config(dir.path(), [api, client, peer, http])?;
+        let (client_socket, client) = listen_on_any_port().await?;
+        let (peer_socket, peer) = listen_on_any_port().await?;
+        let (http_socket, http) = listen_on_any_port().await?;
+        // With seeds, the node's API gets a port of its own. The connections of applications wait at the public port
+        // until all is loaded, and are then passed on.
+        let (api_socket, api, front) = if seeds.is_some() {
+            let (api_socket, api) = listen_on_any_port().await?;
+            (api_socket, api, Some(public_socket))
+        } else {
+            (public_socket, public, None)
+        };
+
+        let api_urls = Vec::from_iter(url_of(api).parse());
+        let client_config = dynamo_client::Config::new(vec![client.to_string()]);
+        let mut console_url = None;
+        let mut console = None;
+        if self.console.is_some() {
+            let config = Box::new(client_config.clone());
+            let source = Source::Remote { config, dynamodb: api_urls.clone(), may_write: true };
+            let (url, serving) = dynamo_console::listen(source, self.console).await?;
+            console_url = Some(url + "&page=tables");
+            console = Some(serving);
+        }
+
+        let config = self.config(dir.path(), NodeAddresses { api, client, peer, http })?;
         let filter = log::filter(&config.log.level).map_err(|error| Failure::usage(format!("log.level: {error}")))?;
         log::init(log::Format::Text, filter, |panic, backtrace| dynamo_output::errln!("{panic}\n{backtrace}"));
-
         let sockets =
             Sockets { client: client_socket, peer: peer_socket, http: http_socket, dynamodb: Some(api_socket) };
         let (stop, stopped) = watch::channel(false);
         let mut node = Box::pin(dynamo_node::run_on(config, sockets, stopped));
-        let beside = async {
-            while !dynamo_node_launcher::is_ready(&http.to_string()).await {
-                sleep(Duration::from_millis(2)).await;
+
+        let serve = async {
+            if let Some(seeds) = &seeds {
+                seeds.load(client_config, &api_urls, false).await?;
             }
-            let serve = async {
-                if let Some(seeds) = &seeds {
-                    seeds.load(own, &urls, false).await?;
-                }
-                self.announce(public, client, console_url.map(|url| url + "&page=tables"));
-                let target = || vec![Target { api: api.to_string(), http: http.to_string() }];
-                tokio::select! {
-                    Some(never) = OptionFuture::from(console) => match never {},
-                    never = balancer::serve(front, target) => match never {},
-                    never = balancer::serve(twin, target) => match never {},
-                    () = self.until_orphaned(parent) => Ok(()),
-                }
-            };
+            self.announce(public, client, console_url);
+            let target = || vec![Target { api: api.to_string(), http: http.to_string() }];
             tokio::select! {
-                ended = serve => ended,
+                Some(never) = OptionFuture::from(console) => match never {},
+                never = balancer::serve(front, target) => match never {},
+                never = balancer::serve(twin, target) => match never {},
+                () = self.until_orphaned(parent) => Ok(()),
+            }
+        };
+        let serve_once_ready = async {
+            while !dynamo_node_launcher::is_ready(&http.to_string()).await {
+                sleep(READY_POLL_INTERVAL).await;
+            }
+            // A seed may switch recovery on, which needs the archiver.
+            tokio::select! {
+                result = serve => result,
                 never = archiver::run(&layout, vec![client.to_string()]) => match never {},
             }
         };
-        let failed = |error| Failure::unavailable(format!("the sandbox has ended: {error:#}"));
-        let ended = tokio::select! {
-            ended = &mut node => return ended.map(drop).map_err(failed),
-            ended = beside => ended,
+
+        let node_failed = |error| Failure::unavailable(format!("the sandbox has ended: {error:#}"));
+        let result: Result<(), Failure> = tokio::select! {
+            node_result = &mut node => {
+                node_result.map_err(node_failed)?;
+                return Ok(());
+            }
+            result = serve_once_ready => result,
             _ = signals.told() => Ok(()),
         };
+        // The node stops before its folder is deleted, also after a failure.
         stop.send_replace(true);
-        ended.and(node.await.map(drop).map_err(failed))
+        let node_result = node.await;
+        result?;
+        node_result.map_err(node_failed)?;
+        Ok(())
     }
 
-    /// A process whose parent ends gets another one.
+    /// Waits until the parent has ended. The system then gives this process another parent.
     async fn until_orphaned(&self, parent: u32) {
         if !self.exit_with_parent {
             return std::future::pending().await;
         }
         while parent_id() == parent {
-            sleep(Duration::from_millis(100)).await;
+            sleep(PARENT_POLL_INTERVAL).await;
         }
     }
 
-    fn config(&self, dir: &Path, [api, client, peer, http]: [SocketAddr; 4]) -> Result<Config, Failure> {
+    fn config(&self, dir: &Path, addresses: NodeAddresses) -> Result<Config, Failure> {
+        let NodeAddresses { api, client, peer, http } = addresses;
         let document = json!({
             // A few partitions, so that a Scan is not in the order of the keys and a stream has several shards.
             "cluster": {
@@ -200,6 +234,11 @@ fn url_of(api: SocketAddr) -> String {
     format!("http://{}", if api.ip().is_unspecified() { (Ipv4Addr::LOCALHOST, api.port()).into() } else { api })
 }
 
+async fn listen_on_any_port() -> Result<(TcpListener, SocketAddr), Failure> {
+    listen("sandbox", (Ipv4Addr::LOCALHOST, 0).into()).await
+}
+
+/// Also returns the address, whose port the system may have chosen. `what` is for the error.
 async fn listen(what: &str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
     let socket = dynamo_node::listen(what, &address.to_string()).await;
     let socket = socket.map_err(|error| Failure::usage(error.to_string()))?;

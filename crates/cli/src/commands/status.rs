@@ -19,6 +19,9 @@ started shows the others as unknown, until they answer or count as down. Figures
 that can't be asked are the last that gossip carried, marked ~ (\"live\": false). DISK is what the records take; a \
 node whose disk is full or failing refuses writes, and serves reads, until that is mended: no restart is needed.";
 
+/// A clock that is off by less gets no note.
+const NOTICEABLE_SKEW_S: u64 = 2;
+
 /// Shows the nodes as the asked one sees them
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -35,52 +38,61 @@ impl Command {
         let mut status = client.status().await?;
         let live = refresh(&mut status, &config).await;
         let ring = client.ring();
-        let lacking = partitions_without_majority(&ring, &status);
+        let without_majority = partitions_without_majority(&ring, &status);
         if self.output.json() {
             let mut document = document(&status, &live);
-            document["partitions_without_majority"] = lacking.into();
+            document["partitions_without_majority"] = without_majority.into();
             return output::document(&document);
         }
-        output::line(format!(
-            "Cluster {}, ring epoch {}, as {} sees it",
-            status.cluster, status.ring_epoch, status.asked
-        ))?;
+
+        let v1::StatusResponse { cluster, ring_epoch, asked, .. } = &status;
+        output::line(format!("Cluster {cluster}, ring epoch {ring_epoch}, as {asked} sees it"))?;
         let rows = status.nodes.iter().map(|node| row(node, live.contains(&node.id))).collect();
         let header = ["ID", "ZONE", "STATE", "KEYS", "HINTS", "DISK", "EPOCH", "ENDPOINT"];
         output::print_table(&output::table(&header, &["KEYS", "HINTS", "EPOCH"], rows))?;
-        if lacking > 0 {
+        if without_majority > 0 {
             output::line(format!(
-                "\n{lacking} of {} partitions have no majority of their homes. There, tables and strict buckets take \
-                 no writes and no consistent reads. Start the nodes that are down.",
+                "\n{without_majority} of {} partitions have no majority of their homes. There, tables and strict \
+                 buckets take no writes and no consistent reads. Start the nodes that are down.",
                 ring.partitions().get()
             ))?;
         }
-        for node in status.nodes.iter().filter(|node| !node.certificate_problem.is_empty()) {
-            output::line(format!("{}: {}", node.name, node.certificate_problem))?;
-        }
-        status.nodes.iter().filter_map(clock_line).try_for_each(output::line)?;
-        status.nodes.iter().filter_map(compaction_line).try_for_each(output::line)?;
-        if let Some(loss) = &status.possible_loss {
-            output::line(format!("\n{}\n{}", accept_loss::describe(loss), accept_loss::advice(loss)))?;
-        }
-        for node in status.nodes.iter().filter(|node| !node.given_up_files.is_empty()) {
-            let files = node.given_up_files.join("\n  ");
-            output::line(format!(
-                "\n{} has saved items that it had to give up, for `dynamo import`. Some may be outdated:\n  {files}",
-                node.name
-            ))?;
-        }
-        Ok(())
+        print_notes(&status)
     }
 }
 
+/// Prints what needs the user's attention, below the table.
+fn print_notes(status: &v1::StatusResponse) -> Result<(), Failure> {
+    for node in status.nodes.iter().filter(|node| !node.certificate_problem.is_empty()) {
+        output::line(format!("{}: {}", node.name, node.certificate_problem))?;
+    }
+    for line in status.nodes.iter().filter_map(clock_line) {
+        output::line(line)?;
+    }
+    for line in status.nodes.iter().filter_map(compaction_line) {
+        output::line(line)?;
+    }
+    if let Some(loss) = &status.possible_loss {
+        output::line(format!("\n{}\n{}", accept_loss::describe(loss), accept_loss::advice(loss)))?;
+    }
+    for node in status.nodes.iter().filter(|node| !node.given_up_files.is_empty()) {
+        let files = node.given_up_files.join("\n  ");
+        output::line(format!(
+            "\n{} has saved items that it had to give up, for `dynamo import`. Some may be outdated:\n  {files}",
+            node.name
+        ))?;
+    }
+    Ok(())
+}
+
+/// `live` says whether the statistics are the node's own, and not those that gossip has carried.
 fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
-    // A node tells its incarnation together with its first figures.
+    // Gossip carries the incarnation with the first statistics, so there are none yet.
     if node.incarnation == 0 && !live {
         let cells = [&node.name, &node.zone, &node.state, "-", "-", "-", "-", &node.client_address];
         return cells.map(str::to_owned).to_vec();
     }
-    let figure = |value: u64| format!("{}{value}", if live { "" } else { "~" });
+    let count_cell = |value: u64| format!("{}{value}", if live { "" } else { "~" });
     let bytes = output::bytes_for_people;
     let disk = match node.disk.as_str() {
         "ok" => format!("ok ({})", bytes(node.disk_bytes)),
@@ -90,8 +102,8 @@ fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
         node.name.clone(),
         node.zone.clone(),
         node.state.clone(),
-        figure(node.keys),
-        figure(node.hints),
+        count_cell(node.keys),
+        count_cell(node.hints),
         disk,
         node.ring_epoch.to_string(),
         node.client_address.clone(),
@@ -101,22 +113,22 @@ fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
 /// `None` while a node's clock agrees with the others.
 fn clock_line(node: &v1::NodeStatus) -> Option<String> {
     let seconds = node.clock_skew_s.unsigned_abs();
+    if seconds < NOTICEABLE_SKEW_S {
+        return None;
+    }
     let side = if node.clock_skew_s > 0 { "ahead of" } else { "behind" };
-    (seconds >= 2).then(|| {
-        format!(
-            "The clock of {} is {:#} {side} the cluster's time. Correct it, see \
-             docs/operating/FAILURES.md#wrong-clocks",
-            node.name,
-            jiff::SignedDuration::from_secs(seconds as i64)
-        )
-    })
+    Some(format!(
+        "The clock of {} is {:#} {side} the cluster's time. Correct it, see docs/operating/FAILURES.md#wrong-clocks",
+        node.name,
+        jiff::SignedDuration::from_secs(seconds as i64)
+    ))
 }
 
 /// What a node's compaction does. `None` while it has nothing to do.
 fn compaction_line(node: &v1::NodeStatus) -> Option<String> {
     let compaction = node.compaction.as_ref()?;
     let bytes = output::bytes_for_people;
-    let does = match compaction.phase.as_str() {
+    let activity = match compaction.phase.as_str() {
         "running" => format!("compacts its files ({} %)", compaction.percent),
         "waiting" if compaction.waits_for.is_empty() => "waits for its turn to compact its files".to_owned(),
         "waiting" => format!("waits for its turn to compact its files, after {}", compaction.waits_for),
@@ -131,7 +143,7 @@ fn compaction_line(node: &v1::NodeStatus) -> Option<String> {
         0 => String::new(),
         reclaimable => format!(". Deleted data takes about {}", bytes(reclaimable)),
     };
-    Some(format!("{} {does}{gain}", node.name))
+    Some(format!("{} {activity}{gain}", node.name))
 }
 
 #[cfg(test)]

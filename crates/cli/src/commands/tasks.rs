@@ -4,7 +4,6 @@ use clap::Args;
 use dynamo_reports::tasks::{Nodes, TaskReport, UnlistedNode};
 use dynamo_wire::v1::{ListTasksResponse, Task};
 
-use super::region::status::span;
 use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -76,7 +75,8 @@ fn row(node: &str, task: &Task) -> Vec<String> {
     let is_held_up = state == "working" && *left > 0 && !note.is_empty();
     let progress = if is_held_up { format!("{progress}, {note}") } else { progress };
     let table = if table.is_empty() { "-" } else { table };
-    let time_left = if *seconds_left == 0 { String::new() } else { span(seconds_left.saturating_mul(1000)) };
+    let time_left =
+        if *seconds_left == 0 { String::new() } else { output::duration(seconds_left.saturating_mul(1000)) };
     vec![node.to_owned(), kind.clone(), table.to_owned(), state.clone(), progress, time_left]
 }
 

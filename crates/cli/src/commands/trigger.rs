@@ -17,7 +17,6 @@ use reqwest::Url;
 use serde_json::{Value, json};
 use tokio::{signal::unix::SignalKind, sync::Notify};
 
-use super::region::status::span;
 use crate::{
     args, confirm,
     failure::{Exit, Failure},
@@ -41,7 +40,7 @@ table needs a stream. The trigger keeps its position in the table NAME.triggers,
 with the same name stands by. docs/using/TRIGGERS.md has more.";
 
 /// How long one call to the cluster may take before another node is tried.
-const ATTEMPT: Duration = Duration::from_secs(4);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 const LETTERS_PER_PAGE: usize = 100;
 
 /// Posts the changes of a DynamoDB table to a URL, as AWS Lambda would get them
@@ -147,9 +146,9 @@ enum StartingPosition {
 }
 
 fn name(text: &str) -> Result<String, &'static str> {
-    let is_name =
-        (1..=255).contains(&text.len()) && text.chars().all(|its| its.is_ascii_alphanumeric() || "_.-".contains(its));
-    is_name.then(|| text.to_owned()).ok_or("a name has up to 255 letters, digits, _ . or -")
+    let is_name = (1..=255).contains(&text.len())
+        && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "_.-".contains(letter));
+    if is_name { Ok(text.to_owned()) } else { Err("a name has up to 255 letters, digits, _ . or -") }
 }
 
 fn url(text: &str) -> Result<Url, &'static str> {
@@ -247,7 +246,8 @@ impl Command {
         dynamo_output::in_background();
         let connect = async || {
             let api = self.endpoint.api().await.map_err(unsent)?;
-            Ok(Box::new(HttpTransport { tables: api.clone(), streams: api, attempt: ATTEMPT }) as Box<dyn Transport>)
+            Ok(Box::new(HttpTransport { tables: api.clone(), streams: api, attempt: ATTEMPT_TIMEOUT })
+                as Box<dyn Transport>)
         };
         let stopping = Notify::new();
         let second_signal = async {
@@ -318,7 +318,8 @@ impl Command {
                 "failing"
             };
             let [delivered, dead] = [state.delivered, state.dead_letters].map(|count| HumanCount(count).to_string());
-            let cells = [name, status, &span(state.waiting_ms(wall_ms())), &delivered, &dead, &state.handler];
+            let cells =
+                [name, status, &output::duration(state.waiting_ms(wall_ms())), &delivered, &dead, &state.handler];
             rows.push(cells.map(|cell| inert(cell).into_owned()).to_vec());
             if let Some(Gap { why, since_ms }) = &state.gap {
                 let accept =
@@ -328,7 +329,7 @@ impl Command {
             }
         }
         let header = ["TRIGGER", "STATE", "OLDEST WAITING", "DELIVERED", "DEAD LETTERS", "HANDLER"];
-        output::trimmed(&output::table(&header, &header[2..5], rows)) + &notes
+        output::trimmed(&output::table(&header, &["OLDEST WAITING", "DELIVERED", "DEAD LETTERS"], rows)) + &notes
     }
 }
 
@@ -337,11 +338,8 @@ async fn print_letters(store: &Store) -> Result<(), Failure> {
     loop {
         letters = store.letters(letters.last(), LETTERS_PER_PAGE).await.map_err(failure)?;
         for letter in &letters {
-            output::line(inert(&format!(
-                r#"{{"why":{},"record":{}}}"#,
-                json!(letter.why),
-                store.open(letter).await.map_err(failure)?.json
-            )))?;
+            let record = store.open(letter).await.map_err(failure)?.json;
+            output::line(inert(&format!(r#"{{"why":{},"record":{record}}}"#, json!(letter.why))))?;
         }
         if letters.is_empty() {
             return Ok(());

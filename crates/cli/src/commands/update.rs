@@ -70,9 +70,15 @@ struct Changes {
 
 impl Changes {
     fn added_to(self, mut update: Update) -> Result<Update, Failure> {
-        update = self.add.into_iter().map(OsString::into_vec).fold(update, Update::add_member);
-        update = self.remove.into_iter().map(OsString::into_vec).fold(update, Update::remove);
-        update = self.increment.into_iter().fold(update, Update::increment);
+        for member in self.add {
+            update = update.add_member(member.into_vec());
+        }
+        for name in self.remove {
+            update = update.remove(name.into_vec());
+        }
+        if let Some(amount) = self.increment {
+            update = update.increment(amount);
+        }
         for entry in self.put.into_iter().map(OsString::into_vec) {
             let mut parts = entry.splitn(2, |byte| *byte == b'=');
             let (Some(Ok(name)), Some(value)) = (parts.next().map(str::from_utf8), parts.next()) else {
@@ -94,10 +100,12 @@ impl Command {
         let update = Update::of(&self.bucket, key.clone()).context(context).quorums(self.r, self.w);
         let update = self.changes.added_to(update)?;
         let client = self.endpoint.connect().await?;
-        let ((), timeline) = match self.explain {
-            true => explain::report(client.explain_apply(update).await?, self.output)?,
-            false => (client.apply(update).await?, None),
+        let ((), timeline) = if self.explain {
+            explain::report(client.explain_apply(update).await?, self.output)?
+        } else {
+            (client.apply(update).await?, None)
         };
+
         if !self.output.json() {
             return output::line(format!("updated {}", args::shown(&key)));
         }

@@ -19,6 +19,7 @@ use dynamo_dynamodb_server::{
     Operation,
     streams::{Bookmark, Start},
 };
+use dynamo_import_export::checkpoint::{Checkpoint, Pace};
 use dynamo_output::errln;
 use dynamo_process::signals::Stop;
 use dynamo_wire::v1::{ReadStreamRequest, ReadStreamResponse};
@@ -26,7 +27,6 @@ use serde_json::{Value, json};
 
 use crate::{
     args,
-    exchange::checkpoint::{Checkpoint, Pace},
     failure::Failure,
     output,
     progress::Progress,
@@ -189,10 +189,8 @@ impl Command {
         }
         let cluster = self.endpoint.cluster.connect().await?;
         find::note_unused_key(find::TO_USE_THE_KEY);
-        Ok(dynamo_dynamodb_http::client_with(
-            Box::new(ClientsPort(self.timeout.records(&cluster, &progress))),
-            &progress,
-        ))
+        let transport = ClientsPort(self.timeout.records(&cluster, &progress));
+        Ok(dynamo_dynamodb_http::client_with(Box::new(transport), &progress))
     }
 
     fn no_stream(&self) -> Failure {

@@ -1,11 +1,10 @@
 //! Prints items so that a stored value stays text: a terminal must not obey it.
 
 use dynamo_dynamodb_client::types::TableDescription;
+use dynamo_import_export::plain;
 pub use dynamo_text::inert;
 use dynamo_text::is_active;
 use serde_json::Value;
-
-use crate::exchange::plain;
 
 /// An item on one line: as plain JSON with the attributes `first` in front, or as DynamoDB JSON.
 pub fn json(item: &Value, table: &TableDescription, first: &[String], is_typed: bool) -> String {

@@ -104,6 +104,7 @@ impl ApiEndpoint {
     }
 }
 
+/// Whether a URL of the API comes from the flag, and not from the variable.
 fn is_flag() -> bool {
     std::env::var_os("DYNAMO_DYNAMODB_ENDPOINT").is_none_or(|value| value.is_empty())
 }
@@ -117,13 +118,16 @@ pub fn note_unused_key(advice: &str) {
     }
 }
 
+/// The API's URLs of up to so many nodes that are up. A node's status names only its own URL.
 async fn urls_of(client: &Client, nodes: usize) -> Result<Vec<Url>, Failure> {
     let status = client.status().await?;
-    let others = status.nodes.iter().filter(|node| node.state == "up" && node.name != status.asked);
-    let others =
-        join_all(others.take(nodes - 1).map(|node| timeout(PROBE_TIMEOUT, client.status_at(&node.client_address))));
-    let others = others.await.into_iter().flatten().flatten().map(|status| status.dynamodb_url);
-    Ok([status.dynamodb_url.clone()].into_iter().chain(others).filter_map(|text| parse_url(&text).ok()).collect())
+    let others = status.nodes.iter().filter(|node| node.state == "up" && node.name != status.asked).take(nodes - 1);
+    let responses = join_all(others.map(|node| timeout(PROBE_TIMEOUT, client.status_at(&node.client_address)))).await;
+
+    let mut urls = vec![status.dynamodb_url.clone()];
+    // A node that fails or is slow is left out.
+    urls.extend(responses.into_iter().filter_map(|response| Some(response.ok()?.ok()?.dynamodb_url)));
+    Ok(urls.iter().filter_map(|url| parse_url(url).ok()).collect())
 }
 
 /// A port of the DynamoDB API.
@@ -150,10 +154,17 @@ pub async fn api_port(config: &Config) -> Option<ApiPort> {
     if config.wants_tls {
         return Some(ApiPort { url: parse_url(&format!("https://{address}")).ok()?, endpoint: None });
     }
+    probe_plaintext(address).await
+}
+
+/// Sends a request without credentials, and recognises the API by the header with the id of the request.
+async fn probe_plaintext(address: &str) -> Option<ApiPort> {
     let builder =
         reqwest::Client::builder().no_proxy().redirect(Policy::none()).tls_certs_only([]).timeout(PROBE_TIMEOUT);
     let url = parse_url(address).ok()?;
     let response = builder.build().ok()?.get(url.clone()).send().await.ok()?;
+
+    // A server elsewhere must not send the command to a port of this machine.
     let is_on_loopback = response.remote_addr().is_some_and(|node| node.ip().is_loopback());
     let named = response.headers().get(dynamo_wire::ENDPOINT_HEADER).and_then(|address| address.to_str().ok());
     let endpoint = named.filter(|address| is_on_loopback && address.starts_with("127.0.0.1:")).map(str::to_owned);

@@ -71,7 +71,12 @@ const FILES: &[(&str, &str)] = embedded!(
     "hot.js"
 );
 
-type QueuedCall = (Call, oneshot::Sender<Result<Value, Failure>>);
+/// A call on its way from the HTTP server to the [`Console`].
+struct QueuedCall {
+    call: Call,
+    /// It is closed once the page no longer waits.
+    reply: oneshot::Sender<Result<Value, Failure>>,
+}
 
 struct Server {
     calls: mpsc::Sender<QueuedCall>,
@@ -82,11 +87,11 @@ struct Server {
 /// Opens the port. Returns the URL with a new token, and the future that serves it.
 pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl Future<Output = Infallible>), Failure> {
     let port = port.unwrap_or(0);
-    let taken =
+    let cannot_listen =
         |error| Failure::usage(format!("the console can't listen on port {port}: {error}. Choose another port"));
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(taken)?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(cannot_listen)?;
     let token = format!("{:032x}", rand::random::<u128>());
-    let url = format!("http://{}/#token={token}", listener.local_addr().map_err(taken)?);
+    let url = format!("http://{}/#token={token}", listener.local_addr().map_err(cannot_listen)?);
     let tokens = Tokens::parse(&token).expect("it is long enough");
     let (calls, queue) = mpsc::channel(CALLS_MAX);
     let server = Arc::new(Server { calls, may_write: source.may_write(), tokens });
@@ -97,11 +102,11 @@ pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl F
 /// The calls run here, because the client's futures for administration can't move between axum's threads. A write goes
 /// on if its page is closed.
 async fn answer_all(console: Console, mut queue: mpsc::Receiver<QueuedCall>) -> Infallible {
-    let answer = async |(call, mut page): QueuedCall| {
+    let answer = async |QueuedCall { call, mut reply }: QueuedCall| {
         let only_reads = call.only_reads();
         tokio::select! {
-            result = console.answer(call) => drop(page.send(result)),
-            () = page.closed(), if only_reads => {}
+            result = console.answer(call) => { let _ = reply.send(result); }
+            () = reply.closed(), if only_reads => {}
         }
     };
     stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(CALLS_MAX, &answer).await;
@@ -126,7 +131,7 @@ async fn respond(State(server): State<Arc<Server>>, request: Request) -> impl In
     (headers, response)
 }
 
-/// The port in `Host` may be any, for a tunnel of SSH.
+/// Whether `Host` names loopback, and each `Origin` is that host. The port may be any, for a tunnel of SSH.
 fn is_from_here(headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
     let host = host.filter(|host| ["127.0.0.1", "localhost", "[::1]"].contains(&host.host()));
@@ -147,6 +152,7 @@ fn file(name: &str) -> Response {
 }
 
 impl Server {
+    /// Checks the token, the size and the right to write, and then has the call answered.
     async fn call(&self, request: Request) -> Response {
         let bearer =
             request.headers().get(header::AUTHORIZATION).and_then(|value| dynamo_tls::bearer(value.as_bytes()));
@@ -155,6 +161,7 @@ impl Server {
                 console has printed";
             return refusal(StatusCode::UNAUTHORIZED, why);
         }
+
         let Ok(body) = to_bytes(request.into_body(), CALL_BYTES_MAX).await else {
             let why = "the console takes 16 MiB at most: nothing was written; use `dynamo put`";
             return refusal(StatusCode::PAYLOAD_TOO_LARGE, why);
@@ -169,8 +176,10 @@ impl Server {
                 "this console only reads: nothing was written; start it with --write",
             );
         }
-        let (page, response) = oneshot::channel();
-        drop(self.calls.send((call, page)).await);
+
+        let (reply, response) = oneshot::channel();
+        // A closed queue drops `reply`, and that fails the wait below.
+        let _ = self.calls.send(QueuedCall { call, reply }).await;
         match response.await.unwrap_or_else(|_| Err(Failure::unavailable("the console is ending"))) {
             Ok(response) => document(StatusCode::OK, &response),
             Err(Failure::Told(Exit::Unavailable, why)) => refusal(StatusCode::SERVICE_UNAVAILABLE, &why),

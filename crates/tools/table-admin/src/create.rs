@@ -33,12 +33,12 @@ pub async fn compare<'a>(api: &Api, tables: &'a [TableDefinition]) -> Result<Com
             continue;
         };
         let name = &table.name;
-        let own = Key::of_table(&found);
-        let other = &table.definition.key;
-        if own != *other {
+        let existing = Key::of_table(&found);
+        let wanted = &table.definition.key;
+        if existing != *wanted {
             return Err(Failure::usage(format!(
-                "nothing was created: the table {name} exists with the key {own}, not {other}. Choose another name, or \
-                 delete it first"
+                "nothing was created: the table {name} exists with the key {existing}, not {wanted}. Choose another \
+                 name, or delete it first"
             )));
         }
         for change in changes::between(api, found, table).await? {

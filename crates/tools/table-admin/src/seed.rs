@@ -64,6 +64,7 @@ impl Seeds {
             create::create(&api, table).await?;
             progress.note(format_args!("created the table {}", table.name));
         }
+
         let is_new = |import: &Import| new.iter().any(|table| import.name == Some(Name::Table(table.name.clone())));
         for import in self.imports(&api.table_names().await?).await? {
             for import in import.for_each_table(&records, progress).await? {
@@ -79,31 +80,19 @@ impl Seeds {
 
     /// A file of items that names no table belongs to the one with the file's name, or to the only one.
     async fn imports(&self, tables: &[String]) -> Result<Vec<Import>, Failure> {
-        let into = |name: &String, paths: &[PathBuf]| Import::of_seed(paths.to_vec(), Some(Name::Table(name.clone())));
-        let defined = || self.definitions.tables.iter();
-        let mut imports = Vec::from_iter(
-            defined().filter(|table| !table.items.is_empty()).map(|table| into(&table.name, &table.items)),
-        );
-        // A table is meant by its name in any letter case, or by its resource in a template.
-        let find = |given: &OsStr| {
-            let is_meant = |name: &String| given.eq_ignore_ascii_case(name);
-            let by_resource =
-                || defined().find(|table| table.resource.as_ref().is_some_and(is_meant)).map(|table| &table.name);
-            tables
-                .iter()
-                .find(|name| given == name.as_str())
-                .or_else(|| tables.iter().find(|name| is_meant(name)))
-                .or_else(by_resource)
-        };
-        let advice = |path: &Path| match tables {
-            [] => "Give its table's definition with another --seed".to_owned(),
-            _ => format!("Name one of {} as in --seed TABLE={}", tables.join(", "), hints::word(path)),
-        };
-        for NamedFile { table, path } in &self.named {
-            let unknown =
-                || Failure::usage(format!("there is no table {table} for {}. {}", path.display(), advice(path)));
-            imports.push(into(find(table.as_ref()).ok_or_else(unknown)?, std::slice::from_ref(path)));
+        let mut imports = Vec::new();
+        for table in self.definitions.tables.iter().filter(|table| !table.items.is_empty()) {
+            imports.push(import_into(&table.name, &table.items));
         }
+
+        for NamedFile { table, path } in &self.named {
+            let Some(name) = self.find_table(tables, table.as_ref()) else {
+                let advice = advice(tables, path);
+                return Err(Failure::usage(format!("there is no table {table} for {}. {advice}", path.display())));
+            };
+            imports.push(import_into(name, std::slice::from_ref(path)));
+        }
+
         for path in &self.definitions.others {
             let import = Import::of_seed(vec![path.clone()], None);
             if import.names_its_target().await? != Some(false) {
@@ -111,16 +100,38 @@ impl Seeds {
                 continue;
             }
             let only_table = if let [only] = tables { Some(only) } else { None };
-            let table = path.file_prefix().and_then(find).or(only_table);
-            let unclear = || {
-                Failure::usage(format!(
-                    "{} defines no table, and names none for its items. {}",
-                    path.display(),
-                    advice(path)
-                ))
+            let Some(name) = path.file_prefix().and_then(|stem| self.find_table(tables, stem)).or(only_table) else {
+                let advice = advice(tables, path);
+                let why = format!("{} defines no table, and names none for its items. {advice}", path.display());
+                return Err(Failure::usage(why));
             };
-            imports.push(into(table.ok_or_else(unclear)?, &import.paths));
+            imports.push(import_into(name, &import.paths));
         }
         Ok(imports)
     }
+
+    /// Finds a table by its exact name, else by its name in any letter case, else by its resource in a template.
+    fn find_table<'a>(&'a self, tables: &'a [String], given: &OsStr) -> Option<&'a String> {
+        let matches = |name: &String| given.eq_ignore_ascii_case(name);
+        if let Some(exact) = tables.iter().find(|name| given == name.as_str()) {
+            return Some(exact);
+        }
+        if let Some(similar) = tables.iter().find(|name| matches(name)) {
+            return Some(similar);
+        }
+        let defined = self.definitions.tables.iter().find(|table| table.resource.as_ref().is_some_and(matches))?;
+        Some(&defined.name)
+    }
+}
+
+fn import_into(table: &str, paths: &[PathBuf]) -> Import {
+    Import::of_seed(paths.to_vec(), Some(Name::Table(table.to_owned())))
+}
+
+/// How the user can name the table for a file of items.
+fn advice(tables: &[String], path: &Path) -> String {
+    if tables.is_empty() {
+        return "Give its table's definition with another --seed".to_owned();
+    }
+    format!("Name one of {} as in --seed TABLE={}", tables.join(", "), hints::word(path))
 }

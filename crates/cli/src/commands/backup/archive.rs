@@ -13,7 +13,7 @@ use super::{prune::age, report::ReportFile, session::Access, time};
 use crate::{args, failure::Failure, output, progress::Progress, timeout};
 
 /// How long a stopped archiver tries to store the last changes. A second signal ends it at once.
-const DRAIN: Duration = Duration::from_secs(20);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -73,16 +73,15 @@ impl Command {
     }
 
     async fn archive(&self) -> Result<(), Failure> {
-        let records = self
-            .access
-            .timeout
-            .records(&self.endpoint.connect_as_job(self.access.timeout).await?, &Progress::default());
+        let client = self.endpoint.connect_as_job(self.access.timeout).await?;
+        let records = self.access.timeout.records(&client, &Progress::default());
         let url = self.to.as_deref().unwrap_or_default();
-        let place = url.trim_end_matches('/').to_owned();
+        let location = url.trim_end_matches('/').to_owned();
         if self.end {
-            end_archive(&records, place).await?;
+            end_archive(&records, location).await?;
             return output::line("The cluster keeps no more changes for that archive. What is stored can be restored.");
         }
+
         dynamo_output::in_background();
         let repository = self.access.create(url).await?.repository.on_progress(drop);
         let options = ArchiveOptions {
@@ -95,17 +94,19 @@ impl Command {
             s3: self.access.s3(),
             tell: Arc::new(|sentence| errln!("{} {sentence}", time(Timestamp::now()))),
         };
-        let archiver = Archiver::new(records, place, options);
+        let archiver = Archiver::new(records, location, options);
+
+        // The first signal lets the archiver store the last changes, and end by itself.
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let (drain, draining) = watch::channel(false);
-        let given_up = async {
+        let drain_timeout = async {
             stop.told().await;
             drain.send_replace(true);
-            timeout(DRAIN, stop.told()).await.ok();
+            let _ = timeout(DRAIN_TIMEOUT, stop.told()).await;
         };
         tokio::select! {
-            ended = archiver.run(repository.archive(), draining) => ended.map_err(Failure::from),
-            () = given_up => {
+            result = archiver.run(repository.archive(), draining) => result.map_err(Failure::from),
+            () = drain_timeout => {
                 errln!("The last changes are not stored. The cluster keeps them for the next archiver.");
                 Ok(())
             }

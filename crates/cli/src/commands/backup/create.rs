@@ -72,21 +72,24 @@ pub struct Command {
 
 struct BackupReport {
     created: Created,
+    /// The number of older backups that were removed.
     pruned: usize,
 }
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         self.report.clear()?;
-        let ended = self.create().await;
-        self.report.write(ended.as_ref().map(BackupReport::report));
-        let outcome = ended?;
+        let result = self.create().await;
+        self.report.write(result.as_ref().map(BackupReport::report));
+        let outcome = result?;
         super::warn(&outcome.created.warnings);
         if self.output.json() { outcome.print_json() } else { outcome.print(&self.to) }
     }
 
     async fn create(&self) -> Result<BackupReport, Failure> {
-        self.id.as_deref().map(dynamo_backup::check_id).transpose()?;
+        if let Some(id) = &self.id {
+            dynamo_backup::check_id(id)?;
+        }
         let client = self.endpoint.connect_as_job(self.access.timeout).await?;
         let session = self.access.create(&self.to).await?;
         let records = self.access.timeout.records(&client, &session.progress);
@@ -99,10 +102,12 @@ impl Command {
     }
 
     fn options(&self) -> CreateOptions {
-        let coverage = match (self.best_effort, self.all_nodes) {
-            (true, _) => Coverage::BestEffort,
-            (_, true) => Coverage::AllNodes,
-            _ => Coverage::Unspecified,
+        let coverage = if self.best_effort {
+            Coverage::BestEffort
+        } else if self.all_nodes {
+            Coverage::AllNodes
+        } else {
+            Coverage::Unspecified
         };
         let selection = self.datasets.selection();
         let id = self.id.clone();
@@ -118,12 +123,17 @@ impl Command {
             created.warnings.push("nothing was pruned, because the cluster reports a possible loss".to_owned());
             return BackupReport { created, pruned: 0 };
         }
-        let (pruned, warnings) = match repository.prune(&self.retention.options()).await {
-            Ok(pruned) => (pruned.removed.len(), pruned.warnings.into_iter().chain(pruned.problem).collect()),
-            Err(error) => (0, vec![format!("the backup is complete, but pruning failed: {error}")]),
-        };
-        created.warnings.extend(warnings);
-        BackupReport { created, pruned }
+        match repository.prune(&self.retention.options()).await {
+            Ok(pruned) => {
+                created.warnings.extend(pruned.warnings);
+                created.warnings.extend(pruned.problem);
+                BackupReport { created, pruned: pruned.removed.len() }
+            }
+            Err(error) => {
+                created.warnings.push(format!("the backup is complete, but pruning failed: {error}"));
+                BackupReport { created, pruned: 0 }
+            }
+        }
     }
 }
 
@@ -179,6 +189,7 @@ impl BackupReport {
         }
     }
 
+    /// A sentence about what this run had to write.
     fn effort(&self) -> String {
         let Created { backup, already_finished, resumed, based_on, changed_keys, traffic, .. } = &self.created;
         if *already_finished {

@@ -54,60 +54,71 @@ impl Command {
         let backups = repository.list().await?;
         let archive = repository.archive().list().await?;
         let missing = Vec::from_iter(repository.missing().await?.into_iter().map(|backup| backup.id));
-        let documents = |backups: &[Listed]| backups.iter().map(document).collect::<Value>();
         if self.output.json() {
-            let ArchiveListing { periods, backups: own, segment_bytes, warnings } = &archive;
-            let archive = json!({
-                "periods": periods, "backups": documents(own), "piece_bytes": segment_bytes, "warnings": warnings,
-            });
-            return output::document(
-                &json!({ "backups": documents(&backups), "missing": missing, "archive": archive }),
-            );
+            let archive = archive_document(&archive);
+            let document = json!({ "backups": documents(&backups), "missing": missing, "archive": archive });
+            return output::document(&document);
         }
+
         if backups.is_empty() {
-            let besides =
-                if archive.periods.is_empty() && archive.backups.is_empty() { "" } else { " besides its archive" };
+            let has_archive = !archive.periods.is_empty() || !archive.backups.is_empty();
+            let besides = if has_archive { " besides its archive" } else { "" };
             output::line(format!("{} holds no backups{besides}.", self.url))?;
         } else {
             print(&backups)?;
         }
         if !archive.periods.is_empty() {
-            output::line(format!(
-                "\nThe archive has {} of changes. Restore with --at:",
-                bytes_for_people(archive.segment_bytes)
-            ))?;
-            let header = ["TABLE", "FROM", "UNTIL", "CLUSTER", "HISTORY", "THEN"];
-            output::print_table(&output::table(&header, &[], archive.periods.iter().map(period).collect()))?;
-            let uncertainties = archive
-                .periods
-                .iter()
-                .flat_map(|period| period.uncertainties.iter().map(|uncertainty| (period.history, uncertainty)));
-            for (history, uncertainty) in BTreeSet::from_iter(uncertainties) {
-                output::line(format!("In history {history} the clocks were wrong or did not agree {uncertainty}."))?;
-            }
+            print_periods(&archive)?;
         }
         if !archive.backups.is_empty() {
-            output::line(format!(
-                "\nThe DynamoDB API has made these backups in {}/archive:",
-                self.url.trim_end_matches('/')
-            ))?;
+            let location = self.url.trim_end_matches('/');
+            output::line(format!("\nThe DynamoDB API has made these backups in {location}/archive:"))?;
             print(&archive.backups)?;
         }
+
         let problem = |listed: &Listed| Some(format!("{}: {}", listed.id, listed.problem.as_ref()?));
-        let missing = missing.iter().map(|id| format!("{id}: its manifest is missing"));
-        super::warn(&backups.iter().filter_map(problem).chain(missing).chain(archive.warnings).collect::<Vec<_>>());
+        let mut warnings = Vec::from_iter(backups.iter().filter_map(problem));
+        warnings.extend(missing.iter().map(|id| format!("{id}: its manifest is missing")));
+        warnings.extend(archive.warnings);
+        super::warn(&warnings);
         Ok(())
     }
 }
 
-fn print(backups: &[Listed]) -> Result<(), Failure> {
-    let header = ["BACKUP", "STATE", "STARTED", "KEYS", "SIZE", "STORED", "CLUSTER", "HOLDS"];
-    output::print_table(&output::table(&header, &header[3..6], backups.iter().map(row).collect()))
+/// Prints the times to which each table can be restored.
+fn print_periods(archive: &ArchiveListing) -> Result<(), Failure> {
+    let size = bytes_for_people(archive.segment_bytes);
+    output::line(format!("\nThe archive has {size} of changes. Restore with --at:"))?;
+    let header = ["TABLE", "FROM", "UNTIL", "CLUSTER", "HISTORY", "THEN"];
+    output::print_table(&output::table(&header, &[], archive.periods.iter().map(period_row).collect()))?;
+
+    // Several tables may have the same uncertainty, which gets one line.
+    let mut uncertainties = BTreeSet::new();
+    for period in &archive.periods {
+        uncertainties.extend(period.uncertainties.iter().map(|uncertainty| (period.history, uncertainty)));
+    }
+    for (history, uncertainty) in uncertainties {
+        output::line(format!("In history {history} the clocks were wrong or did not agree {uncertainty}."))?;
+    }
+    Ok(())
 }
 
-fn period(Period { table, history, cluster, from, until, ending, .. }: &Period) -> Vec<String> {
+fn print(backups: &[Listed]) -> Result<(), Failure> {
+    let header = ["BACKUP", "STATE", "STARTED", "KEYS", "SIZE", "STORED", "CLUSTER", "HOLDS"];
+    output::print_table(&output::table(&header, &["KEYS", "SIZE", "STORED"], backups.iter().map(row).collect()))
+}
+
+fn period_row(Period { table, history, cluster, from, until, ending, .. }: &Period) -> Vec<String> {
     let then = ending.map_or("-".to_owned(), |ending| ending.to_string());
     vec![table.clone(), time(*from), time(*until), cluster.clone(), history.to_string(), then]
+}
+
+fn archive_document(ArchiveListing { periods, backups, segment_bytes, warnings }: &ArchiveListing) -> Value {
+    json!({ "periods": periods, "backups": documents(backups), "piece_bytes": segment_bytes, "warnings": warnings })
+}
+
+fn documents(backups: &[Listed]) -> Value {
+    backups.iter().map(document).collect()
 }
 
 fn document(listed: &Listed) -> Value {
@@ -116,19 +127,21 @@ fn document(listed: &Listed) -> Value {
 }
 
 fn row(listed: &Listed) -> Vec<String> {
-    let details = listed.summary.iter().flat_map(|backup| {
-        [
+    let mut row = vec![listed.id.clone(), listed.state.to_string()];
+    if let Some(backup) = &listed.summary {
+        row.extend([
             time(backup.started),
             HumanCount(backup.keys()).to_string(),
             bytes_for_people(backup.bytes()),
             bytes_for_people(backup.stored_bytes),
             backup.cluster.clone(),
             holds(backup),
-        ]
-    });
-    [listed.id.clone(), listed.state.to_string()].into_iter().chain(details).collect()
+        ]);
+    }
+    row
 }
 
+/// The buckets and tables of a backup, in a few words.
 fn holds(backup: &Summary) -> String {
     let names: Vec<_> = backup.datasets.iter().map(|dataset| dataset.name.as_str()).collect();
     match names.len() {

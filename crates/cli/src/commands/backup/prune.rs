@@ -65,6 +65,8 @@ impl Retention {
     }
 }
 
+/// Parses how long data is kept. It refuses a bare number, and one with only `m`.
+///
 /// A user who means 30 days by `30`, or 6 months by `6m`, would lose nearly all backups.
 pub fn age(text: &str) -> Result<Duration, String> {
     match text.trim().trim_end_matches(['m', 'M']).trim().parse::<f64>() {
@@ -81,23 +83,34 @@ impl Command {
         let archive = session.repository.archive();
         let work = async {
             let pruned = session.repository.prune(&options).await?;
-            Ok((pruned, if archive.exists().await? { Some(archive.prune(&options).await?) } else { None }))
+            let archive_pruned = if archive.exists().await? { Some(archive.prune(&options).await?) } else { None };
+            Ok((pruned, archive_pruned))
         };
         let (pruned, archive) =
             session.run(work, || "The backups that are left are whole. Prune again to finish").await?;
+
         super::warn(&pruned.warnings);
-        archive.iter().for_each(|archive| super::warn(&archive.backups.warnings));
-        let printed = match self.output.json() {
-            true => output::document(&super::merged([
-                json!(pruned),
-                json!({ "dry_run": self.dry_run, "archive": archive }),
-            ])),
-            false => {
-                self.print(&pruned).and_then(|()| archive.iter().try_for_each(|archive| self.print_archive(archive)))
-            }
-        };
-        let problem = pruned.problem.or(archive.and_then(|archive| archive.backups.problem));
-        problem.map_or(printed, |problem| Err(Failure::not_found(problem)))
+        if let Some(archive) = &archive {
+            super::warn(&archive.backups.warnings);
+        }
+        let printed = self.print(&pruned, archive.as_ref());
+        // A problem decides the exit code, even if the output could not be written.
+        match pruned.problem.or(archive.and_then(|archive| archive.backups.problem)) {
+            Some(problem) => Err(Failure::not_found(problem)),
+            None => printed,
+        }
+    }
+
+    fn print(&self, pruned: &Pruned, archive: Option<&ArchivePruned>) -> Result<(), Failure> {
+        if self.output.json() {
+            let run = json!({ "dry_run": self.dry_run, "archive": archive });
+            return output::document(&super::merged([json!(pruned), run]));
+        }
+        self.print_backups(pruned)?;
+        if let Some(archive) = archive {
+            self.print_archive(archive)?;
+        }
+        Ok(())
     }
 
     fn print_archive(&self, ArchivePruned { segments, backups }: &ArchivePruned) -> Result<(), Failure> {
@@ -107,7 +120,7 @@ impl Command {
         output::line(format!("{done} {log_segments} and {backups} of the archive."))
     }
 
-    fn print(&self, pruned: &Pruned) -> Result<(), Failure> {
+    fn print_backups(&self, pruned: &Pruned) -> Result<(), Failure> {
         let row = |id: &str, action: &str, why: &str| vec![id.to_owned(), action.to_owned(), why.to_owned()];
         let abandoned = pruned.abandoned.iter().map(|id| row(id, "remove", "never finished"));
         let removed = pruned.removed.iter().map(|id| row(id, "remove", "no rule keeps it"));
@@ -116,6 +129,7 @@ impl Command {
         let missing = pruned.missing.iter().map(|id| row(id, action, "its manifest is missing"));
         let rows = abandoned.chain(missing).chain(removed).chain(kept).collect();
         output::print_table(&output::table(&["BACKUP", "ACTION", "REASON"], &[], rows))?;
+
         let backups = counted(pruned.removed.len() as u64, "backup");
         let bytes = output::bytes_for_people(pruned.freed_bytes + pruned.noncurrent_bytes);
         output::line(match (self.dry_run, pruned.noncurrent_bytes) {

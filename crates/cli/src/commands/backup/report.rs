@@ -47,13 +47,15 @@ impl ReportFile {
     }
 
     /// Writes the report. If that fails, the result of the command still stands.
-    pub fn write(&self, ended: Result<Report, &Failure>) {
-        let document = match ended {
+    pub fn write(&self, result: Result<Report, &Failure>) {
+        let document = match result {
             Ok(report) => json!(report),
             Err(Failure::Told(_, message)) => json!({ "error": shortened(message) }),
             Err(Failure::Silent(_) | Failure::BrokenPipe) => json!({ "error": "the command was cancelled" }),
         };
-        super::warn(self.save(&format!("{document}\n")).err().as_slice());
+        if let Err(why) = self.save(&format!("{document}\n")) {
+            super::warn(&[why]);
+        }
     }
 
     /// Writes in place, because Kubernetes mounts the file itself.
@@ -65,7 +67,7 @@ impl ReportFile {
 
 /// All warnings as one text that fits a report.
 pub fn warning(warnings: &[String]) -> Option<String> {
-    (!warnings.is_empty()).then(|| shortened(&warnings.join("; ")))
+    if warnings.is_empty() { None } else { Some(shortened(&warnings.join("; "))) }
 }
 
 fn shortened(text: &str) -> String {

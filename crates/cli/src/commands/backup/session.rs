@@ -88,6 +88,7 @@ enum Addressing {
 pub struct Session {
     pub repository: Repository,
     pub progress: Progress,
+    /// Notified at each report of progress.
     advanced: Arc<Notify>,
     stall_timeout: Option<Duration>,
 }
@@ -103,6 +104,7 @@ impl Access {
         self.session(url, true).await
     }
 
+    /// The options for S3 alone.
     pub fn s3(&self) -> Options {
         Options {
             endpoint: self.s3_endpoint.clone(),
@@ -148,9 +150,9 @@ impl Session {
     ) -> Result<T, Failure> {
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let stalled_for = tokio::select! {
-            ended = Box::pin(work) => {
+            result = Box::pin(work) => {
                 self.progress.finish();
-                return ended;
+                return result;
             }
             Some(limit) = self.stall() => Some(limit),
             _ = stop.told() => None,
@@ -175,12 +177,20 @@ impl Session {
     }
 }
 
-/// The repository reports totals, and the display takes differences.
+/// The totals of a stage that the display has got already.
+#[derive(Default)]
+struct Shown {
+    stage: &'static str,
+    keys: u64,
+    bytes: u64,
+}
+
+/// Passes the repository's progress to the display. The repository reports totals, and the display takes differences.
 fn show(progress: Progress, advanced: Arc<Notify>) -> impl Fn(dynamo_backup::Progress) + Send + Sync + 'static {
-    let shown = Mutex::new(("", 0, 0));
+    let shown = Mutex::new(Shown::default());
     move |now| {
         advanced.notify_one();
-        let doing = match now.phase {
+        let stage = match now.phase {
             Phase::Backup => "backing up",
             Phase::Verify => "verifying",
             Phase::Compare => "comparing",
@@ -190,12 +200,12 @@ fn show(progress: Progress, advanced: Arc<Notify>) -> impl Fn(dynamo_backup::Pro
             Phase::Replay => "replaying",
         };
         let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
-        if shown.0 != doing {
-            progress.stage(doing);
-            *shown = (doing, 0, 0);
+        if shown.stage != stage {
+            progress.stage(stage);
+            *shown = Shown { stage, ..Shown::default() };
         }
-        let (_, keys, bytes) = std::mem::replace(&mut *shown, (doing, now.keys, now.bytes));
         progress.position(now.done, now.total);
-        progress.add(now.keys.saturating_sub(keys), now.bytes.saturating_sub(bytes));
+        progress.add(now.keys.saturating_sub(shown.keys), now.bytes.saturating_sub(shown.bytes));
+        *shown = Shown { stage, keys: now.keys, bytes: now.bytes };
     }
 }

@@ -53,6 +53,7 @@ impl Command {
         let work = async {
             let has_archive = self.backup.is_none() && archive.exists().await?;
             let mut verified = match repository.verify(self.backup.as_deref(), &affected).await {
+                // A location with an archive needs no finished backup.
                 Err(Error::Refused(Refusal::NoSuchBackup | Refusal::Incomplete, _)) if has_archive => {
                     repository.verify_ledger().await?
                 }
@@ -64,6 +65,7 @@ impl Command {
             Ok(verified)
         };
         let verified = session.run(work, || "Not everything was verified").await?;
+
         super::warn(&verified.warnings);
         if self.output.json() {
             document.end(&verified);
@@ -78,7 +80,7 @@ impl Command {
     }
 }
 
-/// The JSON output. It is printed log segment by segment, because the affected keys may not fit into memory.
+/// The JSON output. It is printed key by key, because the affected keys may not fit into memory.
 #[derive(Default)]
 struct Document {
     has_begun: AtomicBool,
@@ -88,13 +90,14 @@ impl Document {
     const START: &str = r#"{"affected":["#;
 
     fn add(&self, key: &AffectedKey) {
-        let before = if self.has_begun.swap(true, Ordering::Relaxed) { "," } else { Self::START };
-        out!("{before}{}", json!(key));
+        let prefix = if self.has_begun.swap(true, Ordering::Relaxed) { "," } else { Self::START };
+        out!("{prefix}{}", json!(key));
     }
 
     fn end(self, verified: &Verified) {
-        let before = if self.has_begun.into_inner() { "" } else { Self::START };
-        outln!("{before}],{}", json!(verified).to_string().trim_start_matches('{'));
+        let prefix = if self.has_begun.into_inner() { "" } else { Self::START };
+        // The fields of `verified` continue the same object.
+        outln!("{prefix}],{}", json!(verified).to_string().trim_start_matches('{'));
     }
 }
 
@@ -109,8 +112,8 @@ fn print(verified: &Verified) {
             (_, true) => format!(" This affects {}.", counted(*keys, "key")),
             (_, false) => format!(" This affects {}, and their names are lost, too.", counted(*keys, "key")),
         };
-        let whose = if backup == "archive" { "The archive".to_owned() } else { format!("Backup {backup}") };
-        outln!("{whose}: {object} {problem}.{effect}");
+        let owner = if backup == "archive" { "The archive".to_owned() } else { format!("Backup {backup}") };
+        outln!("{owner}: {object} {problem}.{effect}");
     }
     let backups = counted(verified.backups.len() as u64, "backup");
     let bytes = bytes_for_people(verified.read_bytes);

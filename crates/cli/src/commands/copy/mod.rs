@@ -16,12 +16,12 @@ use dynamo_copy_and_trigger::{
 use dynamo_copy_and_trigger_host::StateFolder;
 use dynamo_dynamodb_client::{Client, Error};
 use dynamo_dynamodb_http::{HttpTransport, Process, Server, ServerFlags, TIMEOUT, failure};
+use dynamo_import_export::checkpoint::Pace;
 use dynamo_process::signals::Stop;
 use jiff::Timestamp;
 
 use crate::{
     args, confirm,
-    exchange::checkpoint::Pace,
     failure::Failure,
     hints,
     moment::{self, time},
@@ -304,7 +304,8 @@ impl Command {
             timeout_ms: self.timeout.patience.as_millis() as u64,
             on_wait: Box::new(move |why| progress.waiting(format_args!("the {role}: {why}"))),
         };
-        Ok(End::new(role, client, is_aws, self.read_units.filter(|_| role == Role::Source)))
+        let read_units = if role == Role::Source { self.read_units } else { None };
+        Ok(End::new(role, client, is_aws, read_units))
     }
 
     /// Inspects both ends, and asks the user what has to be asked.

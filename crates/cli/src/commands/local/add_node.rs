@@ -12,14 +12,15 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::{
     Dir,
-    members::{EVERY, connect, is_member},
+    members::{POLL_INTERVAL, connect, is_member},
 };
 use crate::{
     change::{
         confirm::Question,
-        confirmation::Meant,
-        flow::{self, Change, How},
-        preview, watch,
+        flow::{self, ApplyFlags, Change},
+        preview,
+        risks::AcceptedRisks,
+        watch,
     },
     failure::Failure,
     hints, output,
@@ -34,9 +35,9 @@ The node gets the next number and the next free ports. The command ends when it 
 interrupted, the same command goes on where it was.";
 
 /// The time limit until the other nodes have heard of a new one.
-const HEARD_WITHIN: Duration = Duration::from_secs(60);
+const GOSSIP_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the asked node may lag behind the one that reported the end of the change.
-const SEEN_WITHIN: Duration = Duration::from_secs(10);
+const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts another node of the running cluster, and has it join the ring
 #[derive(Debug, Args)]
@@ -60,12 +61,15 @@ impl Command {
             "{} serves in {}: pid {}, {}. Now it joins the ring.",
             row.id, row.zone, row.pid, row.endpoint
         ))?;
+
+        // An interrupted run may have made the node a member already.
         let client = connect(&layout, &row.id).await?;
         if !is_member(&client, &row.id).await? {
             let edits = vec![RingEdit { edit: Some(Edit::Join(JoinEdit { node: row.id.clone(), weight: 0 })) }];
-            until_heard_of(&client, &row.id, &edits, &layout).await?;
-            let change = Change { edits, meant: Meant::default(), planned: None, question: Question::Apply };
-            flow::make(&client, change, &How::at_once(), false).await?;
+            wait_until_joinable(&client, &row.id, &edits, &layout).await?;
+            let change =
+                Change { edits, risks: AcceptedRisks::default(), planned_version: None, question: Question::Apply };
+            flow::make(&client, change, &ApplyFlags::unattended(), false).await?;
             check_member(&client, &row.id, &layout).await?;
         }
         let row = control::ask(&layout, &Request::Joined(row.id)).await?;
@@ -75,37 +79,35 @@ impl Command {
 
 /// Checks that the node has joined. A change that was cancelled quickly may have ended before any response showed that.
 async fn check_member(client: &Client, id: &str, layout: &Layout) -> Result<(), Failure> {
-    let until = Instant::now() + SEEN_WITHIN;
+    let deadline = Instant::now() + MEMBERSHIP_TIMEOUT;
     while !is_member(client, id).await? {
-        if Instant::now() >= until {
+        if Instant::now() >= deadline {
             return Err(Failure::unavailable(format!(
                 "the change is over, and {id} is no member: it was taken back. {id} runs still; run the same command \
-                 again, \
-                 or take it away with `{}`",
-                removal(id, layout)
+                 again, or take it away with `{}`",
+                removal_command(id, layout)
             )));
         }
-        sleep(EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
 /// The command that removes the node.
-fn removal(id: &str, layout: &Layout) -> String {
+fn removal_command(id: &str, layout: &Layout) -> String {
     format!("{} local remove-node {id} --dir {}", hints::program(), layout.to_copy())
 }
 
 /// Adds to an error how to remove the node. If its join was cancelled, it may never be able to join with its present
 /// disk.
-fn with_way_out(failure: Failure, id: &str, layout: &Layout) -> Failure {
+fn with_removal_advice(failure: Failure, id: &str, layout: &Layout) -> Failure {
     match failure {
         Failure::Told(exit, message) => Failure::Told(
             exit,
             format!(
                 "{message}\n{id} runs still, and holds no data of the ring: run the same command again, or take it \
-                 away with \
-                 `{}` and add another",
-                removal(id, layout)
+                 away with `{}` and add another",
+                removal_command(id, layout)
             ),
         ),
         other => other,
@@ -113,15 +115,15 @@ fn with_way_out(failure: Failure, id: &str, layout: &Layout) -> Failure {
 }
 
 /// Waits until the members have heard of a new node. They tell each other by gossip, which takes a moment.
-async fn until_heard_of(client: &Client, id: &str, edits: &[RingEdit], layout: &Layout) -> Result<(), Failure> {
-    let until = Instant::now() + HEARD_WITHIN;
+async fn wait_until_joinable(client: &Client, id: &str, edits: &[RingEdit], layout: &Layout) -> Result<(), Failure> {
+    let deadline = Instant::now() + GOSSIP_TIMEOUT;
     // Draws only on a terminal.
     let spinner = ProgressBar::new_spinner().with_message(format!("waiting until the members have heard of {id}"));
     spinner.enable_steady_tick(Duration::from_millis(100));
     let waiting = async {
         loop {
             let request = PlanRequest { edits: edits.to_vec(), ..PlanRequest::default() };
-            let not_yet = match client.ring_changes().plan(request).await {
+            let obstacle = match client.ring_changes().plan(request).await {
                 Ok(plan) if plan.blocked_by.is_empty() => return Ok(()),
                 Ok(plan) => {
                     Failure::unavailable(format!("{id} has not joined. {}", preview::blocked(&plan.blocked_by)))
@@ -131,16 +133,16 @@ async fn until_heard_of(client: &Client, id: &str, edits: &[RingEdit], layout: &
                 }
                 Err(error) => return Err(error.into()),
             };
-            if Instant::now() >= until {
-                return Err(with_way_out(not_yet, id, layout));
+            if Instant::now() >= deadline {
+                return Err(with_removal_advice(obstacle, id, layout));
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
-    let ended = tokio::select! {
-        ended = waiting => ended,
-        _ = tokio::signal::ctrl_c() => Err(watch::stopped_before(id)),
+    let result = tokio::select! {
+        result = waiting => result,
+        _ = tokio::signal::ctrl_c() => Err(watch::interrupted_before_join(id)),
     };
     spinner.finish_and_clear();
-    ended
+    result
 }

@@ -10,21 +10,21 @@ use dynamo_local_cluster::{
 };
 
 use crate::{
-    change::watch::{self, Waited},
+    change::watch::{self, CURRENT_CHANGE, WaitResult},
     failure::Failure,
 };
 
-/// The pause between two questions.
-pub const EVERY: Duration = Duration::from_millis(300);
+/// The pause between two requests.
+pub const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Connects to the cluster that runs in the directory. The node `about` is asked last.
+/// Connects to the cluster that runs in the directory. The client gets the endpoint of the node `changing` last.
 ///
 /// # Errors
 /// No cluster runs there, or no node answers.
-pub async fn connect(layout: &Layout, about: &str) -> Result<Client, Failure> {
+pub async fn connect(layout: &Layout, changing: &str) -> Result<Client, Failure> {
     let cannot = format!("can't read {}", layout.cluster_file().display());
     let running = control::running(layout).map_err(|error| Failure::file(cannot, &error))?;
-    let (last, mut nodes): (Vec<Row>, Vec<Row>) = running.into_iter().partition(|row| row.id == about);
+    let (last, mut nodes): (Vec<Row>, Vec<Row>) = running.into_iter().partition(|row| row.id == changing);
     nodes.extend(last);
     let endpoints = nodes.into_iter().map(|row| row.endpoint).collect();
     Ok(Client::connect(Config { tls: layout.caller(), ..Config::new(endpoints) }).await?)
@@ -38,8 +38,8 @@ pub async fn connect(layout: &Layout, about: &str) -> Result<Client, Failure> {
 pub async fn is_member(client: &Client, id: &str) -> Result<bool, Failure> {
     if client.ring_changes().progress().await?.change.is_some() {
         dynamo_output::errln!("A change of the ring is under way: waiting for it.");
-        if let Waited::Stopped = watch::until_over(client, 0).await? {
-            return Err(watch::stopped());
+        if let WaitResult::Interrupted = watch::until_ended(client, CURRENT_CHANGE).await? {
+            return Err(watch::interrupted());
         }
     }
     Ok(client.describe_ring().await?.members.iter().any(|member| member.name == id))

@@ -1,36 +1,34 @@
 //! `dynamo local`: runs a whole cluster on this machine. Its subcommands kill, restart, add, remove and replace nodes.
 
 mod add_node;
+mod cluster;
 mod link;
 mod members;
 mod remove_node;
 mod replace_node;
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand, ValueEnum};
-use dynamo_client::{Client, Config};
 use dynamo_console::Source;
 use dynamo_local_cluster::{
-    archiver,
     balancer::{self, Target},
     control::{self, Control, Request},
     kept_flags::KeptFlags,
     layout::{Layout, check_ports},
     links,
     node_config::Flags,
-    settings::{GivenFlags, REPLICAS_DEFAULT, Settings},
+    settings::{GivenFlags, Settings},
     supervisor::Supervisor,
 };
 use dynamo_process::signals::Stop;
-use dynamo_table_admin::seed::Seeds;
-use dynamo_wire::v1::ProgressResponse;
 use tokio::sync::mpsc;
 
-use crate::{args, change::watch, failure::Failure, hints, output, region_flags, tables::flags::SeedFlags};
+use self::cluster::Cluster;
+use crate::{args, failure::Failure, output, region_flags, tables::flags::SeedFlags};
 
-/// How long to wait until the replicas of a new cluster are complete. The nodes serve requests in any case.
-const FOUNDED_WITHIN: Duration = Duration::from_secs(15);
+/// Requests of the subcommands wait until all nodes are ready, and while another request is being started.
+const CONTROL_REQUESTS_MAX: usize = 16;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -214,88 +212,92 @@ impl Command {
         Ok(flags)
     }
 
+    /// Opens the directory and the ports, starts the nodes, and serves until a signal comes.
     async fn serve(self) -> Result<(), Failure> {
         dynamo_output::in_background();
         let seeds = self.seeds.read()?;
         if let Some(region) = &self.region {
             region_flags::check_links(region, &self.links)?;
         }
+
         let layout = Layout::new(&self.dir.dir)?;
         let _lock = layout.lock()?;
         layout.close_to_others()?;
-        let given = GivenFlags {
+        let is_new = !layout.settings_file().exists();
+        let settings = Settings::open(&layout, &self.given_flags())?;
+        let kept = self.kept_flags(&layout, &settings)?;
+        if kept.region.is_some() {
+            // Each start heals the links that `dynamo local link` has cut or delayed.
+            let healed = kept.links.iter().map(|(name, _)| (name.clone(), Default::default())).collect();
+            links::set_faults(layout.dir(), &healed)?;
+        }
+
+        // The ports are checked before the settings are saved, so that a new directory keeps none that is taken.
+        let (console_url, console) = dynamo_console::listen(Source::Local(layout.clone()), self.console_port).await?;
+        check_ports(&settings.present(&layout))?;
+        let front = balancer::listen(kept.api_port, settings.port).await?;
+        let api_address = front.local_addr().map_err(|error| Failure::file("can't listen for applications", &error))?;
+        let twin = balancer::twin(api_address).await;
+        settings.save(&layout)?;
+
+        // Before the first node starts, so that a signal during the start leaves no nodes behind.
+        let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
+        let flags = self.node_flags(&kept, api_address);
+        let cluster = Cluster {
+            layout: &layout,
+            kept,
+            seeds,
+            is_new,
+            first_port: settings.port,
+            replicas: settings.replication,
+            console_url,
+        };
+        let mut supervisor = Supervisor::start(layout.clone(), settings, flags)?;
+        let listeners = async {
+            tokio::select! {
+                never = balancer::serve(twin, || targets(&layout)) => never,
+                never = balancer::serve(Some(front), || targets(&layout)) => never,
+                never = console => never,
+            }
+        };
+        let (sender, mut requests) = mpsc::channel(CONTROL_REQUESTS_MAX);
+        let work = async {
+            let _control = Control::listen(&layout, sender)?;
+            cluster.run(&mut supervisor, &mut requests, listeners).await
+        };
+        let result = tokio::select! {
+            result = work => result,
+            _ = stopping.told() => Ok(()),
+        };
+        supervisor.stop().await;
+        result
+    }
+
+    fn given_flags(&self) -> GivenFlags {
+        GivenFlags {
             nodes: self.nodes,
             zones: self.zones,
             replication: self.replication,
             partitions: self.partitions,
             port: self.port,
             tls: self.tls,
-        };
-        let is_new = !layout.settings_file().exists();
-        let settings = Settings::open(&layout, &given)?;
-        let kept = self.kept_flags(&layout, &settings)?;
-        if kept.region.is_some() {
-            let healed = kept.links.iter().map(|(name, _)| (name.clone(), Default::default())).collect();
-            links::set_faults(layout.dir(), &healed)?;
         }
-        let (url, console) = dynamo_console::listen(Source::Local(layout.clone()), self.console_port).await?;
-        check_ports(&settings.present(&layout))?;
-        let front = balancer::listen(kept.api_port, settings.port).await?;
-        let balancer = front.local_addr().map_err(|error| Failure::file("can't listen for applications", &error))?;
-        let twin = balancer::twin(balancer).await;
-        settings.save(&layout)?;
+    }
+
+    /// What each node gets beside the directory's settings.
+    fn node_flags(&self, kept: &KeptFlags, api_address: SocketAddr) -> Flags {
         let mut sets = Vec::new();
         if let Some(delay) = self.zone_delay {
             sets.push(format!("runtime.zone_delay_ms={}", delay.as_millis()));
         }
         sets.extend(kept.sets.clone());
-        let flags = Flags {
+        Flags {
             durability: self.durability.name().to_owned(),
             dynamodb_port: kept.dynamodb_port,
-            balancer: balancer.to_string(),
+            balancer: api_address.to_string(),
             allowed_origins: kept.allowed_origins.clone(),
             sets,
-        };
-        // Before the first node starts, so that a signal during the start leaves no nodes behind.
-        let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
-        let port = settings.port;
-        let replicas = settings.replication;
-        let mut supervisor = Supervisor::start(layout.clone(), settings, flags)?;
-        // Requests wait until all nodes are ready, and while another request is being started.
-        let (sender, mut requests) = mpsc::channel(16);
-        let ended = tokio::select! {
-            ended = async {
-                let _control = Control::listen(&layout, sender)?;
-                supervisor.ready(is_new).await?;
-                kept.save(&layout)?;
-                let endpoints = Vec::from_iter(supervisor.rows().into_iter().map(|row| row.endpoint));
-                let mut archiver = Box::pin(archiver::run(&layout, endpoints.clone()));
-                if let Some(seeds) = &seeds {
-                    // A seed may switch recovery on, which needs the archiver.
-                    tokio::select! {
-                        seeded = seed(seeds, &supervisor, &layout) => seeded?,
-                        never = &mut archiver => match never {},
-                    }
-                }
-                supervisor.write_cluster_file()?;
-                if is_new {
-                    founded(&supervisor, &layout).await;
-                }
-                show(&supervisor, &layout, port, replicas, &url, kept.region.as_deref());
-                let links = Box::pin(link::replicate(&layout, endpoints, kept.region.clone(), &kept.links));
-                tokio::select! {
-                    never = supervisor.supervise(&mut requests) => match never {},
-                    never = archiver => match never {},
-                    never = links => match never {},
-                    never = balancer::serve(twin, || targets(&layout)) => match never {},
-                    never = balancer::serve(Some(front), || targets(&layout)) => match never {},
-                    never = console => match never {},
-                }
-            } => ended,
-            _ = stopping.told() => Ok(()),
-        };
-        supervisor.stop().await;
-        ended
+        }
     }
 }
 
@@ -303,69 +305,4 @@ fn targets(layout: &Layout) -> Vec<Target> {
     let target =
         |row: control::Row| Some(Target { api: row.dynamodb?.split_once("://")?.1.to_owned(), http: row.http });
     control::running(layout).unwrap_or_default().into_iter().filter_map(target).collect()
-}
-
-/// The file DIR/seeded says that the last start has loaded its seeds to their end.
-async fn seed(seeds: &Seeds, supervisor: &Supervisor, layout: &Layout) -> Result<(), Failure> {
-    let rows = supervisor.rows();
-    let mark = layout.dir().join("seeded");
-    let urls = Vec::from_iter(rows.iter().filter_map(|row| row.dynamodb.as_ref()?.parse().ok()));
-    let config = Config { tls: layout.caller(), ..Config::new(rows.into_iter().map(|row| row.endpoint).collect()) };
-    let was_seeded = fs::remove_file(&mark).is_ok();
-    seeds.load(config, &urls, was_seeded).await?;
-    fs::write(&mark, "").map_err(|error| Failure::file(format!("can't write {}", mark.display()), &error))
-}
-
-/// Waits until the replicas of a new cluster have compared their empty disks. Before that, the nodes do not know that
-/// no data was ever lost, and a node that dies could not be removed from the ring.
-async fn founded(supervisor: &Supervisor, layout: &Layout) {
-    let endpoints = supervisor.rows().into_iter().map(|row| row.endpoint);
-    let looking = async {
-        let config = Config { tls: layout.caller(), ..Config::new(endpoints.collect()) };
-        let client = Client::connect(config).await.ok()?;
-        let whole = |response: Result<&ProgressResponse, &_>| (response.ok()?.refilling == 0).then_some(());
-        watch::poll(&client, whole).await.ok()
-    };
-    let _ = tokio::time::timeout(FOUNDED_WITHIN, looking).await;
-}
-
-/// Tells the user that the nodes are ready. The cluster continues if this message can't be written.
-fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8, console: &str, region: Option<&str>) {
-    let nodes = supervisor.rows();
-    let victim = nodes.get(1).or(nodes.first()).map(|row| row.id.clone()).unwrap_or_default();
-    let first = nodes.first().map(|row| row.endpoint.clone()).unwrap_or_default();
-    let rows = nodes
-        .into_iter()
-        .map(|row| {
-            let dir = layout.given().join("nodes").join(&row.id).display().to_string();
-            vec![row.id, row.zone, row.pid.to_string(), row.endpoint, dir]
-        })
-        .collect();
-    let table = output::table(&["ID", "ZONE", "PID", "ENDPOINT", "DIRECTORY"], &["PID"], rows);
-    dynamo_output::outln!("{}", output::trimmed(&table));
-    if replicas < REPLICAS_DEFAULT {
-        dynamo_output::outln!(
-            "\nN is {replicas}: this many nodes store each key, also when nodes are added. Use --replication with a \
-             new DIR to choose another N."
-        );
-    }
-    if let Some(endpoint) = supervisor.dynamodb() {
-        dynamo_output::outln!("\n{}", endpoint.advice(layout, region.unwrap_or("us-east-1")));
-    }
-    dynamo_output::outln!("\nThe console is at {console}");
-    let endpoint = match port {
-        _ if layout.caller().is_some() => format!(" --profile {}", hints::word(layout.given().join("profile.json"))),
-        args::LOCAL_PORT => String::new(),
-        _ => format!(" --endpoint {first}"),
-    };
-    // Uses the name by which this program was called: after a build alone, `dynamo` is not on the PATH.
-    let dynamo = hints::program();
-    let dir = layout.to_copy();
-    dynamo_output::outln!(
-        "\nReady. Ctrl-C stops all nodes; their data stays in {dir}.\n\nIn another terminal, try:\n  \
-         {dynamo} table list{endpoint}\n  \
-         {dynamo} put greeting hello{endpoint}\n  \
-         {dynamo} get greeting{endpoint}\n  \
-         {dynamo} local kill-node {victim} --dir {dir}"
-    );
 }

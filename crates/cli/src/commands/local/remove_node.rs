@@ -15,9 +15,9 @@ use super::{
 use crate::{
     change::{
         confirm::Question,
-        confirmation::Meant,
         decommission_proof,
-        flow::{self, Change, How},
+        flow::{self, ApplyFlags, Change},
+        risks::AcceptedRisks,
     },
     failure::{Exit, Failure},
     hints, output,
@@ -48,17 +48,19 @@ impl Command {
         let layout = Layout::existing(&self.dir.dir)?;
         let id = self.id;
         let found = control::ask_any(&layout, &Request::Find(id.clone())).await?;
-        if let Reply::Left(kept) = found {
-            return output::line(format!("{id} has left before; its files are in {kept}"));
+        if let Reply::Left(dir) = found {
+            return output::line(format!("{id} has left before; its files are in {dir}"));
         }
+
         let client = connect(&layout, &id).await?;
         let is_member = is_member(&client, &id).await?;
         if is_member {
             let edits = vec![RingEdit { edit: Some(Edit::Leave(LeaveEdit { node: id.clone() })) }];
-            let meant = Meant { allow_fewer_than_n: self.allow_fewer_than_n, ..Meant::default() };
-            let change = Change { edits, meant, planned: None, question: Question::Apply };
-            flow::make(&client, change, &How::at_once(), false).await?;
+            let risks = AcceptedRisks { allow_fewer_than_n: self.allow_fewer_than_n, ..AcceptedRisks::default() };
+            let change = Change { edits, risks, planned_version: None, question: Question::Apply };
+            flow::make(&client, change, &ApplyFlags::unattended(), false).await?;
         }
+
         // A node that is no member needs no proof of decommission. It never was a member, has reported before that it
         // holds nothing, or was removed as lost. It may not even run. The exception is a node that tombstone collection
         // still waits for: tombstones are kept until it has given its proof.
@@ -66,7 +68,7 @@ impl Command {
             check_proof(&client, &id, &layout).await?;
         }
         match control::ask_any(&layout, &Request::Remove(id.clone())).await? {
-            Reply::Left(kept) => output::line(format!("{id} was stopped; its files are kept in {kept}")),
+            Reply::Left(dir) => output::line(format!("{id} was stopped; its files are kept in {dir}")),
             other => {
                 Err(Failure::unavailable(format!("`dynamo local` answered {other:?} when {id} was to be removed")))
             }
@@ -84,8 +86,7 @@ async fn check_proof(client: &Client, id: &str, layout: &Layout) -> Result<(), F
     let dir = layout.to_copy();
     dynamo_output::errln!(
         "It was not stopped. Go on later with\n  {dynamo} local remove-node {id} --dir {dir}\nIf it can't be started \
-         any more, \
-         first give up the data that it may hold for other nodes, with\n  {dynamo} node remove {id}"
+         any more, first give up the data that it may hold for other nodes, with\n  {dynamo} node remove {id}"
     );
     Err(Failure::Silent(Exit::NotFound))
 }

@@ -14,7 +14,7 @@ use tokio::time::Duration;
 use super::{Dir, members::connect};
 use crate::{
     change::{preview::counted, watch},
-    failure::Failure,
+    failure::{Exit, Failure},
     hints, output,
 };
 
@@ -27,7 +27,7 @@ is kept under another name. The other nodes have to be up and have all their dat
 same command goes on where it was.";
 
 /// How long to wait until the other nodes have heard that the node is complete.
-const HEARD_WITHIN: Duration = Duration::from_secs(5);
+const GOSSIP_TIMEOUT: Duration = Duration::from_secs(5);
 
 const BAR: &str = "{spinner} {prefix}\n  [{bar:40}] {pos} of {len} partitions";
 
@@ -49,14 +49,18 @@ impl Command {
         if let Reply::Done(_) = control::ask_any(&layout, &Request::Find(id.clone())).await? {
             check_others(&connect(&layout, &id).await?, &id, &layout).await?;
         }
+
         let row = control::ask(&layout, &Request::Replace(id.clone())).await?;
         output::line(format!("{id} serves with an empty disk: pid {}, {}. Now it is filled.", row.pid, row.endpoint))?;
+
         // Asks the node itself. The others may not have heard yet that its disk is empty.
-        let mut config = Config { tls: layout.caller(), ..Config::new(vec![row.endpoint]) };
-        config.routing = Routing::Server;
-        let itself = Client::connect(config).await?;
-        let partitions = filled(&itself, &id, &layout).await?;
-        seen_full(&connect(&layout, &id).await?, &id, itself.ring_changes().progress().await?.version).await;
+        let config = Config { tls: layout.caller(), routing: Routing::Server, ..Config::new(vec![row.endpoint]) };
+        let own_client = Client::connect(config).await?;
+        let partitions = wait_until_filled(&own_client, &id, &layout).await?;
+
+        let others = connect(&layout, &id).await?;
+        let version = own_client.ring_changes().progress().await?.version;
+        wait_for_gossip(&others, &id, version).await;
         control::ask(&layout, &Request::Refilled(id.clone())).await?;
         output::line(match partitions {
             0 => format!("{id} is full."),
@@ -75,24 +79,25 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
     if is_member && (ring.replicas == 1 || ring.members.len() == 1) {
         return refuse(format!(
             "no other node has what {id} has (N is {}, and the ring has {}), so there is nothing to fill it from. To \
-             begin \
-             with no data at all, stop the cluster and use another --dir",
+             begin with no data at all, stop the cluster and use another --dir",
             ring.replicas,
             counted(ring.members.len() as u32, "node"),
         ));
     }
-    let missing: Vec<&str> = ring
+
+    let not_up: Vec<&str> = ring
         .members
         .iter()
         .filter(|node| node.name != id && node.state != "up")
         .map(|node| node.name.as_str())
         .collect();
-    if !missing.is_empty() {
+    if !not_up.is_empty() {
         return refuse(format!(
             "{} not up, and may hold the only copy of something. Bring it back first",
-            are(&missing)
+            with_verb(&not_up)
         ));
     }
+
     let progress = client.ring_changes().progress().await?;
     if let Some(change) = progress.change {
         return refuse(format!(
@@ -106,54 +111,55 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
         let dir = layout.to_copy();
         return refuse(format!(
             "a node is being filled still. Try again when `{dynamo} ring status` says nothing of it. If that does not \
-             end \
-             because {id} is missing, take it out with `{dynamo} node remove {id}` and \
+             end because {id} is missing, take it out with `{dynamo} node remove {id}` and \
              `{dynamo} local remove-node {id} --dir {dir}`, and add another"
         ));
     }
     Ok(())
 }
 
-fn are(names: &[&str]) -> String {
+/// "a is", or "a, b are".
+fn with_verb(names: &[&str]) -> String {
     format!("{} {}", names.join(", "), if names.len() == 1 { "is" } else { "are" })
 }
 
 /// Waits until the node is complete. Returns the number of partitions that were filled.
-async fn filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failure> {
+async fn wait_until_filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failure> {
     let style = ProgressStyle::with_template(BAR).expect("the template is valid").progress_chars("=> ");
     // Draws only on a terminal.
     let bar = ProgressBar::new(0).with_style(style).with_prefix(format!("{id} is filled from the other replicas"));
     bar.enable_steady_tick(Duration::from_millis(100));
-    let mut most = 0;
-    let seen = watch::poll(client, |response| {
+    // The node reports only what is left, so the highest number stands for the whole.
+    let mut partitions = 0;
+    let result = watch::poll(client, |response| {
         let refilling = u64::from(response.ok()?.refilling);
-        most = most.max(refilling);
-        bar.set_length(most);
-        bar.set_position(most - refilling);
+        partitions = partitions.max(refilling);
+        bar.set_length(partitions);
+        bar.set_position(partitions - refilling);
         (refilling == 0).then_some(())
     })
     .await;
     bar.finish_and_clear();
-    if seen?.is_none() {
+    if result?.is_none() {
         let dynamo = hints::program();
         let dir = layout.to_copy();
         dynamo_output::errln!(
             "\nStopped waiting. The node is still being filled. To wait again, run\n  {dynamo} local replace-node {id} \
              --dir {dir}"
         );
-        return Err(Failure::Silent(crate::failure::Exit::Unavailable));
+        return Err(Failure::Silent(Exit::Unavailable));
     }
-    Ok(most)
+    Ok(partitions)
 }
 
 /// Gives the other nodes a moment to hear that the node is complete, so that `dynamo ring status` shows it. The node
 /// is complete in any case.
-async fn seen_full(others: &Client, id: &str, version: u64) {
-    let heard = |response: &ProgressResponse| {
+async fn wait_for_gossip(others: &Client, id: &str, version: u64) {
+    let knows_it_is_full = |response: &ProgressResponse| {
         response.version >= version && response.refilling == 0 && !response.behind.iter().any(|node| node == id)
     };
-    let hearing = watch::poll(others, |response| response.is_ok_and(heard).then_some(()));
-    let _ = tokio::time::timeout(HEARD_WITHIN, hearing).await;
+    let polling = watch::poll(others, |response| response.is_ok_and(knows_it_is_full).then_some(()));
+    let _ = tokio::time::timeout(GOSSIP_TIMEOUT, polling).await;
 }
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ async fn wait_while(
         if let Some(split) = table.split {
             return Err(Failure::unavailable(split.explain(name)));
         }
-        if table.regions.get(region).is_none_or(|now| now != transitional) {
+        if table.regions.get(region).is_none_or(|replica| replica != transitional) {
             return Ok(ControlFlow::Break(Some(table.clone())));
         }
         let progress = match status.flow(name, region).filter(|flow| flow.state != FlowState::Sending) {
@@ -90,13 +90,13 @@ impl Add {
             ));
         }
         match wait_while(&records, table, region, "CREATING").await? {
-            Some(now) if now.regions.get(region).is_some_and(|status| status == "ACTIVE") => {
+            Some(current) if current.regions.get(region).is_some_and(|status| status == "ACTIVE") => {
                 dynamo_output::errln!(
                     "note: recovery, deletion protection and tags are not copied. Set them in {region}"
                 );
                 output::line(format!("{region} serves {table}"))
             }
-            Some(ref now) if let Some(why) = now.failures.get(region) => Err(Failure::usage(why)),
+            Some(ref current) if let Some(why) = current.failures.get(region) => Err(Failure::usage(why)),
             _ => Err(Failure::unavailable(format!("{region} was removed from {table} before it had its copy"))),
         }
     }
@@ -122,20 +122,29 @@ fn loss(status: &RegionStatus, table: &TableRegions, region: &str) -> String {
 
 impl Remove {
     pub async fn run(self) -> Result<(), Failure> {
-        let region = &self.region;
         let records = connect(&self.endpoint.cluster).await?;
-        if let Some(table) = &self.table
-            && !self.force
-        {
-            confirm::ask(&format!("{region} stops serving {table}, and deletes its copy. Go on?"), self.yes)?;
-            self.endpoint.api().await?.send(&UpdateTable::delete_replica(table, region)).await?;
-            if self.no_wait {
-                return output::line(format!("{region} is leaving {table}"));
-            }
-            wait_while(&records, table, region, "DELETING").await?;
-            return output::line(format!("{region} has left {table}"));
+        match &self.table {
+            Some(table) if !self.force => self.leave(&records, table).await,
+            _ => self.remove_by_force(&records).await,
         }
-        let status = describe(&records).await?;
+    }
+
+    /// Asks the region to send its last writes, and to delete its table.
+    async fn leave(&self, records: &Records, table: &str) -> Result<(), Failure> {
+        let region = &self.region;
+        confirm::ask(&format!("{region} stops serving {table}, and deletes its copy. Go on?"), self.yes)?;
+        self.endpoint.api().await?.send(&UpdateTable::delete_replica(table, region)).await?;
+        if self.no_wait {
+            return output::line(format!("{region} is leaving {table}"));
+        }
+        wait_while(records, table, region, "DELETING").await?;
+        output::line(format!("{region} has left {table}"))
+    }
+
+    /// Drops the region without asking it, and shows first what is lost by that.
+    async fn remove_by_force(&self, records: &Records) -> Result<(), Failure> {
+        let region = &self.region;
+        let status = describe(records).await?;
         if status.region() == region {
             return Err(Failure::usage(format!(
                 "{region} is this region: nothing was changed. Remove it from another one"
@@ -147,16 +156,17 @@ impl Remove {
         if names.is_empty() {
             return Err(Failure::usage(format!("no such table has the region {region}: nothing was changed")));
         }
+
         for table in tables {
             dynamo_output::errln!("note: {}", loss(&status, table, region));
         }
         let question =
             format!("The writes of {region} to {} that have not arrived yet never will. Remove it?", names.join(", "));
         confirm::ask(&question, self.yes)?;
+
         for table in names {
-            records
-                .order_regions(RegionOrder { table: table.to_owned(), order: Some(Order::Remove(region.clone())) })
-                .await?;
+            let order = RegionOrder { table: table.to_owned(), order: Some(Order::Remove(region.clone())) };
+            records.order_regions(order).await?;
             output::line(format!("{region} is removed from {table}"))?;
         }
         Ok(())

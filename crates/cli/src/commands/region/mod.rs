@@ -4,7 +4,7 @@ mod check;
 mod members;
 mod rejoin;
 mod saving;
-pub mod status;
+mod status;
 mod waiting;
 
 use std::time::Duration;

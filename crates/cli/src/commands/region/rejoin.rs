@@ -78,6 +78,7 @@ pub(super) async fn call(records: &Records, table: &str, call: RejoinCall) -> Re
     Ok(records.rejoin((table.to_owned(), call).encode()).await?)
 }
 
+/// Whether a rejoin has begun, and its former copy is not saved and released yet.
 fn is_under_way(table: &TableRegions) -> bool {
     table.split.is_none() && !table.former.is_empty()
 }
@@ -105,7 +106,7 @@ fn filled(status: &RegionStatus, name: &str) -> Result<ControlFlow<TableRegions,
     if let Some(split) = &table.split {
         return Err(Failure::unavailable(split.explain(name)));
     }
-    if table.regions.get(status.region()).is_some_and(|own| own == "CREATING") {
+    if table.regions.get(status.region()).is_some_and(|replica| replica == "CREATING") {
         return Ok(ControlFlow::Continue(waiting::obstacle_or(status, table, waiting::incoming(table))));
     }
     Ok(ControlFlow::Break(table.clone()))
@@ -116,18 +117,23 @@ impl Rejoin {
         let progress = Progress::default();
         let records = self.timeout.records(&self.endpoint.connect().await?, &progress);
         let status = describe(&records).await?;
-        let due = status.tables.iter().filter(|table| table.split.is_some() || is_under_way(table));
-        let names =
-            self.table.as_deref().map_or_else(|| due.map(|table| table.name.as_str()).collect(), |name| vec![name]);
+        let names = match &self.table {
+            Some(name) => vec![name.as_str()],
+            None => {
+                let due = status.tables.iter().filter(|table| table.split.is_some() || is_under_way(table));
+                due.map(|table| table.name.as_str()).collect()
+            }
+        };
         if names.is_empty() {
             return Err(Failure::usage(
                 "no table of this region reports a split: nothing was changed. Name a separate table with --table",
             ));
         }
         saving::check_folder(&self.save)?;
-        let new = Vec::from_iter(
-            names.iter().copied().filter(|name| self.from.is_some() || !status.table(name).is_some_and(is_under_way)),
-        );
+
+        // The user has confirmed a rejoin that is under way already, unless this run names its source anew.
+        let is_new = |name: &&str| self.from.is_some() || !status.table(name).is_some_and(is_under_way);
+        let new = Vec::from_iter(names.iter().copied().filter(is_new));
         if !new.is_empty() {
             let question = format!(
                 "Clients can't use {} in {} until the other regions have sent their copies. A stream ends, and its \
@@ -145,6 +151,7 @@ impl Rejoin {
             begun.push((name, call(&records, name, RejoinCall::Begin { from: self.from.clone() }).await));
         }
         note_settings(&before, &definitions(&records).await?, &new);
+
         let mut documents = Vec::new();
         let mut failures = Vec::new();
         for (name, begun) in begun {
@@ -158,6 +165,7 @@ impl Rejoin {
             }
             progress.finish();
         }
+
         if self.output.json() && !documents.is_empty() {
             output::document(&json!({ "tables": documents }))?;
         }
@@ -170,9 +178,15 @@ impl Rejoin {
     }
 
     /// Waits until the table serves, saves its former copies, and deletes them.
-    async fn finish(&self, records: &Records, name: &str, own: &str, progress: &Progress) -> Result<Value, Failure> {
+    async fn finish(
+        &self,
+        records: &Records,
+        name: &str,
+        own_region: &str,
+        progress: &Progress,
+    ) -> Result<Value, Failure> {
         let table = waiting::until(records, |status| filled(status, name)).await?;
-        let others = Vec::from_iter(table.others(own).map(String::as_str));
+        let others = Vec::from_iter(table.others(own_region).map(String::as_str));
         if others.is_empty() {
             self.print(format!("{name} serves, without other regions."))?;
         } else {
@@ -229,6 +243,7 @@ impl Keep {
             let what = self.table.map_or("no table".to_owned(), |name| format!("no table {name}"));
             return Err(Failure::usage(format!("this region has {what} that is split: nothing was changed")));
         }
+
         let loss = |(name, cause): &(&String, SplitCause)| match cause {
             SplitCause::Partial => format!("{name} MAY LACK ANY ITEM, because its copy was never complete."),
             _ => format!("{name} lacks the later writes and deletions of its other regions."),
@@ -238,9 +253,9 @@ impl Keep {
         for (name, _) in &tables {
             call(&records, name, RejoinCall::Keep).await?;
         }
-        for (name, _) in
-            tables.iter().filter(|(name, _)| status.table(name).is_some_and(|regions| !regions.former.is_empty()))
-        {
+
+        let has_former_copy = |name: &str| status.table(name).is_some_and(|table| !table.former.is_empty());
+        for (name, _) in tables.iter().filter(|(name, _)| has_former_copy(name)) {
             dynamo_output::errln!(
                 "note: {name} still has its copy from before a rejoin. Run `dynamo region rejoin --table {name}` here, \
                  and import what it saves before clients return"
@@ -249,11 +264,12 @@ impl Keep {
         if self.output.json() {
             return output::document(&json!({ "kept": Vec::from_iter(tables.iter().map(|(name, _)| name)) }));
         }
-        tables.iter().try_for_each(|(name, _)| {
+        for (name, _) in &tables {
             output::line(format!(
                 "{name} is kept as it is. A region that has another copy joins it with `dynamo region rejoin --table \
                  {name}`."
-            ))
-        })
+            ))?;
+        }
+        Ok(())
     }
 }

@@ -99,8 +99,14 @@ pub(super) async fn save(
     }
     progress.finish();
 
-    files.values_mut().try_for_each(SavedFile::finish).map_err(failed)?;
-    if files.is_empty() { fs::remove_dir(&folder) } else { dynamo_files::sync_name(&folder) }.map_err(failed)?;
+    for file in files.values_mut() {
+        file.finish().map_err(failed)?;
+    }
+    if files.is_empty() {
+        fs::remove_dir(&folder).map_err(failed)?;
+    } else {
+        dynamo_files::sync_name(&folder).map_err(failed)?;
+    }
     Ok(files.into_values().collect())
 }
 

@@ -36,16 +36,6 @@ pub(super) fn printable(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() && letter != '\n', "?")
 }
 
-/// Such as 250 ms, 3.2 s or 4 h.
-pub fn span(ms: u64) -> String {
-    match ms {
-        0..1000 => format!("{ms} ms"),
-        1000..120_000 => format!("{:.1} s", ms as f64 / 1000.0),
-        120_000..7_200_000 => format!("{} min", ms / 60_000),
-        _ => format!("{} h", ms / 3_600_000),
-    }
-}
-
 pub(super) fn state(flow: &FlowReport) -> String {
     match flow.state {
         FlowState::Sending => "sending".to_owned(),
@@ -63,7 +53,7 @@ fn received_rows(tables: &[TableRegions], now_ms: u64) -> Vec<Vec<String>> {
         for (from, completeness) in &table.received {
             let until = match *completeness {
                 Completeness::Current(ms) | Completeness::Behind(ms) => {
-                    format!("{}, {} ago", time(ms).unwrap_or_default(), span(now_ms.saturating_sub(ms)))
+                    format!("{}, {} ago", time(ms).unwrap_or_default(), output::duration(now_ms.saturating_sub(ms)))
                 }
                 Completeness::Unknown if let Some(percent @ ..100) = table.received_percent.get(from) => {
                     format!("not known before the copy has arrived: {percent} %")
@@ -119,13 +109,13 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
 }
 
 fn ago(now_ms: u64, then_ms: u64) -> String {
-    format!("{} ago", span(now_ms.saturating_sub(then_ms)))
+    format!("{} ago", output::duration(now_ms.saturating_sub(then_ms)))
 }
 
 fn link_row(link: &LinkReport) -> Vec<String> {
-    let skew = format!("{}{}", if link.skew_ms < 0 { "-" } else { "+" }, span(link.skew_ms.unsigned_abs()));
+    let skew = format!("{}{}", if link.skew_ms < 0 { "-" } else { "+" }, output::duration(link.skew_ms.unsigned_abs()));
     let [state, round_trip, skew] = match link.problem {
-        None => ["up".to_owned(), span(link.round_trip_ms), skew],
+        None => ["up".to_owned(), output::duration(link.round_trip_ms), skew],
         Some(_) => ["down", "-", "-"].map(str::to_owned),
     };
     vec![link.region.clone(), state, round_trip, skew, link.endpoint.clone()]
@@ -147,7 +137,7 @@ fn flow_row(status: &RegionStatus, region: &str, flow: &FlowReport, is_stuck: bo
         (Some(check), _) => format!("{} DIFFER, {}", HumanCount(check.differences), ago(status.now_ms, check.ended_ms)),
         (None, _) => "-".to_owned(),
     };
-    row.extend([replica, state, span(flow.lag_ms), HumanCount(flow.backlog).to_string(), check]);
+    row.extend([replica, state, output::duration(flow.lag_ms), HumanCount(flow.backlog).to_string(), check]);
     row
 }
 
@@ -169,7 +159,7 @@ fn notes(status: &RegionStatus, links: &[LinkReport]) -> Vec<String> {
                 "{} has writes whose times are {} ahead, from a wrong clock. Until then, write each of those items in \
                  one region only.",
                 table.name,
-                span(ahead_ms)
+                output::duration(ahead_ms)
             ));
         }
         notes.extend(missing_settings_note(table));

@@ -8,10 +8,10 @@ use crate::{
     args,
     change::{
         confirm::Question,
-        confirmation::Meant,
         edits::Edits,
         file,
-        flow::{self, Change, How},
+        flow::{self, ApplyFlags, Change},
+        risks::AcceptedRisks,
     },
     failure::Failure,
     output,
@@ -36,12 +36,12 @@ pub struct Command {
     #[command(flatten)]
     edits: Edits,
     /// What `dynamo ring plan --out` kept; refused when the ring has changed since
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["Edits", "Meant"], value_parser = args::path())]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["Edits", "AcceptedRisks"], value_parser = args::path())]
     plan: Option<PathBuf>,
     #[command(flatten)]
-    meant: Meant,
+    risks: AcceptedRisks,
     #[command(flatten)]
-    how: How,
+    flags: ApplyFlags,
     #[command(flatten)]
     endpoint: args::Endpoint,
     #[command(flatten)]
@@ -52,20 +52,20 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let change = self.change()?;
         let client = self.endpoint.connect().await?;
-        let made = flow::make(&client, change, &self.how, self.output.json()).await?;
-        if self.output.json() { output::document(&made.document()) } else { Ok(()) }
+        let applied = flow::make(&client, change, &self.flags, self.output.json()).await?;
+        if self.output.json() { output::document(&applied.document()) } else { Ok(()) }
     }
 
     fn change(&self) -> Result<Change, Failure> {
         let question = Question::Apply;
         if let Some(path) = &self.plan {
-            let file::Kept { version, meant, edits } = file::read(path)?;
-            return Ok(Change { edits, meant, planned: Some(version), question });
+            let file::SavedPlan { version, risks, edits } = file::read(path)?;
+            return Ok(Change { edits, risks, planned_version: Some(version), question });
         }
         let edits = self.edits.list();
         if edits.is_empty() {
             return Err(Failure::usage("say what is to change, for example --join node-6. Nothing was changed"));
         }
-        Ok(Change { edits, meant: self.meant, planned: None, question })
+        Ok(Change { edits, risks: self.risks, planned_version: None, question })
     }
 }

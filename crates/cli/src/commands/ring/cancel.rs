@@ -8,7 +8,7 @@ use crate::{
     args,
     change::{
         preview::counted,
-        watch::{self, Waited},
+        watch::{self, WaitResult},
     },
     failure::Failure,
     output,
@@ -38,17 +38,17 @@ impl Command {
         // Names the change by its number, if that is known. Otherwise it might cancel another one that has begun
         // meanwhile.
         let under_way = client.ring_changes().progress().await?.change;
-        let number = under_way.as_ref().map_or(0, |change| change.change);
+        let number = under_way.as_ref().map_or(watch::CURRENT_CHANGE, |change| change.change);
         let cancelled = client.ring_changes().cancel(CancelRequest { change: number }).await?;
         let what = under_way.map(|change| format!(" ({})", change.what)).unwrap_or_default();
         if !self.output.json() {
-            let how = match cancelled.steps {
+            let effect = match cancelled.steps {
                 0 => "it is over".to_owned(),
                 steps => format!("{} go back home", counted(steps, "step")),
             };
-            output::line(format!("Change {}{what} is taken back: {how}.", cancelled.change))?;
+            output::line(format!("Change {}{what} is taken back: {effect}.", cancelled.change))?;
         }
-        let epoch = if self.wait { Some(settled(&client, cancelled.change).await?) } else { None };
+        let epoch = if self.wait { Some(wait_until_settled(&client, cancelled.change).await?) } else { None };
         if self.output.json() {
             let document = json!({
                 "change": cancelled.change, "steps": cancelled.steps, "settled": epoch.is_some(), "epoch": epoch,
@@ -62,9 +62,9 @@ impl Command {
     }
 }
 
-async fn settled(client: &dynamo_client::Client, change: u64) -> Result<u64, Failure> {
-    match watch::until_over(client, change).await? {
-        Waited::Over(over) => Ok(over.epoch),
-        Waited::Stopped => Err(watch::stopped()),
+async fn wait_until_settled(client: &dynamo_client::Client, change: u64) -> Result<u64, Failure> {
+    match watch::until_ended(client, change).await? {
+        WaitResult::Ended(end) => Ok(end.epoch),
+        WaitResult::Interrupted => Err(watch::interrupted()),
     }
 }

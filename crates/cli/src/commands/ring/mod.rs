@@ -4,7 +4,7 @@ mod apply;
 mod cancel;
 mod plan;
 mod show;
-pub(super) mod status;
+mod status;
 
 use clap::{Args, Subcommand};
 

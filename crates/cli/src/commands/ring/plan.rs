@@ -7,7 +7,11 @@ use dynamo_wire::v1::PlanRequest;
 
 use crate::{
     args,
-    change::{confirmation::Meant, edits, edits::Edits, file, preview},
+    change::{
+        edits::{self, Edits},
+        file, preview,
+        risks::AcceptedRisks,
+    },
     failure::Failure,
     hints, output,
 };
@@ -30,7 +34,7 @@ pub struct Command {
     #[command(flatten)]
     edits: Edits,
     #[command(flatten)]
-    meant: Meant,
+    risks: AcceptedRisks,
     /// Keep the edits and the version that they were planned on in this file
     #[arg(long, value_name = "FILE", value_parser = args::path())]
     out: Option<PathBuf>,
@@ -46,14 +50,16 @@ impl Command {
         if edits.is_empty() {
             return Err(Failure::usage("say what is to change, for example --join node-6. Nothing was changed"));
         }
-        let meant = self.meant;
-        let Meant { allow_fewer_than_n, accept_loss } = self.meant;
+
+        let risks = self.risks;
+        let AcceptedRisks { allow_fewer_than_n, accept_loss } = risks;
         let request = PlanRequest { edits: edits.clone(), allow_fewer_than_n, accept_loss };
         let plan = self.endpoint.connect().await?.ring_changes().plan(request).await?;
         let flags = edits::flags(&edits);
         if let Some(path) = &self.out {
-            file::write(path, &file::Kept { version: plan.version, meant, edits })?;
+            file::write(path, &file::SavedPlan { version: plan.version, risks, edits })?;
         }
+
         if self.output.json() {
             return output::document(&preview::document(&plan));
         }
@@ -62,7 +68,7 @@ impl Command {
         match &self.out {
             Some(path) => output::line(format!("\nKept. Apply it with\n  {apply} --plan {}", hints::word(path))),
             None if plan.blocked_by.is_empty() => {
-                output::line(format!("\nApply it with\n  {apply} {flags}{}", meant.flags()))
+                output::line(format!("\nApply it with\n  {apply} {flags}{}", risks.flags()))
             }
             None => Ok(()),
         }

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use clap::Args;
 use dynamo_ring::{Position, Ring};
 use dynamo_wire::v1;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{args, change::preview::counted, failure::Failure, output};
@@ -26,75 +27,64 @@ pub struct Show {
 impl Show {
     pub async fn run(self) -> Result<(), Failure> {
         let key = self.key.as_ref().map(|key| args::key_bytes(key, self.key_base64)).transpose()?;
-        let mut described = self.endpoint.connect().await?.describe_ring().await?;
+        let mut description = self.endpoint.connect().await?.describe_ring().await?;
         // The ring sorts its members by id. Users look for names.
-        described.members.sort_by(|one, other| one.name.cmp(&other.name));
+        description.members.sort_by(|one, other| one.name.cmp(&other.name));
         match &key {
-            Some(key) => self.show_key(key, &described),
-            None => self.show_ring(&described),
+            Some(key) => self.show_key(key, &description),
+            None => self.show_ring(&description),
         }
     }
 
-    fn show_ring(&self, described: &v1::DescribeRingResponse) -> Result<(), Failure> {
+    fn show_ring(&self, description: &v1::DescribeRingResponse) -> Result<(), Failure> {
         if self.output.json() {
-            return output::document(&ring_document(described));
+            return output::document(&ring_document(description));
         }
         output::line(format!(
             "Cluster {}, ring epoch {}: {}, {} of each",
-            described.cluster,
-            described.epoch,
-            counted(described.partitions, "partition"),
-            counted(described.replicas, "replica")
+            description.cluster,
+            description.epoch,
+            counted(description.partitions, "partition"),
+            counted(description.replicas, "replica")
         ))?;
-        let rows = described
-            .members
-            .iter()
-            .map(|member| {
-                let share = format!("{:.1}%", 100.0 * share(member, described));
-                let tokens = member.tokens.to_string();
-                vec![
-                    member.name.clone(),
-                    member.zone.clone(),
-                    member.state.clone(),
-                    tokens,
-                    share,
-                    member.client_address.clone(),
-                ]
-            })
-            .collect();
+        let rows = description.members.iter().map(|member| member_row(member, description)).collect();
         let header = ["ID", "ZONE", "STATE", "TOKENS", "SHARE", "ENDPOINT"];
         output::print_table(&output::table(&header, &["TOKENS", "SHARE"], rows))
     }
 
-    fn show_key(&self, key: &[u8], described: &v1::DescribeRingResponse) -> Result<(), Failure> {
-        let ring = Ring::decode(&described.ring)
+    fn show_key(&self, key: &[u8], description: &v1::DescribeRingResponse) -> Result<(), Failure> {
+        let ring = Ring::decode(&description.ring)
             .map_err(|error| Failure::unavailable(format!("the node's ring can't be read: {error}")))?;
-        let document = key_document(key, &ring, described);
+        let placement = Placement::of(key, &ring, description);
         if self.output.json() {
-            return output::document(&document);
+            return output::document(&placement.document(key));
         }
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+
+        let Placement { position, partition, replicas, fallbacks } = placement;
         output::line(format!(
-            "{} is at {} on the ring, in partition {} of {}",
+            "{} is at {position} on the ring, in partition {partition} of {}",
             args::shown(key),
-            text(&document["position"]),
-            document["partition"],
-            described.partitions
+            description.partitions
         ))?;
         let mut rows = Vec::new();
-        for (role, list) in [("home", "preference_list"), ("fallback", "fallbacks")] {
-            for node in document[list].as_array().into_iter().flatten() {
-                rows.push(vec![
-                    role.to_owned(),
-                    text(&node["id"]),
-                    text(&node["zone"]),
-                    text(&node["state"]),
-                    text(&node["endpoint"]),
-                ]);
+        for (role, nodes) in [("home", replicas), ("fallback", fallbacks)] {
+            for PlacedNode { id, zone, state, endpoint } in nodes {
+                rows.push([role, id, zone, state, endpoint].map(str::to_owned).to_vec());
             }
         }
         output::print_table(&output::table(&["ROLE", "ID", "ZONE", "STATE", "ENDPOINT"], &[], rows))
     }
+}
+
+fn member_row(member: &v1::RingMember, ring: &v1::DescribeRingResponse) -> Vec<String> {
+    vec![
+        member.name.clone(),
+        member.zone.clone(),
+        member.state.clone(),
+        member.tokens.to_string(),
+        format!("{:.1}%", 100.0 * share(member, ring)),
+        member.client_address.clone(),
+    ]
 }
 
 /// The part of the ring's tokens that the member has.
@@ -125,26 +115,49 @@ fn ring_document(ring: &v1::DescribeRingResponse) -> Value {
     })
 }
 
-fn key_document(key: &[u8], ring: &Ring, described: &v1::DescribeRingResponse) -> Value {
-    let position = Position::of(key);
-    let partition = ring.partitions().partition_of(position);
-    let nodes: Vec<Value> = ring
-        .walk(partition)
-        .map(|member| {
-            let known = described.members.iter().find(|known| known.name == member.name);
-            json!({
-                "id": member.name,
-                "zone": member.zone,
-                "state": known.map_or("unknown", |known| known.state.as_str()),
-                "endpoint": known.map_or("", |known| known.client_address.as_str()),
-            })
+/// Where a key is stored.
+struct Placement<'a> {
+    /// The key's hash, in hexadecimal.
+    position: String,
+    partition: u16,
+    replicas: Vec<PlacedNode<'a>>,
+    /// The other members, in the order of the preference list.
+    fallbacks: Vec<PlacedNode<'a>>,
+}
+
+#[derive(Serialize)]
+struct PlacedNode<'a> {
+    id: &'a str,
+    zone: &'a str,
+    state: &'a str,
+    endpoint: &'a str,
+}
+
+impl<'a> Placement<'a> {
+    fn of(key: &[u8], ring: &'a Ring, description: &'a v1::DescribeRingResponse) -> Self {
+        let position = Position::of(key);
+        let partition = ring.partitions().partition_of(position);
+        let mut replicas = Vec::new();
+        for member in ring.walk(partition) {
+            // The ring itself has no states and no addresses.
+            let known = description.members.iter().find(|known| known.name == member.name);
+            replicas.push(PlacedNode {
+                id: &member.name,
+                zone: &member.zone,
+                state: known.map_or("unknown", |known| known.state.as_str()),
+                endpoint: known.map_or("", |known| known.client_address.as_str()),
+            });
+        }
+        let fallbacks = replicas.split_off(ring.replicas().min(replicas.len()));
+        Self { position: format!("{:032x}", position.0), partition: partition.0, replicas, fallbacks }
+    }
+
+    fn document(&self, key: &[u8]) -> Value {
+        json!({
+            "key": output::bytes_to_json(key), "position": self.position, "partition": self.partition,
+            "preference_list": self.replicas, "fallbacks": self.fallbacks,
         })
-        .collect();
-    let (replicas, fallbacks) = nodes.split_at(ring.replicas().min(nodes.len()));
-    json!({
-        "key": output::bytes_to_json(key), "position": format!("{:032x}", position.0), "partition": partition.0,
-        "preference_list": replicas, "fallbacks": fallbacks,
-    })
+    }
 }
 
 #[cfg(test)]
@@ -162,7 +175,7 @@ mod tests {
         });
         let partitions = PartitionCount::try_from(64).unwrap();
         let ring = Ring::bootstrap(3, partitions, members.to_vec()).unwrap();
-        let document = key_document(b"cart:alice", &ring, &v1::DescribeRingResponse::default());
+        let document = Placement::of(b"cart:alice", &ring, &Default::default()).document(b"cart:alice");
         let replicas = &document["preference_list"];
         let fallbacks = &document["fallbacks"];
         assert_eq!((replicas.as_array().unwrap().len(), fallbacks.as_array().unwrap().len()), (3, 2));

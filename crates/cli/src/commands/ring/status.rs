@@ -10,7 +10,7 @@ use crate::{
     change::{
         preview::counted,
         tracker,
-        watch::{self, Waited},
+        watch::{self, CURRENT_CHANGE, WaitResult},
     },
     commands::accept_loss,
     failure::{Exit, Failure},
@@ -39,16 +39,16 @@ pub struct Command {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let client = self.endpoint.connect().await?;
-        match (self.watch, self.output.json()) {
-            (true, true) => return watch_documents(&client).await,
-            (true, false) => {
-                // Ctrl-C is the normal way to stop watching, so nothing is printed.
-                if let Waited::Stopped = watch::until_over(&client, 0).await? {
-                    return Err(Failure::Silent(Exit::Unavailable));
-                }
-            }
-            (false, _) => {}
+        if self.watch && self.output.json() {
+            return watch_documents(&client).await;
         }
+        // Ctrl-C is the normal way to stop watching, so nothing is printed.
+        if self.watch
+            && let WaitResult::Interrupted = watch::until_ended(&client, CURRENT_CHANGE).await?
+        {
+            return Err(Failure::Silent(Exit::Unavailable));
+        }
+
         let progress = client.ring_changes().progress().await?;
         if self.output.json() {
             return output::document(&document(&progress));
@@ -65,17 +65,17 @@ impl Command {
 /// Prints a JSON document whenever something changes, one per line.
 async fn watch_documents(client: &Client) -> Result<(), Failure> {
     let mut last = None;
-    let seen = watch::poll(client, |response| {
-        let Ok(reply) = response else { return None };
-        if last.as_ref() != Some(reply) {
-            last = Some(reply.clone());
-            if let Err(failure) = output::document(&document(reply)) {
+    let watching = watch::poll(client, |response| {
+        let Ok(progress) = response else { return None };
+        if last.as_ref() != Some(progress) {
+            last = Some(progress.clone());
+            if let Err(failure) = output::document(&document(progress)) {
                 return Some(Err(failure));
             }
         }
-        reply.change.is_none().then_some(Ok(()))
+        progress.change.is_none().then_some(Ok(()))
     });
-    seen.await?.unwrap_or(Err(Failure::Silent(Exit::Unavailable)))
+    watching.await?.unwrap_or(Err(Failure::Silent(Exit::Unavailable)))
 }
 
 fn text(progress: &ProgressResponse) -> String {
@@ -96,14 +96,14 @@ fn text(progress: &ProgressResponse) -> String {
     }
     if !progress.collecting_waits_for.is_empty() {
         let waited_for = progress.collecting_waits_for.join(", ");
-        let way_out = match hints::by_kubectl() {
+        let remedy = match hints::by_kubectl() {
             Some(_) => "one that will never return is replaced by the operator".to_owned(),
             None => {
                 format!("one that has left and will never return is given up with `{} node remove`", hints::program())
             }
         };
         lines.push(format!(
-            "Tombstones stay while these are waited for: {waited_for}. Start those that are down; {way_out}."
+            "Tombstones stay while these are waited for: {waited_for}. Start those that are down; {remedy}."
         ));
     }
     lines.join("\n")

@@ -15,12 +15,12 @@ use dynamo_dynamodb_client::{
     types::{ExecuteStatement, TableDescription},
 };
 use dynamo_dynamodb_http::{Api, CallError};
+use dynamo_import_export::plain;
 use serde_json::Value;
 
 use self::printer::{Format, Printer};
 use crate::{
     confirm,
-    exchange::plain,
     failure::Failure,
     progress::counted,
     tables::{cells::inert, find::ApiEndpoint},
@@ -119,7 +119,7 @@ impl Command {
         let format = if self.typed { Format::Json } else { self.output };
         let mut printer = Printer::new(format, self.typed, description, first_columns)?;
 
-        // A global index has no consistent reads.
+        // An index may be a global one, which has no consistent reads.
         let consistent_read = if is_select && !is_of_index && !self.eventual { Some(true) } else { None };
         let mut request = ExecuteStatement { statement, parameters: &self.values, consistent_read, next_token: None };
         let limit = self.limit.unwrap_or(u64::MAX);

@@ -8,10 +8,10 @@ use std::{
 
 use clap::ValueEnum;
 use dynamo_dynamodb_client::types::TableDescription;
+use dynamo_import_export::typed_csv::{self, Columns};
 use serde_json::Value;
 
 use crate::{
-    exchange::typed_csv::{self, Columns},
     failure::Failure,
     output,
     tables::cells::{self, inert},

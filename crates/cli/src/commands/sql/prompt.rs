@@ -64,8 +64,8 @@ pub async fn run(command: &Command, api: &Api) -> Result<(), Failure> {
         match next {
             Ok(Next::End) | Err(Failure::BrokenPipe) => return Ok(()),
             Ok(Next::Line) => typed.push('\n'),
-            ended => {
-                let _ = ended.map_err(Failure::report);
+            result => {
+                let _ = result.map_err(Failure::report);
                 let _ = editor.add_history_entry(std::mem::take(&mut typed));
                 let _ = history.as_ref().map(|file| editor.append_history(file));
             }

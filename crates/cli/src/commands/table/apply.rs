@@ -8,6 +8,7 @@ use dynamo_dynamodb_client::{
     types::{Call, DescribeTable, TableDescription},
 };
 use dynamo_dynamodb_http::Api;
+use dynamo_import_export::definitions::{Definitions, TableDefinition};
 use dynamo_table_admin::{
     changes::{self, TableChange},
     create,
@@ -17,7 +18,6 @@ use serde_json::json;
 use super::create::summary;
 use crate::{
     args, confirm,
-    exchange::definitions::{Definitions, TableDefinition},
     failure::Failure,
     output,
     progress::{Progress, counted},

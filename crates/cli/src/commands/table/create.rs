@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use dynamo_import_export::definitions::{Definitions, TableDefinition};
 use dynamo_table_admin::create;
 use serde_json::{Value, json};
 
 use super::features::{self, Features};
 use crate::{
     args,
-    exchange::definitions::{Definitions, TableDefinition},
     failure::Failure,
     output,
     progress::{Progress, counted},

@@ -63,7 +63,7 @@ impl Truncate {
 
 impl Command {
     /// Checks the protection, and asks. Returns the table, and its number of items in words.
-    async fn confirmed(&self, api: &Api, deed: &str) -> Result<(TableDescription, String), Failure> {
+    async fn confirmed(&self, api: &Api, action: &str) -> Result<(TableDescription, String), Failure> {
         let name = &self.name;
         let table = api.describe_table(name).await?;
         if table.deletion_protection_enabled {
@@ -76,7 +76,7 @@ impl Command {
         let items = format!("{least}{}", counted(table.item_count, "item"));
         if !self.yes {
             let address = api.urls().next().map(|url| url.authority().to_owned()).unwrap_or_default();
-            let prompt = format!("The table {name} at {address} has {items}. Type its name to {deed}: ");
+            let prompt = format!("The table {name} at {address} has {items}. Type its name to {action}: ");
             if confirm::answer(&prompt, "Confirm with --yes")? != *name {
                 return Err(confirm::declined());
             }

@@ -153,7 +153,8 @@ impl Command {
         if !indexes.is_empty() {
             future["GlobalSecondaryIndexes"] = indexes.into();
         }
-        definition_in(&future).map(drop).map_err(|error| error.to_string())
+        definition_in(&future).map_err(|error| error.to_string())?;
+        Ok(())
     }
 }
 

@@ -22,10 +22,10 @@ use super::{
     session::{Access, Session},
     warn,
 };
-use crate::moment::{self, Moment};
 use crate::{
     args,
     failure::{Exit, Failure},
+    moment::{self, Moment},
     output,
 };
 
@@ -84,7 +84,7 @@ pub struct Command {
     rename: Option<String>,
     /// Whose value a changed key gets; deleted keys come back with either
     #[arg(long, value_enum)]
-    winner: Option<Side>,
+    winner: Option<WinnerFlag>,
     /// Also delete the keys that the backup does not have; only if the backup wins
     #[arg(long)]
     delete_new: bool,
@@ -114,7 +114,7 @@ pub struct Command {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Side {
+enum WinnerFlag {
     /// Changed keys get their old values back
     Backup,
     /// Changed keys stay as they are
@@ -140,7 +140,7 @@ impl Run<'_> {
     async fn region_warnings(&self, datasets: &[DatasetPlan]) -> Vec<String> {
         let targets = datasets.iter().map(|dataset| &dataset.target).filter(|target| target.dynamodb);
         let tables = Vec::from_iter(targets.map(|target| target.name.as_str()));
-        Vec::from_iter(crate::commands::region::restore_warnings(&self.client, &tables).await)
+        crate::commands::region::restore_warnings(&self.client, &tables).await
     }
 
     async fn has_tables(&self) -> Result<bool, Failure> {
@@ -175,6 +175,7 @@ impl Planned<'_> {
 /// Where the state to restore comes from.
 enum Source {
     Backup {
+        /// The location has an archive, which ends before the backup.
         replaces_archive: bool,
     },
     /// At this time, or at its latest one.
@@ -182,9 +183,32 @@ enum Source {
 }
 
 /// The result of a restore from either source.
-enum Ended {
+enum Outcome {
     Backup(Box<outcome::RestoreReport>),
     Archive(Box<to_time::RecoveryReport>),
+}
+
+impl Outcome {
+    fn report(&self) -> Report {
+        match self {
+            Self::Backup(restore) => restore.report(),
+            Self::Archive(recovery) => recovery.report(),
+        }
+    }
+
+    fn print_json(&self) -> Result<(), Failure> {
+        match self {
+            Self::Backup(restore) => restore.print_json(),
+            Self::Archive(recovery) => recovery.print_json(),
+        }
+    }
+
+    fn print(&self) -> Result<(), Failure> {
+        match self {
+            Self::Backup(restore) => restore.print(),
+            Self::Archive(recovery) => recovery.print(),
+        }
+    }
 }
 
 impl Command {
@@ -193,17 +217,9 @@ impl Command {
         if self.if_any && self.is_blank().await.inspect_err(|failure| self.report.write(Err(failure)))? {
             return self.report_blank();
         }
-        let ended = self.restore().await;
-        self.report.write(ended.as_ref().map(|ended| match ended {
-            Ended::Backup(outcome) => outcome.report(),
-            Ended::Archive(outcome) => outcome.report(),
-        }));
-        match (ended?, self.output.json()) {
-            (Ended::Backup(outcome), true) => outcome.print_json(),
-            (Ended::Backup(outcome), false) => outcome.print(),
-            (Ended::Archive(outcome), true) => outcome.print_json(),
-            (Ended::Archive(outcome), false) => outcome.print(),
-        }
+        let result = self.restore().await;
+        self.report.write(result.as_ref().map(Outcome::report));
+        if self.output.json() { result?.print_json() } else { result?.print() }
     }
 
     async fn is_blank(&self) -> Result<bool, Failure> {
@@ -219,8 +235,8 @@ impl Command {
         output::line(format!("{} holds no backup and no archive. Nothing was restored.", self.from))
     }
 
-    async fn restore(&self) -> Result<Ended, Failure> {
-        if self.delete_new && self.winner == Some(Side::Cluster) {
+    async fn restore(&self) -> Result<Outcome, Failure> {
+        if self.delete_new && self.winner == Some(WinnerFlag::Cluster) {
             return Err(Failure::usage(format!("--delete-new needs --winner backup. {UNTOUCHED}")));
         }
         let started = Timestamp::now();
@@ -231,20 +247,22 @@ impl Command {
         let work = async {
             Ok(match self.source(&run).await? {
                 Source::Backup { replaces_archive } => {
-                    Ended::Backup(Box::new(self.restore_backup(&run, replaces_archive).await?))
+                    Outcome::Backup(Box::new(self.restore_backup(&run, replaces_archive).await?))
                 }
-                Source::Archive(time) => Ended::Archive(Box::new(self.restore_to(&run, time).await?)),
+                Source::Archive(time) => Outcome::Archive(Box::new(self.restore_to(&run, time).await?)),
             })
         };
         session.run(work, || run.state.take()).await
     }
 
+    /// Chooses between a backup and the archive, by the flags and by which of the two is newer.
     async fn source(&self, run: &Run<'_>) -> Result<Source, Failure> {
         match self.at {
             Some(Moment(time)) if time.is_some() || self.history.is_some() => return Ok(Source::Archive(time)),
             None if self.backup.is_some() => return Ok(Source::Backup { replaces_archive: false }),
             _ => {}
         }
+
         let fits_archive = self.datasets.buckets.is_empty() && !self.skip_damaged;
         match run.session.repository.archive().newest(&self.datasets.selection()).await? {
             Newest::NoArchive => Ok(Source::Backup { replaces_archive: false }),
@@ -273,10 +291,13 @@ impl Command {
         };
         let restore = run.session.repository.plan_restore(&run.records, &options).await?;
         run.session.progress.finish();
+
         let mut plan = restore.plan().clone();
         plan.warnings.extend(run.region_warnings(&plan.datasets).await);
         self.show(&preview::text(&plan), &plan.datasets);
         warn(&plan.warnings);
+
+        // The restore is closed after a failure, too.
         let restored = self.apply(run, Planned::Restore(&restore), &plan.datasets, UNFINISHED).await;
         restore.close().await;
         Ok(outcome::RestoreReport {
@@ -294,18 +315,21 @@ impl Command {
         if !self.output.json() {
             outln!("{preview}\n");
         } else if self.winner.is_none() && !self.dry_run && self.is_over_data(datasets) {
+            // Standard output is for the JSON, but a question or a refusal follows.
             errln!("{preview}\n");
         }
     }
 
+    /// Whether the restore would overwrite or delete what the cluster has.
     fn is_over_data(&self, datasets: &[DatasetPlan]) -> bool {
         preview::needs_winner(datasets) || (self.delete_new && preview::total(datasets).new > 0)
     }
 
+    /// Asks the user if need be. `None` if the restore needs no winner.
     async fn winner(&self, datasets: &[DatasetPlan]) -> Result<Option<Winner>, Failure> {
         match self.winner {
-            Some(Side::Backup) => Ok(Some(Winner::Backup)),
-            Some(Side::Cluster) => Ok(Some(Winner::Cluster)),
+            Some(WinnerFlag::Backup) => Ok(Some(Winner::Backup)),
+            Some(WinnerFlag::Cluster) => Ok(Some(Winner::Cluster)),
             None if !self.is_over_data(datasets) => Ok(None),
             None if self.yes => Err(preview::undecided(datasets)),
             None => preview::ask(datasets, self.delete_new).await.map(Some),
@@ -328,6 +352,7 @@ impl Command {
         run.state.replace(unfinished.to_owned());
         let restored = planned.apply(&run.records, winner, delete_new).await;
         let mut restored = restored.map_err(|error| super::with_state(error, unfinished))?;
+
         if self.verify {
             run.state.replace(UNVERIFIED.to_owned());
             let checked = planned.check(&run.records, winner, delete_new).await;

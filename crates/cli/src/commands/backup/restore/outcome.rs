@@ -34,7 +34,7 @@ impl RestoreReport {
         Report {
             backup: backup.id.clone(),
             empty: false,
-            time: self.replaces_archive.then(|| time(backup.started)),
+            time: if self.replaces_archive { Some(time(backup.started)) } else { None },
             started: time(self.started),
             finished: time(self.finished),
             keys: chosen().map(|dataset| dataset.keys).sum(),
@@ -87,8 +87,8 @@ pub fn print(restored: Option<&Restored>, took: &str, verified: bool) -> Result<
         ("Deleted", restored.deleted, "new key"),
         ("Could not restore", restored.lost, "damaged key"),
     ];
-    for (did, keys, noun) in others.into_iter().filter(|(_, keys, _)| *keys > 0) {
-        output::line(format!("{did} {}.", counted(keys, noun)))?;
+    for (verb, keys, noun) in others.into_iter().filter(|(_, keys, _)| *keys > 0) {
+        output::line(format!("{verb} {}.", counted(keys, noun)))?;
     }
     if verified { output::line("Verified the cluster against the backup.") } else { Ok(()) }
 }

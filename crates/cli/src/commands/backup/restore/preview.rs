@@ -32,7 +32,11 @@ pub fn text(plan: &Plan) -> String {
 pub fn table(datasets: &[DatasetPlan], is_same_cluster: bool) -> String {
     let absent = if is_same_cluster && needs_winner(datasets) { "DELETED" } else { "MISSING" };
     let header = ["DATA", "UNCHANGED", "CHANGED", absent, "NEW", ""];
-    output::trimmed(&output::table(&header, &header[1..5], datasets.iter().map(row).collect()))
+    output::trimmed(&output::table(
+        &header,
+        &["UNCHANGED", "CHANGED", absent, "NEW"],
+        datasets.iter().map(row).collect(),
+    ))
 }
 
 pub fn needs_winner(datasets: &[DatasetPlan]) -> bool {
@@ -53,6 +57,7 @@ fn row(DatasetPlan { source, target, exists, expires, counts }: &DatasetPlan) ->
     [name].into_iter().chain(counts).chain([note.to_owned()]).collect()
 }
 
+/// The sum of the counts of all datasets.
 pub fn total(datasets: &[DatasetPlan]) -> Counts {
     let sum = |count: fn(&Counts) -> u64| datasets.iter().map(|dataset| count(&dataset.counts)).sum();
     Counts {
@@ -63,6 +68,7 @@ pub fn total(datasets: &[DatasetPlan]) -> Counts {
     }
 }
 
+/// Such as "3 keys changed, 1 deleted, 0 new".
 pub fn differences(datasets: &[DatasetPlan]) -> String {
     let Counts { changed, deleted, new, .. } = total(datasets);
     format!("{} changed, {} deleted, {} new", counted(changed, "key"), HumanCount(deleted), HumanCount(new))
@@ -77,6 +83,7 @@ pub fn undecided(datasets: &[DatasetPlan]) -> Failure {
     ))
 }
 
+/// Asks the user which state wins. Fails without a terminal.
 pub async fn ask(datasets: &[DatasetPlan], delete_new: bool) -> Result<Winner, Failure> {
     if !io::stdin().is_terminal() {
         return Err(undecided(datasets));

@@ -44,11 +44,14 @@ impl Command {
         };
         let recovery = run.session.repository.archive().plan_recovery(&run.records, &options).await?;
         run.session.progress.finish();
+
         let mut plan = recovery.plan().clone();
         plan.warnings.extend(run.region_warnings(&all_datasets(&plan)).await);
         let affected = self.affected(&plan);
         self.show(&self.preview(&plan), &affected);
         warn(&plan.warnings);
+
+        // The recovery is closed after a failure, too.
         let restored = self.apply(run, Planned::Recovery(&recovery), &affected, &unfinished(&plan)).await;
         recovery.close().await;
         Ok(RecoveryReport {
@@ -64,7 +67,9 @@ impl Command {
     fn affected(&self, plan: &RecoveryPlan) -> Vec<DatasetPlan> {
         let mut datasets = all_datasets(plan);
         if self.delete_new && plan.spares_others {
-            datasets[plan.datasets.len()..].iter_mut().for_each(|other| other.counts.new = 0);
+            for from_backup in &mut datasets[plan.datasets.len()..] {
+                from_backup.counts.new = 0;
+            }
         }
         datasets
     }
@@ -89,7 +94,7 @@ impl Command {
     }
 }
 
-/// Those of the archive come first.
+/// The datasets from the archive, and then those from a backup.
 fn all_datasets(plan: &RecoveryPlan) -> Vec<DatasetPlan> {
     plan.datasets.iter().chain(plan.others.iter().flat_map(|others| &others.datasets)).cloned().collect()
 }

@@ -4,7 +4,7 @@ use clap::Args;
 
 /// The flags.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Args)]
-pub struct Meant {
+pub struct AcceptedRisks {
     /// Accept fewer nodes, or fewer zones, than N
     #[arg(long)]
     pub allow_fewer_than_n: bool,
@@ -14,10 +14,16 @@ pub struct Meant {
     pub accept_loss: bool,
 }
 
-impl Meant {
+impl AcceptedRisks {
     /// The flags that are set, each with a leading blank.
     pub fn flags(self) -> String {
-        let flag = |said: bool, flag: &'static str| if said { flag } else { "" };
-        [flag(self.allow_fewer_than_n, " --allow-fewer-than-n"), flag(self.accept_loss, " --accept-loss")].concat()
+        let mut flags = String::new();
+        if self.allow_fewer_than_n {
+            flags += " --allow-fewer-than-n";
+        }
+        if self.accept_loss {
+            flags += " --accept-loss";
+        }
+        flags
     }
 }

@@ -1,95 +1,23 @@
-//! Flags that several commands share, and how a command connects with them.
+//! The flags that name a cluster and its credentials, and how a command connects with them.
 
 use std::{
     env,
-    ffi::{OsStr, OsString},
+    ffi::OsString,
     fs,
-    os::unix::ffi::{OsStrExt, OsStringExt},
     path::{Path, PathBuf},
 };
 
-use bytes::Bytes;
-use clap::{
-    Args,
-    builder::{BoolishValueParser, PathBufValueParser, TypedValueParser},
-};
+use clap::{Args, builder::BoolishValueParser};
 use dynamo_client::{CallerFiles, Client, Config, Routing};
 use dynamo_local_cluster::{control, layout::Layout};
-pub use dynamo_terminal::formatting::shown;
 use serde::Deserialize;
 
-use crate::{failure::Failure, hints, output::Format, progress::Progress, tables::find, timeout::Timeout};
+use super::{LOCAL_DIR, LOCAL_PORT, SANDBOX_PORT, from_home, path};
+use crate::{failure::Failure, hints, progress::Progress, tables::find, timeout::Timeout};
 
-/// The client port of the first node of `dynamo local`.
-pub const LOCAL_PORT: u16 = dynamo_local_cluster::DEFAULT_CLIENT_PORT;
 /// Without `--endpoint`, this many ports from the first one on are tried. So the command also works if the first node
 /// is down.
 const LOCAL_ENDPOINTS: u16 = 5;
-/// The port of `dynamo sandbox`.
-pub const SANDBOX_PORT: u16 = 8000;
-/// The default directory of `dynamo local`.
-pub const LOCAL_DIR: &str = ".dynamo";
-
-/// Treats empty environment variables as not set.
-pub fn without_empty_variables(command: clap::Command) -> clap::Command {
-    let command = command.mut_args(|arg| {
-        let is_empty = arg.get_env().is_some_and(|name| env::var_os(name).is_some_and(|value| value.is_empty()));
-        if is_empty { arg.env(None::<&'static str>) } else { arg }
-    });
-    command.mut_subcommands(without_empty_variables)
-}
-
-/// Parses the path of a file or folder. `~` stands for the home directory, also where the shell does not replace it,
-/// as in `--dir=~/data` and in variables. The exception is a path that exists under this very name.
-pub fn path() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().map(from_home)
-}
-
-fn from_home(path: PathBuf) -> PathBuf {
-    match (path.strip_prefix("~"), env::home_dir()) {
-        (Ok(rest), Some(home)) if !path.exists() => home.join(rest),
-        _ => path,
-    }
-}
-
-/// Which key.
-#[derive(Debug, Clone, Args)]
-pub struct Key {
-    /// The key; one that begins with a hyphen comes after --
-    key: OsString,
-    /// The key is given in base64, for keys that are not text
-    #[arg(long)]
-    key_base64: bool,
-}
-
-impl Key {
-    /// The key as it was typed.
-    pub fn given(&self) -> &OsStr {
-        &self.key
-    }
-
-    /// The key as bytes.
-    pub fn bytes(&self) -> Result<Bytes, Failure> {
-        key_bytes(&self.key, self.key_base64)
-    }
-}
-
-/// Decodes a key from the command line.
-pub fn key_bytes(key: &OsStr, is_base64: bool) -> Result<Bytes, Failure> {
-    if !is_base64 {
-        return Ok(Bytes::copy_from_slice(key.as_bytes()));
-    }
-    dynamo_json::from_base64(key.as_bytes()).map_err(|error| {
-        Failure::usage(format!("the key {} is no base64: {error}. Nothing was asked for", Path::new(key).display()))
-    })
-}
-
-/// Parses an attribute of a DynamoDB table's key: its name and its type.
-pub fn key_attribute(text: &str) -> Result<(String, String), &'static str> {
-    let attribute = text.rsplit_once(':').map(|(name, kind)| (name.to_owned(), kind.to_uppercase()));
-    let attribute = attribute.filter(|(name, kind)| !name.is_empty() && ["S", "N", "B"].contains(&kind.as_str()));
-    attribute.ok_or("give a name and a type, such as id:S for strings, id:N for numbers or id:B for binary keys")
-}
 
 /// Which cluster to ask.
 #[derive(Debug, Clone, Args)]
@@ -104,7 +32,7 @@ pub struct Endpoint {
     /// The zone in which this command runs. Requests go to its nodes first
     #[arg(long = "from-zone", env = "DYNAMO_FROM_ZONE", value_name = "ZONE", hide_env_values = true)]
     from_zone: Option<String>,
-    /// In a box: commands are of about one size.
+    /// Boxed, so that the variants of the enum of commands are of about one size.
     #[command(flatten)]
     tls: Box<Tls>,
     /// File with defaults for these flags: {"endpoint": "host:port", "tls_ca": "ca.pem", ...};
@@ -160,7 +88,9 @@ struct Tls {
 impl Tls {
     /// Takes missing flags from a profile. Its paths are relative to `from`.
     fn or(self, profile: Profile, from: &Path) -> Self {
-        let or = |given: Option<PathBuf>, said: Option<PathBuf>| given.or_else(|| Some(from.join(from_home(said?))));
+        let or = |given: Option<PathBuf>, in_profile: Option<PathBuf>| {
+            given.or_else(|| Some(from.join(from_home(in_profile?))))
+        };
         // Certificate and key always come from the same source.
         let (tls_cert, tls_key) = match (self.tls_cert, self.tls_key) {
             (None, None) => (or(None, profile.tls_cert), or(None, profile.tls_key)),
@@ -182,38 +112,15 @@ impl Tls {
             _ => return Err(Failure::usage("--tls-cert and --tls-key go together: give both, or neither")),
         };
         let Some(trust) = self.tls_ca.clone() else {
-            let shows = certificate.is_some() || self.token_file.is_some() || self.tls_server_name.is_some();
+            let has_credentials = certificate.is_some() || self.token_file.is_some() || self.tls_server_name.is_some();
             let why = "credentials need --tls-ca, because they are never sent in plaintext. Give the file of the \
                 nodes' certificate authorities";
-            return if shows { Err(Failure::usage(why)) } else { Ok(None) };
+            return if has_credentials { Err(Failure::usage(why)) } else { Ok(None) };
         };
         let token = self.token_file.clone();
         let server_name = self.tls_server_name.clone();
         Ok(Some(CallerFiles { trust, certificate, token, server_name }))
     }
-}
-
-/// For whom the output is.
-#[derive(Debug, Clone, Copy, Args)]
-pub struct Output {
-    /// For people or for programs
-    #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
-    pub output: Format,
-}
-
-impl Output {
-    /// Whether the output is for a program.
-    pub fn json(self) -> bool {
-        self.output == Format::Json
-    }
-}
-
-/// Which bucket.
-#[derive(Debug, Clone, Args)]
-pub struct Bucket {
-    /// Bucket of the key
-    #[arg(long, default_value = dynamo_wire::DEFAULT_BUCKET, value_name = "NAME")]
-    pub bucket: String,
 }
 
 impl Endpoint {
@@ -246,7 +153,6 @@ impl Endpoint {
     pub fn command(&self, command: &str) -> String {
         let mut line = format!("{} {command}", hints::program());
         let tls = &self.tls;
-        let via = self.via_endpoint.then(|| OsString::from("true"));
         let flags = [
             ("--endpoint", "DYNAMO_ENDPOINT", self.endpoint.as_ref().map(OsString::from)),
             ("--profile", "DYNAMO_PROFILE", self.profile.as_ref().map(OsString::from)),
@@ -255,17 +161,18 @@ impl Endpoint {
             ("--tls-key", "DYNAMO_TLS_KEY", tls.tls_key.as_ref().map(OsString::from)),
             ("--tls-server-name", "DYNAMO_TLS_SERVER_NAME", tls.tls_server_name.as_ref().map(OsString::from)),
             ("--token-file", "DYNAMO_TOKEN_FILE", tls.token_file.as_ref().map(OsString::from)),
-            ("--via-endpoint", "DYNAMO_VIA_ENDPOINT", via),
         ];
+        // An environment variable is still set when the user copies the command, so its flag is left out.
+        let is_unset = |variable: &str| env::var_os(variable).is_none_or(|value| value.is_empty());
         for (flag, variable, value) in flags {
-            // An environment variable is still set when the user copies the command.
-            let Some(value) = value.filter(|_| env::var_os(variable).is_none_or(|value| value.is_empty())) else {
-                continue;
-            };
-            line = match flag {
-                "--via-endpoint" => format!("{line} {flag}"),
-                _ => format!("{line} {flag} {}", hints::word(value)),
-            };
+            if let Some(value) = value
+                && is_unset(variable)
+            {
+                line += &format!(" {flag} {}", hints::word(value));
+            }
+        }
+        if self.via_endpoint && is_unset("DYNAMO_VIA_ENDPOINT") {
+            line += " --via-endpoint";
         }
         line
     }
@@ -301,27 +208,35 @@ impl Endpoint {
         let config = Config { routing: if self.via_endpoint { Routing::Server } else { routing }, ..self.config()? };
         let failure = match Client::connect(config.clone()).await {
             Ok(client) => {
-                self.from_zone.iter().for_each(|zone| client.prefer_zone(zone));
+                if let Some(zone) = &self.from_zone {
+                    client.prefer_zone(zone);
+                }
                 return Ok((config, client));
             }
             Err(error) if config.wants_tls => return Err(error.into()),
             Err(error) => Failure::from(error),
         };
+        self.reach_behind_api(config, failure).await
+    }
+
+    /// Connects to the clients' port that a DynamoDB API names. Without an endpoint from the user, it tries the API of
+    /// a sandbox. `failure` is that of the first attempt, and stands if there is no API either.
+    async fn reach_behind_api(&self, config: Config, failure: Failure) -> Result<(Config, Client), Failure> {
         let sandbox = Config { endpoints: vec![format!("127.0.0.1:{SANDBOX_PORT}")], ..config.clone() };
         let Some(port) = find::api_port(if self.is_given() { &config } else { &sandbox }).await else {
             return Err(failure);
         };
         let Some(endpoint) = port.endpoint else {
             let api = port.url.authority();
-            let fate = "nothing was read or written";
-            return Err(match self.is_given() {
-                true => Failure::usage(format!(
-                    "{api} is a DynamoDB API, and this command needs the clients' port, usually {LOCAL_PORT}: {fate}. \
-                     `table`, `sql`, `console`, and the commands with --table work here"
-                )),
-                false => failure.and(&format!("For the DynamoDB API at {api}, add --endpoint {api}")),
-            });
+            if !self.is_given() {
+                return Err(failure.and(&format!("For the DynamoDB API at {api}, add --endpoint {api}")));
+            }
+            return Err(Failure::usage(format!(
+                "{api} is a DynamoDB API, and this command needs the clients' port, usually {LOCAL_PORT}: nothing was \
+                 read or written. `table`, `sql`, `console`, and the commands with --table work here"
+            )));
         };
+
         if !self.is_given() {
             dynamo_output::errln!("note: using the sandbox at {}", port.url.authority());
         }
@@ -344,16 +259,6 @@ fn local_endpoints(dir: &Path) -> Vec<String> {
         }
     }
     endpoints
-}
-
-/// A key as an argument that the user can copy to a shell. If needed, with the flag for its bucket.
-pub fn to_copy(bucket: &str, key: &[u8]) -> String {
-    let bucket = match bucket {
-        "" | dynamo_wire::DEFAULT_BUCKET => String::new(),
-        other => format!("--bucket {} ", hints::word(other)),
-    };
-    let apart = if key.starts_with(b"-") { "-- " } else { "" };
-    format!("{bucket}{apart}{}", hints::word(OsString::from_vec(key.to_vec())))
 }
 
 #[cfg(test)]
@@ -423,13 +328,5 @@ mod tests {
         fs::write(dir.path().join("cluster.json"), format!(r#"{{"nodes":[{rows}]}}"#)).unwrap();
         let others = ["127.0.0.1:7400", "127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7404"];
         assert_eq!(local_endpoints(dir.path()), [&["127.0.0.1:7405", "127.0.0.1:7403"][..], &others].concat());
-    }
-
-    #[test]
-    fn a_key_to_copy_is_one_word_of_a_shell_and_no_flag() {
-        assert_eq!(to_copy("default", b"cart:alice"), "cart:alice");
-        assert_eq!(to_copy("b", b"two words"), "--bucket b 'two words'");
-        assert_eq!(to_copy("b", b"-k"), "--bucket b -- -k");
-        assert_eq!(to_copy("default", b"it's $HOME"), "'it'\\''s $HOME'");
     }
 }

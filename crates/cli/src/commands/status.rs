@@ -1,13 +1,9 @@
 //! `dynamo status`: the cluster as one of its nodes sees it (§4.8.3: failure detection is local).
 
-use std::{collections::BTreeSet, time::Duration};
-
 use clap::Args;
-use dynamo_client::{Client, Config, Routing};
-use dynamo_ring::Ring;
+use dynamo_client::Routing;
+use dynamo_reports::status::{document, partitions_without_majority, refresh};
 use dynamo_wire::v1;
-use serde_json::{Value, json};
-use tokio::task::JoinSet;
 
 use super::accept_loss;
 use crate::{args, failure::Failure, output};
@@ -23,8 +19,8 @@ started shows the others as unknown, until they answer or count as down. Figures
 that can't be asked are the last that gossip carried, marked ~ (\"live\": false). DISK is what the records take; a \
 node whose disk is full or failing refuses writes, and serves reads, until that is mended: no restart is needed.";
 
-/// How long to wait for a node's own figures. A node that is up sends them at once.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// A clock that is off by less gets no note.
+const NOTICEABLE_SKEW_S: u64 = 2;
 
 /// Shows the nodes as the asked one sees them
 #[derive(Debug, Args)]
@@ -40,92 +36,63 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let (config, client) = self.endpoint.reach(Routing::Coordinator).await?;
         let mut status = client.status().await?;
-        let live = freshen(&mut status, &config).await;
+        let live = refresh(&mut status, &config).await;
         let ring = client.ring();
-        let lacking = without_majority(&ring, &status);
+        let without_majority = partitions_without_majority(&ring, &status);
         if self.output.json() {
             let mut document = document(&status, &live);
-            document["partitions_without_majority"] = lacking.into();
+            document["partitions_without_majority"] = without_majority.into();
             return output::document(&document);
         }
-        output::line(format!(
-            "Cluster {}, ring epoch {}, as {} sees it",
-            status.cluster, status.ring_epoch, status.asked
-        ))?;
+
+        let v1::StatusResponse { cluster, ring_epoch, asked, .. } = &status;
+        output::line(format!("Cluster {cluster}, ring epoch {ring_epoch}, as {asked} sees it"))?;
         let rows = status.nodes.iter().map(|node| row(node, live.contains(&node.id))).collect();
         let header = ["ID", "ZONE", "STATE", "KEYS", "HINTS", "DISK", "EPOCH", "ENDPOINT"];
         output::print_table(&output::table(&header, &["KEYS", "HINTS", "EPOCH"], rows))?;
-        if lacking > 0 {
+        if without_majority > 0 {
             output::line(format!(
-                "\n{lacking} of {} partitions have no majority of their homes. There, tables and strict buckets take \
-                 no writes and no consistent reads. Start the nodes that are down.",
+                "\n{without_majority} of {} partitions have no majority of their homes. There, tables and strict \
+                 buckets take no writes and no consistent reads. Start the nodes that are down.",
                 ring.partitions().get()
             ))?;
         }
-        for node in status.nodes.iter().filter(|node| !node.certificate_problem.is_empty()) {
-            output::line(format!("{}: {}", node.name, node.certificate_problem))?;
-        }
-        status.nodes.iter().filter_map(clock_line).try_for_each(output::line)?;
-        status.nodes.iter().filter_map(compaction_line).try_for_each(output::line)?;
-        if let Some(loss) = &status.possible_loss {
-            output::line(format!("\n{}\n{}", accept_loss::describe(loss), accept_loss::advice(loss)))?;
-        }
-        for node in status.nodes.iter().filter(|node| !node.given_up_files.is_empty()) {
-            let files = node.given_up_files.join("\n  ");
-            output::line(format!(
-                "\n{} has saved items that it had to give up, for `dynamo import`. Some may be outdated:\n  {files}",
-                node.name
-            ))?;
-        }
-        Ok(())
+        print_notes(&status)
     }
 }
 
-/// The number of partitions in which at least half of the replicas are down. An unknown replica may well be up.
-pub fn without_majority(ring: &Ring, status: &v1::StatusResponse) -> usize {
-    let runs = status.nodes.iter().filter(|node| node.state != "down");
-    let running = BTreeSet::from_iter(runs.map(|node| &node.name));
-    let replicas_up =
-        |partition| ring.walk(partition).take(ring.replicas()).filter(|home| running.contains(&home.name)).count();
-    ring.partitions().iter().filter(|partition| 2 * replicas_up(*partition) <= ring.replicas()).count()
-}
-
-/// Asks each node for its own figures. Those of the asked node are as old as the last round of gossip. Its view of the
-/// nodes' states is kept. Returns the ids of the nodes that have sent their own figures.
-async fn freshen(status: &mut v1::StatusResponse, config: &Config) -> BTreeSet<String> {
-    let asked = status.asked.clone();
-    let mut questions = JoinSet::new();
-    let may_answer = |node: &&v1::NodeStatus| node.state != "down" && !node.client_address.is_empty();
-    for node in status.nodes.iter().filter(may_answer).filter(|node| node.name != asked) {
-        let id = node.id.clone();
-        let config = Config { endpoints: vec![node.client_address.clone()], ..config.clone() };
-        questions.spawn(async move { tokio::time::timeout(TIMEOUT, own_figures(id, config)).await.ok().flatten() });
+/// Prints what needs the user's attention, below the table.
+fn print_notes(status: &v1::StatusResponse) -> Result<(), Failure> {
+    for node in status.nodes.iter().filter(|node| !node.certificate_problem.is_empty()) {
+        output::line(format!("{}: {}", node.name, node.certificate_problem))?;
     }
-    let mut live: BTreeSet<String> =
-        status.nodes.iter().filter(|node| node.name == asked).map(|node| node.id.clone()).collect();
-    while let Some(response) = questions.join_next().await {
-        let Ok(Some(own)) = response else { continue };
-        let Some(node) = status.nodes.iter_mut().find(|node| node.id == own.id) else { continue };
-        live.insert(own.id.clone());
-        let state = std::mem::take(&mut node.state);
-        let last_heard_ms = node.last_heard_ms;
-        *node = v1::NodeStatus { state, last_heard_ms, ..own };
+    for line in status.nodes.iter().filter_map(clock_line) {
+        output::line(line)?;
     }
-    live
+    for line in status.nodes.iter().filter_map(compaction_line) {
+        output::line(line)?;
+    }
+    if let Some(loss) = &status.possible_loss {
+        output::line(format!("\n{}\n{}", accept_loss::describe(loss), accept_loss::advice(loss)))?;
+    }
+    for node in status.nodes.iter().filter(|node| !node.given_up_files.is_empty()) {
+        let files = node.given_up_files.join("\n  ");
+        output::line(format!(
+            "\n{} has saved items that it had to give up, for `dynamo import`. Some may be outdated:\n  {files}",
+            node.name
+        ))?;
+    }
+    Ok(())
 }
 
-async fn own_figures(id: String, config: Config) -> Option<v1::NodeStatus> {
-    let client = Client::connect(config).await.ok()?;
-    client.status().await.ok()?.nodes.into_iter().find(|node| node.id == id)
-}
-
+/// `live` says whether the statistics are the node's own, and not those that gossip has carried.
 fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
-    // A node tells its incarnation together with its first figures.
+    // Gossip carries the incarnation with the first statistics, so there are none yet.
     if node.incarnation == 0 && !live {
         let cells = [&node.name, &node.zone, &node.state, "-", "-", "-", "-", &node.client_address];
         return cells.map(str::to_owned).to_vec();
     }
-    let figure = |value: u64| format!("{}{value}", if live { "" } else { "~" });
+    let count_cell = |value: u64| format!("{}{value}", if live { "" } else { "~" });
     let bytes = output::bytes_for_people;
     let disk = match node.disk.as_str() {
         "ok" => format!("ok ({})", bytes(node.disk_bytes)),
@@ -135,8 +102,8 @@ fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
         node.name.clone(),
         node.zone.clone(),
         node.state.clone(),
-        figure(node.keys),
-        figure(node.hints),
+        count_cell(node.keys),
+        count_cell(node.hints),
         disk,
         node.ring_epoch.to_string(),
         node.client_address.clone(),
@@ -146,22 +113,22 @@ fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
 /// `None` while a node's clock agrees with the others.
 fn clock_line(node: &v1::NodeStatus) -> Option<String> {
     let seconds = node.clock_skew_s.unsigned_abs();
+    if seconds < NOTICEABLE_SKEW_S {
+        return None;
+    }
     let side = if node.clock_skew_s > 0 { "ahead of" } else { "behind" };
-    (seconds >= 2).then(|| {
-        format!(
-            "The clock of {} is {:#} {side} the cluster's time. Correct it, see \
-             docs/operating/FAILURES.md#wrong-clocks",
-            node.name,
-            jiff::SignedDuration::from_secs(seconds as i64)
-        )
-    })
+    Some(format!(
+        "The clock of {} is {:#} {side} the cluster's time. Correct it, see docs/operating/FAILURES.md#wrong-clocks",
+        node.name,
+        jiff::SignedDuration::from_secs(seconds as i64)
+    ))
 }
 
 /// What a node's compaction does. `None` while it has nothing to do.
 fn compaction_line(node: &v1::NodeStatus) -> Option<String> {
     let compaction = node.compaction.as_ref()?;
     let bytes = output::bytes_for_people;
-    let does = match compaction.phase.as_str() {
+    let activity = match compaction.phase.as_str() {
         "running" => format!("compacts its files ({} %)", compaction.percent),
         "waiting" if compaction.waits_for.is_empty() => "waits for its turn to compact its files".to_owned(),
         "waiting" => format!("waits for its turn to compact its files, after {}", compaction.waits_for),
@@ -176,79 +143,12 @@ fn compaction_line(node: &v1::NodeStatus) -> Option<String> {
         0 => String::new(),
         reclaimable => format!(". Deleted data takes about {}", bytes(reclaimable)),
     };
-    Some(format!("{} {does}{gain}", node.name))
-}
-
-fn compaction_document(compaction: &v1::Compaction) -> Value {
-    json!({
-        "phase": compaction.phase,
-        "percent": compaction.percent,
-        "waits_for": Some(&compaction.waits_for).filter(|name| !name.is_empty()),
-        "reclaimable_bytes": compaction.reclaimable_bytes,
-        "needs_bytes": compaction.needs_bytes,
-        "completed": compaction.completed,
-        "failed": compaction.failed,
-        "reclaimed_bytes": compaction.reclaimed_bytes,
-        "compressed": compaction.compressed,
-    })
-}
-
-/// The cluster, for programs.
-pub fn document(status: &v1::StatusResponse, live: &BTreeSet<String>) -> Value {
-    let nodes: Vec<Value> = status
-        .nodes
-        .iter()
-        .map(|node| {
-            json!({
-                "id": node.name,
-                "node_id": node.id,
-                "zone": node.zone,
-                "state": node.state,
-                "keys": node.keys,
-                "tombstones": node.tombstones,
-                "hints": node.hints,
-                "disk": node.disk,
-                "disk_bytes": node.disk_bytes,
-                "disk_free_bytes": node.disk_free_bytes,
-                "ring_epoch": node.ring_epoch,
-                "endpoint": node.client_address,
-                "last_heard_ms": node.last_heard_ms,
-                "incarnation": node.incarnation,
-                "certificate": node.certificate,
-                "certificate_until_s": node.certificate_until_s,
-                "certificate_signed_by": node.certificate_signed_by,
-                "trusted": node.trusted,
-                "certificate_problem": node.certificate_problem,
-                "peer_protocol": node.peer_protocol,
-                "refilling": node.refilling,
-                "leftovers": node.leftovers,
-                "given_up_files": node.given_up_files,
-                "compaction": node.compaction.as_ref().map(compaction_document),
-                "clock_skew_s": node.clock_skew_s,
-                "live": live.contains(&node.id),
-            })
-        })
-        .collect();
-    json!({
-        "cluster": status.cluster, "asked": status.asked, "ring_epoch": status.ring_epoch, "nodes": nodes,
-        "possible_loss": status.possible_loss.as_ref().map(accept_loss::document),
-    })
+    Some(format!("{} {activity}{gain}", node.name))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn programs_find_the_name_as_id_and_the_uuid_beside_it() {
-        let node = v1::NodeStatus { id: "uuid".into(), name: "node-1".into(), hints: 7, ..Default::default() };
-        let status = v1::StatusResponse { cluster: "local".into(), nodes: vec![node], ..Default::default() };
-        let document = document(&status, &BTreeSet::from(["uuid".to_owned()]));
-        assert_eq!(document["nodes"][0]["id"], "node-1");
-        assert_eq!(document["nodes"][0]["node_id"], "uuid");
-        assert_eq!(document["nodes"][0]["hints"], 7);
-        assert_eq!(document["nodes"][0]["live"], true);
-    }
 
     #[test]
     fn a_disk_that_is_not_well_says_how_much_is_free() {

@@ -3,10 +3,11 @@
 use std::{env, fs, path::PathBuf};
 
 use dynamo_dynamodb_client::DynamoDb;
+use dynamo_dynamodb_http::Api;
 use rustyline::{Config, DefaultEditor, error::ReadlineError};
 
 use super::{Command, statements};
-use crate::{failure::Failure, output, tables::api::Api};
+use crate::{failure::Failure, output};
 
 const HELP: &str = "\
 End a statement with a semicolon, as in: SELECT * FROM Users WHERE id = 'alice';
@@ -63,8 +64,8 @@ pub async fn run(command: &Command, api: &Api) -> Result<(), Failure> {
         match next {
             Ok(Next::End) | Err(Failure::BrokenPipe) => return Ok(()),
             Ok(Next::Line) => typed.push('\n'),
-            ended => {
-                let _ = ended.map_err(Failure::report);
+            result => {
+                let _ = result.map_err(Failure::report);
                 let _ = editor.add_history_entry(std::mem::take(&mut typed));
                 let _ = history.as_ref().map(|file| editor.append_history(file));
             }

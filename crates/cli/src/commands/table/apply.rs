@@ -7,22 +7,21 @@ use dynamo_dynamodb_client::{
     DynamoDb,
     types::{Call, DescribeTable, TableDescription},
 };
+use dynamo_dynamodb_http::Api;
+use dynamo_import_export::definitions::{Definitions, TableDefinition};
+use dynamo_table_admin::{
+    changes::{self, TableChange},
+    create,
+};
 use serde_json::json;
 
 use super::create::summary;
 use crate::{
     args, confirm,
-    exchange::definitions::{Definitions, TableDefinition},
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{
-        api::Api,
-        cells::inert,
-        changes::{self, TableChange},
-        create::{self, Parameters},
-        find::ApiEndpoint,
-    },
+    tables::{cells::inert, find::ApiEndpoint, flags::Parameters},
 };
 
 const EXAMPLES: &str = "\

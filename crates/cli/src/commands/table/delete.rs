@@ -5,14 +5,16 @@ use dynamo_dynamodb_client::{
     Client, DynamoDb,
     types::{DeleteTable, TableDescription},
 };
+use dynamo_dynamodb_http::Api;
+use dynamo_table_admin::truncate::truncate;
 use serde_json::json;
 
 use crate::{
-    args, confirm, consumers,
+    args, confirm,
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{api::Api, find::ApiEndpoint, truncate::truncate},
+    tables::find::ApiEndpoint,
     timeout::Timeout,
 };
 
@@ -44,8 +46,10 @@ impl Truncate {
         let api = self.table.endpoint.api().await?;
         let (table, _) = self.table.confirmed(&api, "delete them all, in each of its regions").await?;
         let progress = Progress::default();
-        let client =
-            Client { timeout_ms: self.timeout.patience.as_millis() as u64, ..consumers::client(&api, &progress) };
+        let client = Client {
+            timeout_ms: self.timeout.patience.as_millis() as u64,
+            ..dynamo_dynamodb_http::client(&api, &progress)
+        };
         progress.stage(format!("emptying {}", table.name()));
         let deleted = truncate(&client, &table, &progress).await;
         progress.finish();
@@ -59,7 +63,7 @@ impl Truncate {
 
 impl Command {
     /// Checks the protection, and asks. Returns the table, and its number of items in words.
-    async fn confirmed(&self, api: &Api, deed: &str) -> Result<(TableDescription, String), Failure> {
+    async fn confirmed(&self, api: &Api, action: &str) -> Result<(TableDescription, String), Failure> {
         let name = &self.name;
         let table = api.describe_table(name).await?;
         if table.deletion_protection_enabled {
@@ -72,7 +76,7 @@ impl Command {
         let items = format!("{least}{}", counted(table.item_count, "item"));
         if !self.yes {
             let address = api.urls().next().map(|url| url.authority().to_owned()).unwrap_or_default();
-            let prompt = format!("The table {name} at {address} has {items}. Type its name to {deed}: ");
+            let prompt = format!("The table {name} at {address} has {items}. Type its name to {action}: ");
             if confirm::answer(&prompt, "Confirm with --yes")? != *name {
                 return Err(confirm::declined());
             }

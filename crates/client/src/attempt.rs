@@ -35,7 +35,7 @@ impl Kind {
     }
 
     /// Whether the request changes nothing, so that it can be repeated freely.
-    pub(crate) fn reads(self) -> bool {
+    pub(crate) fn is_read(self) -> bool {
         matches!(self, Self::Get | Self::Fetch)
     }
 
@@ -54,8 +54,8 @@ impl Kind {
     }
 
     /// What happened to the data if a node may have begun the request.
-    fn fate(self) -> &'static str {
-        if self.reads() {
+    fn effect_on_data(self) -> &'static str {
+        if self.is_read() {
             "nothing was changed; try again"
         } else {
             "the write may or may not have happened; read the key before you write it again"
@@ -70,40 +70,40 @@ pub(crate) struct Timeouts {
     /// then go to another node.
     pub(crate) silence: Duration,
     /// If the request was not sent by then, it goes to another node.
-    pub(crate) to_send: Instant,
+    pub(crate) send_deadline: Instant,
     /// The deadline for the answer.
-    pub(crate) to_answer: Instant,
+    pub(crate) response_deadline: Instant,
 }
 
-/// Which node may get the request next.
+/// Whether a request may be sent again after a failed attempt, and to how many other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Next {
+pub(crate) enum Retry {
     /// Any other node: this one has begun nothing.
-    Elsewhere,
+    AnyNode,
     /// Another node, if the request is a read: this one may have begun it.
-    IfRead,
+    AnyNodeIfRead,
     /// One other node, for any request. This node reaches too few replicas, and has begun nothing. It may have just
     /// come back, or be cut off.
-    OneOther,
+    OneNode,
     /// One other node, if the request is a read. This node was able to answer, and reported a problem.
-    SecondOpinion,
+    OneNodeIfRead,
     /// No other node: all would answer the same.
-    Nobody,
+    Never,
 }
 
 /// A failed attempt.
 #[derive(Debug)]
-pub(crate) struct Failed {
+pub(crate) struct FailedAttempt {
     pub(crate) error: Error,
-    pub(crate) next: Next,
+    pub(crate) retry: Retry,
     /// Whether other requests should avoid the node for a while.
     pub(crate) avoid: bool,
 }
 
-impl Failed {
+impl FailedAttempt {
     /// The request was not sent.
     pub(crate) fn unsent(error: Error) -> Self {
-        Self { error, next: Next::Elsewhere, avoid: true }
+        Self { error, retry: Retry::AnyNode, avoid: true }
     }
 
     /// The connection ended while the request waited in the queue.
@@ -124,39 +124,42 @@ impl Failed {
 
     /// The connection ended after the request was sent.
     pub(crate) fn lost(node: &str, why: &str, kind: Kind) -> Self {
-        let message = format!("{node} was lost before it answered ({why}): {}", kind.fate());
-        Self { error: Error::new(Code::CoordinatorLost, message), next: Next::IfRead, avoid: true }
+        let message = format!("{node} was lost before it answered ({why}): {}", kind.effect_on_data());
+        Self { error: Error::new(Code::CoordinatorLost, message), retry: Retry::AnyNodeIfRead, avoid: true }
     }
 
     /// No answer to a request that was sent.
     pub(crate) fn silent(node: &str, kind: Kind) -> Self {
-        let message = format!("{node} did not answer in time: {}", kind.fate());
-        Self { error: Error::new(Code::Timeout, message), next: Next::IfRead, avoid: true }
+        let message = format!("{node} did not answer in time: {}", kind.effect_on_data());
+        Self { error: Error::new(Code::Timeout, message), retry: Retry::AnyNodeIfRead, avoid: true }
     }
 
     /// The answer does not fit the request.
-    pub(crate) fn nonsense(node: &str, kind: Kind) -> Self {
-        let message =
-            format!("{node} answered something that was not asked (is it of another version?): {}", kind.fate());
-        Self { error: Error::new(Code::Internal, message), next: Next::SecondOpinion, avoid: false }
+    pub(crate) fn unexpected_response(node: &str, kind: Kind) -> Self {
+        let message = format!(
+            "{node} answered something that was not asked (is it of another version?): {}",
+            kind.effect_on_data()
+        );
+        Self { error: Error::new(Code::Internal, message), retry: Retry::OneNodeIfRead, avoid: false }
     }
 
-    /// The node's own error. Its code tells a write that was never begun from one that may be written.
+    /// The node answered with an error. The code on the wire distinguishes a write that was never begun from one that
+    /// may be written. Both become [`Code::NotEnoughReplicas`].
     pub(crate) fn answered(code: i32, message: String) -> Self {
         let begun_nothing = ErrorCode::try_from(code) == Ok(ErrorCode::NotEnoughReplicas);
         let failed = Self::refused(Error::from_code(code, message));
-        if begun_nothing { Self { next: Next::OneOther, ..failed } } else { failed }
+        if begun_nothing { Self { retry: Retry::OneNode, ..failed } } else { failed }
     }
 
     /// The node's refusal, by its error.
     pub(crate) fn refused(error: Error) -> Self {
-        let (next, avoid) = match error.code {
-            Code::NotReady | Code::Overloaded | Code::DiskFull | Code::Unreachable => (Next::Elsewhere, true),
+        let (retry, avoid) = match error.code {
+            Code::NotReady | Code::Overloaded | Code::DiskFull | Code::Unreachable => (Retry::AnyNode, true),
             // While certificates are being replaced, single nodes may be behind.
-            Code::BadEndpoint | Code::Untrusted => (Next::Elsewhere, true),
+            Code::BadEndpoint | Code::Untrusted => (Retry::AnyNode, true),
             // The node that answered is fine. It had forwarded the write to another node, which was lost.
-            Code::CoordinatorLost | Code::Timeout => (Next::IfRead, false),
-            Code::NotEnoughReplicas | Code::NoMajority | Code::Internal => (Next::SecondOpinion, false),
+            Code::CoordinatorLost | Code::Timeout => (Retry::AnyNodeIfRead, false),
+            Code::NotEnoughReplicas | Code::NoMajority | Code::Internal => (Retry::OneNodeIfRead, false),
             Code::InvalidArgument
             | Code::UnknownBucket
             | Code::BadContext
@@ -165,9 +168,9 @@ impl Failed {
             | Code::NotAllowed
             | Code::BadCredentials
             | Code::RingConflict
-            | Code::UnknownNode => (Next::Nobody, false),
+            | Code::UnknownNode => (Retry::Never, false),
         };
-        Self { error, next, avoid }
+        Self { error, retry, avoid }
     }
 }
 
@@ -201,35 +204,35 @@ mod tests {
     #[test]
     fn no_write_that_may_have_happened_goes_to_another_node() {
         for code in CODES {
-            let failed = Failed::refused(Error::new(code, "no"));
-            assert!(!(failed.error.may_have_happened() && failed.next == Next::Elsewhere), "{code:?}");
+            let failed = FailedAttempt::refused(Error::new(code, "no"));
+            assert!(!(failed.error.may_have_happened() && failed.retry == Retry::AnyNode), "{code:?}");
         }
         for failed in [
-            Failed::lost("a:1", "reset", Kind::Put),
-            Failed::silent("a:1", Kind::Put),
-            Failed::nonsense("a:1", Kind::Put),
+            FailedAttempt::lost("a:1", "reset", Kind::Put),
+            FailedAttempt::silent("a:1", Kind::Put),
+            FailedAttempt::unexpected_response("a:1", Kind::Put),
         ] {
             assert!(failed.error.may_have_happened());
-            assert_ne!(failed.next, Next::Elsewhere);
+            assert_ne!(failed.retry, Retry::AnyNode);
             assert!(failed.error.message.contains("may or may not have happened"), "{}", failed.error);
         }
     }
 
     #[test]
     fn who_reaches_too_few_and_began_nothing_is_not_the_only_one_asked() {
-        let next = |code: ErrorCode| Failed::answered(code as i32, "no".to_owned()).next;
-        assert_eq!(next(ErrorCode::NotEnoughReplicas), Next::OneOther);
-        assert_eq!(next(ErrorCode::MayBeWritten), Next::SecondOpinion);
-        assert_eq!(next(ErrorCode::TooManySiblings), Next::Nobody);
+        let retry = |code: ErrorCode| FailedAttempt::answered(code as i32, "no".to_owned()).retry;
+        assert_eq!(retry(ErrorCode::NotEnoughReplicas), Retry::OneNode);
+        assert_eq!(retry(ErrorCode::MayBeWritten), Retry::OneNodeIfRead);
+        assert_eq!(retry(ErrorCode::TooManySiblings), Retry::Never);
         // An unknown code of a newer version does not say whether the request was begun.
-        assert_eq!(Failed::answered(4711, "no".to_owned()).next, Next::SecondOpinion);
+        assert_eq!(FailedAttempt::answered(4711, "no".to_owned()).retry, Retry::OneNodeIfRead);
     }
 
     #[test]
     fn what_another_try_can_not_mend_is_not_tried_again() {
         for code in CODES {
-            let failed = Failed::refused(Error::new(code, "no"));
-            assert!(!(failed.error.is_transient() && failed.next == Next::Nobody), "{code:?}");
+            let failed = FailedAttempt::refused(Error::new(code, "no"));
+            assert!(!(failed.error.is_transient() && failed.retry == Retry::Never), "{code:?}");
         }
     }
 }

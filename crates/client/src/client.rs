@@ -9,18 +9,18 @@ use futures_util::{Stream, StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    ask::{Backoff, Shared, chance},
     attempt::Kind,
     config::Config,
     error::{Code, Error},
-    map::{Map, describe},
     nodes::Nodes,
     requests::{Delete, Found, Put, Written},
+    ring_map::{RingMap, describe},
+    routing::{Backoff, Shared, random_u64},
 };
 
 /// How many requests of one `get_many` or `put_many` are under way at once. A node handles this many in one session.
 /// The timeout of later requests starts only when they are sent.
-const MANY: usize = 512;
+const CONCURRENT_REQUESTS: usize = 512;
 /// How often an update starts again if its write is refused because of what it had read.
 const UPDATE_ROUNDS: u32 = 3;
 /// The first and the longest pause after another client has changed the item of an update.
@@ -42,42 +42,44 @@ impl Client {
     /// No endpoint answers, or one of them is no node.
     pub async fn connect(config: Config) -> Result<Self, Error> {
         let nodes = Nodes::new(config.connection_timeout(), config.caller()?);
-        let until = config.deadline();
+        let deadline = config.deadline();
         let mut errors = Vec::new();
         let mut silent = Vec::new();
-        for endpoint in &config.endpoints {
+        for (index, endpoint) in config.endpoints.iter().enumerate() {
             let began = Instant::now();
-            match learn(&nodes, endpoint, config.connect_timeout).await {
+            match fetch_ring_map(&nodes, endpoint, config.connect_timeout).await {
                 Ok(map) => return Ok(Self::new(config, nodes, map)),
                 Err(error) => errors.push(error),
             }
             if began.elapsed() >= config.connect_timeout {
-                silent.push((errors.len() - 1, endpoint));
+                silent.push(index);
             }
         }
-        for (asked, (place, endpoint)) in silent.iter().enumerate() {
-            let left = until.saturating_duration_since(Instant::now()) / (silent.len() - asked) as u32;
-            match learn(&nodes, endpoint, left).await {
+
+        // The silent endpoints share the time that is left.
+        for (retried, &index) in silent.iter().enumerate() {
+            let time_limit = deadline.saturating_duration_since(Instant::now()) / (silent.len() - retried) as u32;
+            match fetch_ring_map(&nodes, &config.endpoints[index], time_limit).await {
                 Ok(map) => return Ok(Self::new(config, nodes, map)),
                 Err(error) if error.code == Code::Unreachable => {}
-                Err(refusal) => errors[*place] = refusal,
+                Err(refusal) => errors[index] = refusal,
             }
         }
         Err(not_connected(&config.endpoints, errors))
     }
 
-    fn new(config: Config, nodes: Nodes, map: Map) -> Self {
+    fn new(config: Config, nodes: Nodes, map: RingMap) -> Self {
         Self { shared: Arc::new(Shared::new(config, nodes, map)), spreads_gets: false }
     }
 
-    /// A clone that sends each get to any home of its key, instead of the first. That spreads the reads of a hot key.
-    /// With R = 1, such a get may miss this client's own last write.
+    /// A clone that sends each get to any replica of its key, instead of the first. That spreads the reads of a hot
+    /// key. With R = 1, such a get may miss this client's own last write.
     #[must_use]
     pub fn spreading_gets(&self) -> Self {
         Self { shared: self.shared.clone(), spreads_gets: true }
     }
 
-    /// Tells the client and all its clones in which zone it runs. Each request then goes first to its key's home
+    /// Tells the client and all its clones in which zone it runs. Each request then goes first to its key's replica
     /// there. Only the first call has an effect.
     pub fn prefer_zone(&self, zone: &str) {
         self.shared.zone.get_or_init(|| zone.to_owned());
@@ -101,16 +103,17 @@ impl Client {
         self.get_until(bucket, key.into(), r, self.shared.deadline()).await
     }
 
+    /// The index in the preference list of the replica that gets the next read first.
     pub(crate) fn replica_for_reads(&self) -> usize {
-        if self.spreads_gets { chance() as usize % self.shared.map().ring.replicas() } else { 0 }
+        if self.spreads_gets { random_u64() as usize % self.shared.map().ring.replicas() } else { 0 }
     }
 
-    async fn get_until(&self, bucket: &str, key: Bytes, r: Option<u32>, until: Instant) -> Result<Found, Error> {
+    async fn get_until(&self, bucket: &str, key: Bytes, r: Option<u32>, deadline: Instant) -> Result<Found, Error> {
         check_quorum('R', r)?;
         let request = Request::Get(GetRequest { bucket: bucket.to_owned(), key: key.clone(), r: r.unwrap_or(0) });
-        match self.shared.ask_from(self.replica_for_reads(), &key, request, until).await? {
+        match self.shared.send_from(self.replica_for_reads(), &key, request, deadline).await? {
             Response::Get(get) => Ok(Found { values: get.values, context: get.context }),
-            other => unreachable!("a session tells {other:?} from the answer to a get"),
+            other => unreachable!("the session checks the kind of a response, but a get got {other:?}"),
         }
     }
 
@@ -122,13 +125,13 @@ impl Client {
         self.put_until(put, self.shared.deadline()).await
     }
 
-    async fn put_until(&self, put: Put, until: Instant) -> Result<Written, Error> {
+    async fn put_until(&self, put: Put, deadline: Instant) -> Result<Written, Error> {
         let Put { bucket, key, value, context, w } = put;
         check_quorum('W', w)?;
         let request = Request::Put(PutRequest { bucket, key: key.clone(), value, context, w: w.unwrap_or(0) });
-        match self.shared.ask(&key, request, until).await? {
+        match self.shared.send(&key, request, deadline).await? {
             Response::Put(put) => Ok(Written { context: put.context, siblings: put.siblings }),
-            other => unreachable!("a session tells {other:?} from the answer to a put"),
+            other => unreachable!("the session checks the kind of a response, but a put got {other:?}"),
         }
     }
 
@@ -140,9 +143,9 @@ impl Client {
         let Delete { bucket, key, context, w } = delete;
         check_quorum('W', w)?;
         let request = Request::Delete(DeleteRequest { bucket, key: key.clone(), context, w: w.unwrap_or(0) });
-        match self.shared.ask(&key, request, self.shared.deadline()).await? {
+        match self.shared.send(&key, request, self.shared.deadline()).await? {
             Response::Delete(delete) => Ok(Written { context: delete.context, siblings: 0 }),
-            other => unreachable!("a session tells {other:?} from the answer to a delete"),
+            other => unreachable!("the session checks the kind of a response, but a delete got {other:?}"),
         }
     }
 
@@ -160,17 +163,18 @@ impl Client {
         mut merge: impl FnMut(Vec<Bytes>) -> Bytes,
     ) -> Result<Written, Error> {
         let key = key.into();
-        let until = self.shared.deadline();
+        let deadline = self.shared.deadline();
         let mut round = 1;
         let mut backoff = Backoff::new(CONFLICT_PAUSE_MIN, CONFLICT_PAUSE_MAX);
         loop {
-            let Found { values, context } = self.get_until(bucket, key.clone(), None, until).await?;
+            let Found { values, context } = self.get_until(bucket, key.clone(), None, deadline).await?;
             let in_table = dynamo_wire::is_table_context(&context);
             let put = Put { bucket: bucket.to_owned(), key: key.clone(), value: merge(values), context, w: None };
-            match self.put_until(put, until).await {
+            match self.put_until(put, deadline).await {
+                // Another client has changed the item, and nothing was written.
                 Err(error) if in_table && error.code == Code::BadContext => {
                     let pause = backoff.next_pause();
-                    if !self.shared.is_time_for_another(Kind::Put, Instant::now() + pause, until) {
+                    if !self.shared.has_time_for_attempt(Kind::Put, Instant::now() + pause, deadline) {
                         return Err(error);
                     }
                     sleep(pause).await;
@@ -181,7 +185,7 @@ impl Client {
                 {
                     round += 1;
                 }
-                ended => return ended,
+                result => return result,
             }
         }
     }
@@ -200,17 +204,20 @@ impl Client {
 }
 
 async fn in_order<F: Future>(requests: impl Stream<Item = F>) -> Vec<F::Output> {
-    requests.buffered(MANY).collect().await
+    requests.buffered(CONCURRENT_REQUESTS).collect().await
 }
 
 /// Reads the ring from an endpoint.
-async fn learn(nodes: &Nodes, endpoint: &str, within: Duration) -> Result<Map, Error> {
-    let described = describe(&nodes.connector, endpoint, within).await?;
-    let map = Map::of(&described)?;
-    nodes.connector.belong_to(&described.cluster);
+async fn fetch_ring_map(nodes: &Nodes, endpoint: &str, time_limit: Duration) -> Result<RingMap, Error> {
+    let described = describe(&nodes.connector, endpoint, time_limit).await?;
+    let map = RingMap::of(&described)?;
+    nodes.connector.set_cluster(&described.cluster);
     // A new client has not tried any node yet. It avoids those that this node reports as down.
-    let down = described.members.iter().filter(|member| member.state == "down" && !member.client_address.is_empty());
-    down.for_each(|member| nodes.failed(&member.client_address));
+    for member in &described.members {
+        if member.state == "down" && !member.client_address.is_empty() {
+            nodes.failed(&member.client_address);
+        }
+    }
     Ok(map)
 }
 
@@ -220,24 +227,24 @@ fn not_connected(endpoints: &[String], mut errors: Vec<Error>) -> Error {
     if let Some(bad) = errors.iter().position(|error| error.code != Code::Unreachable) {
         return errors.swap_remove(bad);
     }
-    match (errors.pop(), errors.is_empty()) {
-        (None, _) => Error::new(Code::BadEndpoint, "no endpoint was given: nothing was read or written"),
-        (Some(only), true) => only,
-        (Some(last), false) => {
-            let list = endpoints.join(", ");
-            Error::new(
-                last.code,
-                format!(
-                    "none of {list} can be reached: is the cluster running? (dynamo local starts one; --endpoint or \
-                     DYNAMO_ENDPOINT names another)"
-                ),
-            )
-        }
+    let Some(last) = errors.pop() else {
+        return Error::new(Code::BadEndpoint, "no endpoint was given: nothing was read or written");
+    };
+    if errors.is_empty() {
+        return last;
     }
+
+    let list = endpoints.join(", ");
+    let message = format!(
+        "none of {list} can be reached: is the cluster running? (dynamo local starts one; --endpoint or \
+         DYNAMO_ENDPOINT names another)"
+    );
+    Error::new(last.code, message)
 }
 
-pub(crate) fn check_quorum(letter: char, asked: Option<u32>) -> Result<(), Error> {
-    match asked {
+/// Refuses an R or W of 0. On the wire, 0 stands for the setting of the bucket.
+pub(crate) fn check_quorum(letter: char, quorum: Option<u32>) -> Result<(), Error> {
+    match quorum {
         Some(0) => Err(Error::new(
             Code::InvalidArgument,
             format!("{letter} = 0: at least one replica has to answer; nothing was read or written"),

@@ -13,7 +13,7 @@ use crate::{
 /// Which node a request goes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Routing {
-    /// To a home replica of the key, which saves a hop (§6.4).
+    /// To a replica of the key, which saves a hop (§6.4).
     Coordinator,
     /// To the given endpoints, in their order. For port-forwards and proxies.
     Server,
@@ -40,7 +40,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// The defaults: requests go to a home replica, with 10 s for a request and 2 s for a connection.
+    /// The defaults: requests go to a replica, with 10 s for a request and 2 s for a connection.
     pub fn new(endpoints: Vec<String>) -> Self {
         let timeout = Duration::from_secs(10);
         let connect_timeout = Duration::from_secs(2);
@@ -102,17 +102,20 @@ fn parse_endpoint(given: &str) -> Result<String, Error> {
 /// if the text has another form, or if the port is 0.
 pub(crate) fn host_and_port(endpoint: &str) -> Option<(&str, u16)> {
     let (host, port) = endpoint.rsplit_once(':')?;
-    let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(v6) => v6.parse::<Ipv6Addr>().is_ok().then_some(v6)?,
-        None => {
-            let is_name =
-                !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-            is_name.then_some(host)?
-        }
+    let (host, is_valid_host) = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(v6) => (v6, v6.parse::<Ipv6Addr>().is_ok()),
+        None => (host, is_name_or_ipv4(host)),
     };
-    let digits = port.bytes().all(|byte| byte.is_ascii_digit());
-    let port = port.parse::<u16>().ok().filter(|port| digits && *port > 0)?;
+    // `parse` alone would accept a leading `+`.
+    if !is_valid_host || !port.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let port = port.parse::<u16>().ok().filter(|port| *port > 0)?;
     Some((host, port))
+}
+
+fn is_name_or_ipv4(host: &str) -> bool {
+    !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
 }
 
 #[cfg(test)]

@@ -14,16 +14,22 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
 };
-use tonic::transport::Endpoint;
+use tonic::{Status, transport::Endpoint};
 
 use crate::{
     channel::NodeChannel,
     config::host_and_port,
-    error::{Code, Error, cause_of, no_node},
-    map::describe_over,
-    one_connection::Dial,
+    error::{Code, Error, cause_of, not_a_node_message},
+    one_connection::OneTimeConnector,
+    ring_map::describe_over,
     session::Session,
 };
+
+/// HTTP/2's flow control windows.
+const STREAM_WINDOW_BYTES: u32 = 8 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+/// The interval of HTTP/2 pings, and the time limit of their answers.
+const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 /// Opens connections, and explains failures.
 #[derive(Clone)]
@@ -41,18 +47,18 @@ impl Connector {
         Self { timeout, caller, cluster: Arc::default() }
     }
 
-    /// The number of the present credentials.
-    pub(crate) fn credentials(&self) -> u64 {
+    /// A number that changes whenever the credentials are replaced.
+    pub(crate) fn credentials_generation(&self) -> u64 {
         self.caller.as_ref().map_or(0, |caller| caller.number())
     }
 
     /// Sets the client's cluster. Nodes of other clusters are refused from now on. Only the first call has an effect.
-    pub(crate) fn belong_to(&self, cluster: &str) {
+    pub(crate) fn set_cluster(&self, cluster: &str) {
         self.cluster.get_or_init(|| cluster.to_owned());
     }
 
     /// The header that names the client's cluster.
-    fn wanted(&self) -> Option<HeaderValue> {
+    fn cluster_header(&self) -> Option<HeaderValue> {
         HeaderValue::from_str(self.cluster.get()?).ok()
     }
 
@@ -60,7 +66,7 @@ impl Connector {
     ///
     /// # Errors
     /// It belongs to another one.
-    pub(crate) fn check(&self, address: &str, theirs: &str) -> Result<(), Error> {
+    pub(crate) fn check_cluster(&self, address: &str, theirs: &str) -> Result<(), Error> {
         match self.cluster.get() {
             Some(ours) if ours != theirs => Err(another_cluster(address, theirs, ours)),
             _ => Ok(()),
@@ -70,10 +76,7 @@ impl Connector {
     /// Opens a session.
     pub(crate) async fn session(&self, address: &str) -> Result<Session, Error> {
         let (host, port) = host_and_port(address).ok_or_else(|| bad_endpoint(address))?;
-        let failed = |error: io::Error| match dynamo_tls::refusal(&error) {
-            Some(why) => untrusted(address, &why),
-            None => unreachable(address, &cause_of(&error)),
-        };
+        let failed = |error: io::Error| connect_error(address, &error);
         match &self.caller {
             None => {
                 let stream = TcpStream::connect((host, port)).await.map_err(failed)?;
@@ -95,32 +98,22 @@ impl Connector {
         if let Some(token) = self.caller.as_ref().and_then(|caller| caller.authorization()) {
             call.headers.insert(AUTHORIZATION, token);
         }
-        if let Some(cluster) = self.wanted() {
+        if let Some(cluster) = self.cluster_header() {
             call.headers.insert(CLUSTER_METADATA, cluster);
         }
         match open(stream, &call).await {
-            Ok((opened, said)) => {
-                if let Some(theirs) = said.get(CLUSTER_METADATA) {
-                    self.check(address, &String::from_utf8_lossy(theirs.as_bytes()))?;
+            Ok((opened, headers)) => {
+                if let Some(theirs) = headers.get(CLUSTER_METADATA) {
+                    self.check_cluster(address, &String::from_utf8_lossy(theirs.as_bytes()))?;
                 }
                 Ok(Session::new(opened, self.clone(), address))
             }
-            Err(status) => Err(match Error::from_status(&status, address) {
-                // The answer is no frame, so this is no node.
-                Error { code: Code::CoordinatorLost, .. }
-                    if matches!(status.code(), tonic::Code::OutOfRange | tonic::Code::Internal) =>
-                {
-                    Error::new(Code::BadEndpoint, no_node(address))
-                }
-                // No request was sent yet, so nothing can have happened.
-                Error { code: Code::CoordinatorLost, .. } => unreachable(address, &cause_of(&status)),
-                error => error,
-            }),
+            Err(status) => Err(session_refused(address, &status)),
         }
     }
 
     /// Opens a connection for gRPC calls. Once the client knows its cluster, it first asks the node for its own. So a
-    /// stranger or a node that stands still shows before a request is sent, and leaves none in doubt.
+    /// node of another cluster, or one that hangs, is found before a request is sent whose outcome would be unknown.
     pub(crate) async fn channel(&self, address: &str) -> Result<NodeChannel, Error> {
         let channel = self.unchecked_channel(address).await?;
         if self.cluster.get().is_some() {
@@ -135,18 +128,37 @@ impl Connector {
         let (host, port) = host_and_port(address).ok_or_else(|| bad_endpoint(address))?;
         let endpoint = endpoint
             .connect_timeout(self.timeout)
-            .initial_stream_window_size(8 << 20)
-            .initial_connection_window_size(16 << 20)
-            .http2_keep_alive_interval(Duration::from_secs(5))
-            .keep_alive_timeout(Duration::from_secs(5));
-        let dial = Dial::new(host, port, self.caller.clone());
-        let connection = dial.connection();
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .http2_keep_alive_interval(KEEP_ALIVE)
+            .keep_alive_timeout(KEEP_ALIVE);
+        let connector = OneTimeConnector::new(host, port, self.caller.clone());
+        let connection = connector.connection();
         let channel =
-            endpoint.connect_with_connector(dial).await.map_err(|error| match dynamo_tls::refusal(&error) {
-                Some(why) => untrusted(address, &why),
-                None => unreachable(address, &cause_of(&error)),
-            })?;
-        Ok(NodeChannel::new(channel, connection, self.caller.clone(), self.wanted()))
+            endpoint.connect_with_connector(connector).await.map_err(|error| connect_error(address, &error))?;
+        Ok(NodeChannel::new(channel, connection, self.caller.clone(), self.cluster_header()))
+    }
+}
+
+/// The error of a failed TCP connection or TLS handshake.
+fn connect_error(address: &str, error: &(dyn std::error::Error + 'static)) -> Error {
+    match dynamo_tls::refusal(error) {
+        Some(why) => untrusted(address, &why),
+        None => unreachable(address, &cause_of(error)),
+    }
+}
+
+/// The error if the connection is open, but no session begins on it.
+fn session_refused(address: &str, status: &Status) -> Error {
+    let error = Error::from_status(status, address);
+    if error.code != Code::CoordinatorLost {
+        return error;
+    }
+    match status.code() {
+        // The answer is no frame, so this is no node.
+        tonic::Code::OutOfRange | tonic::Code::Internal => Error::new(Code::BadEndpoint, not_a_node_message(address)),
+        // No request was sent yet, so nothing can have happened.
+        _ => unreachable(address, &cause_of(status)),
     }
 }
 

@@ -131,11 +131,11 @@ impl Error {
 
     /// The error of a unary call that only reads, or that can be repeated.
     pub(crate) fn from_status(status: &Status, endpoint: &str) -> Self {
-        if let Some(error) = Self::named_by(status, endpoint) {
+        if let Some(error) = Self::from_metadata(status, endpoint) {
             return error;
         }
         if status.code() == tonic::Code::Unimplemented {
-            return Self::new(Code::BadEndpoint, no_node(endpoint));
+            return Self::new(Code::BadEndpoint, not_a_node_message(endpoint));
         }
         if let Some(why) = dynamo_tls::refusal(status) {
             return untrusted(endpoint, &why);
@@ -146,8 +146,8 @@ impl Error {
         Self::new(Code::CoordinatorLost, message + "; try again, or name another endpoint")
     }
 
-    /// The node's own error, by the name in the metadata.
-    pub(crate) fn named_by(status: &Status, endpoint: &str) -> Option<Self> {
+    /// The error that a node has sent, by the code's name in the metadata. `None` if the status has no such name.
+    pub(crate) fn from_metadata(status: &Status, endpoint: &str) -> Option<Self> {
         let name = status.metadata().get(CODE_METADATA).and_then(|name| name.to_str().ok());
         let code = name.and_then(ErrorCode::from_str_name)?;
         let message = match code {
@@ -159,8 +159,13 @@ impl Error {
     }
 }
 
+/// The error of a call before it has tried any node. It is reported only if there is no node to try.
+pub(crate) fn no_known_node() -> Error {
+    Error::new(Code::Unreachable, "no node of the cluster is known: nothing was read or written")
+}
+
 /// The message if something answers, but not like a node.
-pub(crate) fn no_node(endpoint: &str) -> String {
+pub(crate) fn not_a_node_message(endpoint: &str) -> String {
     format!(
         "{endpoint} is no node of a Dynamo cluster, or is older than this client: nothing was read or written; check \
          the address"
@@ -173,11 +178,11 @@ pub(crate) fn cause_of(error: &(dyn std::error::Error + 'static)) -> String {
     while let Some(source) = root.source() {
         root = source;
     }
-    let words = match root.downcast_ref::<Status>() {
+    let cause = match root.downcast_ref::<Status>() {
         Some(status) => status.message().to_owned(),
         None => root.to_string(),
     };
-    if words.is_empty() { "without a reason".to_owned() } else { words }
+    if cause.is_empty() { "without a reason".to_owned() } else { cause }
 }
 
 #[cfg(test)]

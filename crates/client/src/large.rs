@@ -13,54 +13,57 @@ use tokio::time::timeout_at;
 use tonic::Status;
 
 use crate::{
-    attempt::{Failed, Kind, Next, Timeouts},
+    attempt::{FailedAttempt, Kind, Retry, Timeouts},
     channel::NodeChannel,
-    error::{Code, Error, cause_of, no_node},
+    error::{Code, Error, cause_of, not_a_node_message},
     one_connection::was_not_sent,
 };
 
 /// Larger requests are sent as calls of their own. A node can be configured for any message size from this one on. A
 /// larger message than it accepts ends the session, with all requests in it.
-pub(crate) const LARGE: usize = 64 << 10;
+pub(crate) const SESSION_REQUEST_BYTES_MAX: usize = 64 << 10;
 /// The largest answer to a get that a node sends.
 pub(crate) const RESPONSE_BYTES: usize = 256 << 20;
+/// Room for numbers, and for the tags and lengths of the fields.
+const ENCODING_OVERHEAD_BYTES: usize = 64;
 /// No node can be configured to accept more than this: a value of 64 MiB, with key and context.
 const REQUEST_BYTES: usize = 80 << 20;
 
 /// Sends the request, and waits for the answer.
-pub(crate) async fn ask(
+pub(crate) async fn send(
     channel: &NodeChannel,
     node: &str,
     request: Request,
-    timeout: Timeouts,
-) -> Result<Response, Failed> {
+    timeouts: Timeouts,
+) -> Result<Response, FailedAttempt> {
     let kind = Kind::of(&request);
     let bytes = bytes_of(&request);
     if bytes > REQUEST_BYTES {
-        return Err(Failed::refused(too_large(bytes, "no node takes more than 64 MiB")));
+        return Err(FailedAttempt::refused(too_large(bytes, "no node takes more than 64 MiB")));
     }
-    match timeout_at(timeout.to_answer, call(channel, request)).await {
+    match timeout_at(timeouts.response_deadline, call(channel, request)).await {
         Ok(Ok(response)) => Ok(response),
-        Ok(Err(status)) => Err(failed(&status, node, kind, bytes)),
-        Err(_) => Err(Failed::silent(node, kind)),
+        Ok(Err(status)) => Err(classify_status(&status, node, kind, bytes)),
+        Err(_) => Err(FailedAttempt::silent(node, kind)),
     }
 }
 
-/// The size of a request in bytes, at most.
+/// An upper bound of the encoded size of a request.
 pub(crate) fn bytes_of(request: &Request) -> usize {
-    // For numbers, and for the tags and lengths of the fields.
-    64 + match request {
-        Request::Get(get) => get.bucket.len() + get.key.len(),
-        Request::Put(put) => put.bucket.len() + put.key.len() + put.value.len() + put.context.len(),
-        Request::Delete(delete) => delete.bucket.len() + delete.key.len() + delete.context.len(),
-        Request::Fetch(fetch) => fetch.bucket.len() + fetch.key.len(),
-        Request::Update(update) => update.message_bytes(),
-        Request::Write(write) => {
-            let value = if let Some(Change::Put(value)) = &write.change { value.len() } else { 0 };
-            let version = if let Some(Condition::IfVersion(version)) = &write.condition { version.len() } else { 0 };
-            write.bucket.len() + write.key.len() + value + version
+    ENCODING_OVERHEAD_BYTES
+        + match request {
+            Request::Get(get) => get.bucket.len() + get.key.len(),
+            Request::Put(put) => put.bucket.len() + put.key.len() + put.value.len() + put.context.len(),
+            Request::Delete(delete) => delete.bucket.len() + delete.key.len() + delete.context.len(),
+            Request::Fetch(fetch) => fetch.bucket.len() + fetch.key.len(),
+            Request::Update(update) => update.message_bytes(),
+            Request::Write(write) => {
+                let value = if let Some(Change::Put(value)) = &write.change { value.len() } else { 0 };
+                let version =
+                    if let Some(Condition::IfVersion(version)) = &write.condition { version.len() } else { 0 };
+                write.bucket.len() + write.key.len() + value + version
+            }
         }
-    }
 }
 
 async fn call(channel: &NodeChannel, request: Request) -> Result<Response, Status> {
@@ -78,21 +81,21 @@ async fn call(channel: &NodeChannel, request: Request) -> Result<Response, Statu
     })
 }
 
-fn failed(status: &Status, node: &str, kind: Kind, bytes: usize) -> Failed {
-    if let Some(error) = Error::named_by(status, node) {
-        return Failed::refused(error);
+fn classify_status(status: &Status, node: &str, kind: Kind, bytes: usize) -> FailedAttempt {
+    if let Some(error) = Error::from_metadata(status, node) {
+        return FailedAttempt::refused(error);
     }
     if was_not_sent(status) {
-        return Failed::closed_before(node, &cause_of(status));
+        return FailedAttempt::closed_before(node, &cause_of(status));
     }
     match status.code() {
         // The status with which tonic reports that a message is larger than its receiver accepts.
         tonic::Code::OutOfRange => {
             let error = too_large(bytes, &format!("{node} refuses a request of this size: {}", status.message()));
-            Failed { error, next: Next::Nobody, avoid: false }
+            FailedAttempt { error, retry: Retry::Never, avoid: false }
         }
-        tonic::Code::Unimplemented => Failed::unsent(Error::new(Code::BadEndpoint, no_node(node))),
-        _ => Failed::lost(node, &cause_of(status), kind),
+        tonic::Code::Unimplemented => FailedAttempt::unsent(Error::new(Code::BadEndpoint, not_a_node_message(node))),
+        _ => FailedAttempt::lost(node, &cause_of(status), kind),
     }
 }
 

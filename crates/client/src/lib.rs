@@ -5,14 +5,14 @@
 //! - `tables`: conditional writes and counters
 //! - [`Update`]: sets, maps and counters that need no merge
 //! - [`Records`]: lists, scans and stores many keys
-//! - `ask`: sends a request to one node after the other, until one answers
+//! - `routing`: sends a request to one node after the other, until one answers
 //! - `attempt`: decides whether a request may go to another node
 //! - `admin`: buckets, status, ring changes, hot keys and timelines
 //! - `session` and `pending`: one connection per node for all requests to it
 //! - `large`: requests that are too large for that
 //! - `connect` and `channel`: connections and credentials
 //! - `nodes`: which nodes to use, and which to avoid
-//! - `map`: the ring
+//! - `ring_map`: the ring
 //! - [`Error`]: what can go wrong
 //!
 //! The library does not reconcile siblings by itself. The caller gives a merge function to [`Client::update`].
@@ -20,7 +20,6 @@
 #![forbid(unsafe_code)]
 
 mod admin;
-mod ask;
 mod attempt;
 mod channel;
 mod client;
@@ -29,13 +28,14 @@ mod connect;
 mod error;
 mod large;
 mod liveness;
-mod map;
 mod nodes;
 mod one_connection;
 mod pending;
 mod records;
 mod regions;
 mod requests;
+mod ring_map;
+mod routing;
 mod session;
 mod tables;
 mod types;

@@ -6,34 +6,34 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// Counts what a connection receives, so that no clock has to be read each time.
 pub(crate) struct Liveness {
     /// How often data has arrived.
-    heard: AtomicU64,
-    /// The value of `heard` when the node was found silent.
+    received: AtomicU64,
+    /// The value of `received` when the node was found silent.
     silent_at: AtomicU64,
 }
 
 impl Liveness {
     pub(crate) fn new() -> Self {
-        Self { heard: AtomicU64::new(0), silent_at: AtomicU64::new(u64::MAX) }
+        Self { received: AtomicU64::new(0), silent_at: AtomicU64::new(u64::MAX) }
     }
 
     /// Data has arrived.
-    pub(crate) fn heard(&self) {
-        self.heard.fetch_add(1, Relaxed);
+    pub(crate) fn note_received(&self) {
+        self.received.fetch_add(1, Relaxed);
     }
 
     /// The present count, to compare with later.
     pub(crate) fn count(&self) -> u64 {
-        self.heard.load(Relaxed)
+        self.received.load(Relaxed)
     }
 
     /// Whether no data has arrived since `count` was read. The caller has waited long enough by then, so the node
     /// counts as silent until data arrives.
     pub(crate) fn none_since(&self, count: u64) -> bool {
-        let none = self.count() == count;
-        if none {
+        let is_silent = self.count() == count;
+        if is_silent {
             self.silent_at.store(count, Relaxed);
         }
-        none
+        is_silent
     }
 
     /// Whether the node was found silent, and no data has arrived since.
@@ -51,10 +51,10 @@ mod tests {
         let liveness = Liveness::new();
         assert!(!liveness.is_silent());
         let before = liveness.count();
-        liveness.heard();
+        liveness.note_received();
         assert!(!liveness.none_since(before) && !liveness.is_silent());
         assert!(liveness.none_since(liveness.count()) && liveness.is_silent());
-        liveness.heard();
+        liveness.note_received();
         assert!(!liveness.is_silent());
     }
 }

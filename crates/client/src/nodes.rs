@@ -21,46 +21,46 @@ use crate::{
 const AVOID_MIN: Duration = Duration::from_millis(100);
 const AVOID_MAX: Duration = Duration::from_secs(2);
 /// After that time, the node gets one request as a probe. For this long it gets no other, unless it answers.
-const PROBE: Duration = AVOID_MAX;
+const PROBE_TIMEOUT: Duration = AVOID_MAX;
 
 /// The state of a node, according to its answers.
 #[derive(Debug, Clone, Copy, Default)]
 enum Health {
     #[default]
-    Well,
+    Healthy,
     /// Failed this many times in a row, and is avoided until then.
-    Failed { times: u32, until: Instant },
+    Failed { failures: u32, until: Instant },
     /// Failed this many times in a row, and has got a probe. It is avoided until then, or until it answers.
-    Probed { times: u32, until: Instant },
+    Probed { failures: u32, until: Instant },
 }
 
 impl Health {
     fn is_avoided(self, now: Instant) -> bool {
         match self {
-            Self::Well => false,
+            Self::Healthy => false,
             Self::Failed { until, .. } | Self::Probed { until, .. } => now < until,
         }
     }
 
     /// Notes a failure. If a thousand requests fail together, that counts as one failure.
     fn failed(self, now: Instant) -> Self {
-        let times = match self {
-            Self::Well => 1,
+        let failures = match self {
+            Self::Healthy => 1,
             Self::Failed { until, .. } if now < until => return self,
-            Self::Failed { times, .. } | Self::Probed { times, .. } => times.saturating_add(1),
+            Self::Failed { failures, .. } | Self::Probed { failures, .. } => failures.saturating_add(1),
         };
-        let avoid = AVOID_MIN.saturating_mul(1 << (times - 1).min(16)).min(AVOID_MAX);
-        Self::Failed { times, until: now + avoid }
+        let avoid = AVOID_MIN.saturating_mul(1 << (failures - 1).min(16)).min(AVOID_MAX);
+        Self::Failed { failures, until: now + avoid }
     }
 
     /// Whether to use the node now. After the node was avoided, only the first caller gets a yes, and the others wait
     /// for that answer. So a node that hangs delays only one request.
     fn claim(&mut self, now: Instant) -> bool {
         match *self {
-            Self::Well => true,
+            Self::Healthy => true,
             _ if self.is_avoided(now) => false,
-            Self::Failed { times, .. } | Self::Probed { times, .. } => {
-                *self = Self::Probed { times, until: now + PROBE };
+            Self::Failed { failures, .. } | Self::Probed { failures, .. } => {
+                *self = Self::Probed { failures, until: now + PROBE_TIMEOUT };
                 true
             }
         }
@@ -72,14 +72,22 @@ type Connecting = Shared<BoxFuture<'static, Result<Arc<Session>, Error>>>;
 #[derive(Default)]
 struct Node {
     session: Option<Arc<Session>>,
-    /// The number of the credentials with which the session was opened.
-    shown: u64,
+    /// The generation of the credentials with which the session was opened.
+    credentials_generation: u64,
     /// Set while a connection is being opened. A thousand waiting requests share it, and share its failure.
     connecting: Option<Connecting>,
     health: Health,
 }
 
 impl Node {
+    /// The session, if it is open and was opened with these credentials.
+    fn usable_session(&self, credentials_generation: u64) -> Option<Arc<Session>> {
+        if self.credentials_generation != credentials_generation {
+            return None;
+        }
+        self.session.clone().filter(|session| session.is_open())
+    }
+
     /// Whether the session has found the node silent. No request is needed to find out when that ends, because the
     /// session notices it.
     fn is_silent(&self) -> bool {
@@ -101,10 +109,10 @@ impl Nodes {
         Self { nodes: Arc::default(), connector: Connector::new(timeout, caller) }
     }
 
-    /// The number of the present credentials. A session with older ones finishes its requests, and new requests get a
+    /// The generation of the present credentials. A session with older ones finishes its requests. New requests get a
     /// new session, before the nodes stop accepting the old credentials.
-    fn shown(&self) -> u64 {
-        self.connector.credentials()
+    fn credentials_generation(&self) -> u64 {
+        self.connector.credentials_generation()
     }
 
     /// Whether the node has just failed, or is silent.
@@ -128,22 +136,22 @@ impl Nodes {
     /// The node answered.
     pub(crate) fn answered(&self, address: &str) {
         if let Some(node) = self.nodes.lock().get_mut(address) {
-            node.health = Health::Well;
+            node.health = Health::Healthy;
         }
     }
 
     /// Removes nodes that are no longer needed. Their requests are finished.
-    pub(crate) fn keep_only(&self, of_use: impl Fn(&str) -> bool) {
-        let mut gone = Vec::new();
+    pub(crate) fn retain(&self, is_in_use: impl Fn(&str) -> bool) {
+        let mut removed = Vec::new();
         self.nodes.lock().retain(|address, node| {
-            let keep = of_use(address);
+            let keep = is_in_use(address);
             if !keep {
-                gone.push(std::mem::take(node));
+                removed.push(std::mem::take(node));
             }
             keep
         });
         // Sessions are closed here, and not under the lock.
-        drop(gone);
+        drop(removed);
     }
 
     /// The number of requests in sessions that have no answer yet.
@@ -153,42 +161,39 @@ impl Nodes {
 
     /// The open session with a node, if there is one.
     pub(crate) fn open_session(&self, address: &str) -> Option<Arc<Session>> {
-        let shown = self.shown();
-        let nodes = self.nodes.lock();
-        let node = nodes.get(address).filter(|node| node.shown == shown)?;
-        node.session.clone().filter(|session| session.is_open())
+        let credentials_generation = self.credentials_generation();
+        self.nodes.lock().get(address)?.usable_session(credentials_generation)
     }
 
     /// The session with a node. Opens one if there is none.
     pub(crate) async fn session(&self, address: &str) -> Result<Arc<Session>, Error> {
         let connecting = {
-            let shown = self.shown();
+            let credentials_generation = self.credentials_generation();
             let mut nodes = self.nodes.lock();
             let node = nodes.entry(address.to_owned()).or_default();
-            let of_now = node.session.clone().filter(|session| node.shown == shown && session.is_open());
-            if let Some(session) = of_now {
+            if let Some(session) = node.usable_session(credentials_generation) {
                 return Ok(session);
             }
             // A finished entry is still here only if its task was aborted.
             node.connecting.take_if(|connecting| connecting.peek().is_some());
-            node.connecting.get_or_insert_with(|| self.connecting(address)).clone()
+            node.connecting.get_or_insert_with(|| self.start_connecting(address)).clone()
         };
         connecting.await
     }
 
     /// Connects in a task of its own. Otherwise callers with a short timeout would start again each time.
-    fn connecting(&self, address: &str) -> Connecting {
+    fn start_connecting(&self, address: &str) -> Connecting {
         let nodes = self.clone();
         let address = address.to_owned();
         let task = tokio::spawn(async move {
             // Read before the session is opened: if the credentials change meanwhile, the session counts as old.
-            let shown = nodes.shown();
+            let credentials_generation = nodes.credentials_generation();
             let opened = nodes.open(&address).await;
             let old = {
                 let mut nodes = nodes.nodes.lock();
                 let node = nodes.entry(address).or_default();
                 node.connecting = None;
-                node.shown = shown;
+                node.credentials_generation = credentials_generation;
                 std::mem::replace(&mut node.session, opened.clone().ok())
             };
             // The old session is closed here, and not under the lock. It stays open while callers wait for answers.
@@ -261,7 +266,7 @@ mod tests {
         nodes.failed(NODE);
         pass(AVOID_MIN).await;
         assert!(nodes.claim(NODE));
-        pass(PROBE).await;
+        pass(PROBE_TIMEOUT).await;
         assert!(nodes.claim(NODE), "the first was given up");
     }
 }

@@ -31,7 +31,7 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// Connects to an address once. Later attempts of tonic fail.
-pub(crate) struct Dial {
+pub(crate) struct OneTimeConnector {
     host: String,
     port: u16,
     caller: Option<Arc<Caller>>,
@@ -49,7 +49,7 @@ impl Connection {
     }
 }
 
-impl Dial {
+impl OneTimeConnector {
     /// Without a caller, the connection is in plaintext.
     pub(crate) fn new(host: &str, port: u16, caller: Option<Arc<Caller>>) -> Self {
         Self { host: host.to_owned(), port, caller, connection: Connection::default() }
@@ -61,7 +61,7 @@ impl Dial {
     }
 }
 
-impl Service<Uri> for Dial {
+impl Service<Uri> for OneTimeConnector {
     type Response = TokioIo<Box<dyn Stream>>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<Self::Response>> + Send>>;

@@ -27,7 +27,7 @@ pub(crate) enum RequestOutcome {
         /// The reason, for users.
         why: Arc<str>,
         /// Whether the node may have begun the request.
-        in_doubt: bool,
+        may_have_begun: bool,
     },
 }
 
@@ -43,54 +43,55 @@ struct Entry {
 struct Table {
     entries: Slab<Entry>,
     generation: u32,
-    /// The numbers of the requests that are to be sent. Some may belong to callers that have stopped waiting: see
-    /// [`Table::leave`].
+    /// The ids of the requests that are to be sent. Some may belong to callers that have stopped waiting: see
+    /// [`Table::abandon`].
     queue: VecDeque<u64>,
     /// Wakes the task that sends, if it has nothing to send.
-    sender: Option<Waker>,
+    send_task: Option<Waker>,
     /// The first request has woken the task that sends, and the task has not yet let other callers add theirs.
-    gathers: bool,
+    must_yield: bool,
     /// Set once the session is closed: why it takes no more requests.
     closed: Option<Arc<str>>,
 }
 
-/// Up to this many outdated numbers may stay in the queue.
-const QUEUE_UNTIDY: usize = 64;
+/// The queue may hold this many ids of abandoned requests, besides a share that grows with the waiting ones.
+const STALE_IDS_ALLOWED: usize = 64;
 
 impl Table {
-    fn enter(&mut self, caller: oneshot::Sender<RequestOutcome>, request: Request) -> u64 {
+    fn enqueue(&mut self, caller: oneshot::Sender<RequestOutcome>, request: Request) -> u64 {
         self.generation = self.generation.wrapping_add(1);
         let generation = self.generation;
-        let place = self.entries.insert(Entry { generation, caller, request: Some(request) });
-        let id = u64::from(generation) << 32 | place as u64;
+        let index = self.entries.insert(Entry { generation, caller, request: Some(request) });
+        let id = u64::from(generation) << 32 | index as u64;
         self.queue.push_back(id);
         id
     }
 
     fn get_mut(&mut self, id: u64) -> Option<&mut Entry> {
-        self.entries.get_mut(place_of(id)).filter(|entry| entry.generation == generation_of(id))
+        self.entries.get_mut(index_of(id)).filter(|entry| entry.generation == generation_of(id))
     }
 
     fn remove(&mut self, id: u64) -> Option<Entry> {
         self.get_mut(id)?;
-        Some(self.entries.remove(place_of(id)))
+        Some(self.entries.remove(index_of(id)))
     }
 
     /// The same for a caller that has stopped waiting. While a node accepts nothing, many callers may come and go.
     /// This keeps the queue bounded by the number of those that still wait.
-    fn leave(&mut self, id: u64) -> Option<Entry> {
-        let left = self.remove(id)?;
-        if self.queue.len() > QUEUE_UNTIDY + 2 * self.entries.len() {
+    fn abandon(&mut self, id: u64) -> Option<Entry> {
+        let entry = self.remove(id)?;
+        if self.queue.len() > STALE_IDS_ALLOWED + 2 * self.entries.len() {
             let entries = &self.entries;
-            let waits =
-                |id: &u64| entries.get(place_of(*id)).is_some_and(|entry| entry.generation == generation_of(*id));
-            self.queue.retain(waits);
+            let is_waiting =
+                |id: &u64| entries.get(index_of(*id)).is_some_and(|entry| entry.generation == generation_of(*id));
+            self.queue.retain(is_waiting);
         }
-        Some(left)
+        Some(entry)
     }
 }
 
-fn place_of(id: u64) -> usize {
+/// A request's id has its index in the slab in the low 32 bits, and its generation in the high ones.
+fn index_of(id: u64) -> usize {
     id as u32 as usize
 }
 
@@ -109,20 +110,20 @@ impl Pending {
         Self { table: Mutex::default(), open: AtomicBool::new(true) }
     }
 
-    /// Queues a request. Returns the place for its answer, or why the session is closed.
-    pub(crate) fn enter(&self, request: Request) -> Result<Waiting<'_>, Arc<str>> {
+    /// Queues a request. Returns a handle to wait for its outcome, or why the session is closed.
+    pub(crate) fn enqueue(&self, request: Request) -> Result<Waiting<'_>, Arc<str>> {
         let (caller, outcome) = oneshot::channel();
-        let (id, sender) = {
+        let (id, send_task) = {
             let mut table = self.table.lock();
             if let Some(why) = &table.closed {
                 return Err(why.clone());
             }
-            let sender = table.sender.take();
-            table.gathers |= sender.is_some();
-            (table.enter(caller, request), sender)
+            let send_task = table.send_task.take();
+            table.must_yield |= send_task.is_some();
+            (table.enqueue(caller, request), send_task)
         };
-        if let Some(sender) = sender {
-            sender.wake();
+        if let Some(send_task) = send_task {
+            send_task.wake();
         }
         Ok(Waiting { pending: self, id, outcome })
     }
@@ -137,7 +138,7 @@ impl Pending {
         if table.closed.is_some() {
             return Poll::Ready(None);
         }
-        if std::mem::take(&mut table.gathers) {
+        if std::mem::take(&mut table.must_yield) {
             drop(table);
             cx.waker().wake_by_ref();
             return Poll::Pending;
@@ -147,7 +148,7 @@ impl Pending {
                 return Poll::Ready(Some(SessionRequest { id, request: Some(request) }));
             }
         }
-        table.sender = Some(cx.waker().clone());
+        table.send_task = Some(cx.waker().clone());
         Poll::Pending
     }
 
@@ -170,9 +171,9 @@ impl Pending {
         self.end(why, false);
     }
 
-    fn end(&self, why: &str, in_doubt: bool) {
+    fn end(&self, why: &str, may_have_begun: bool) {
         let why: Arc<str> = why.into();
-        let Table { entries, sender, .. } = {
+        let Table { entries, send_task, .. } = {
             let mut table = self.table.lock();
             if table.closed.is_some() {
                 return;
@@ -180,12 +181,14 @@ impl Pending {
             self.open.store(false, Ordering::Relaxed);
             std::mem::replace(&mut *table, Table { closed: Some(why.clone()), ..Table::default() })
         };
-        for (_, Entry { caller, request, .. }) in entries {
-            let _ = caller.send(RequestOutcome::Closed { why: why.clone(), in_doubt: request.is_none() && in_doubt });
+        for (_, entry) in entries {
+            let was_sent = entry.request.is_none();
+            let outcome = RequestOutcome::Closed { why: why.clone(), may_have_begun: was_sent && may_have_begun };
+            let _ = entry.caller.send(outcome);
         }
         // The sending task then finds that the session is closed.
-        if let Some(sender) = sender {
-            sender.wake();
+        if let Some(send_task) = send_task {
+            send_task.wake();
         }
     }
 
@@ -211,9 +214,9 @@ impl Waiting<'_> {
     pub(crate) fn take_back(&self) -> bool {
         let mut table = self.pending.table.lock();
         let unsent = table.get_mut(self.id).is_some_and(|entry| entry.request.is_some());
-        let left = if unsent { table.leave(self.id) } else { None };
+        let entry = if unsent { table.abandon(self.id) } else { None };
         drop(table);
-        left.is_some()
+        entry.is_some()
     }
 }
 
@@ -221,8 +224,9 @@ impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         // If the request has ended, its entry was removed together with the outcome.
         if !self.outcome.is_terminated() {
-            let left = self.pending.table.lock().leave(self.id);
-            drop(left);
+            // The entry is dropped after the lock is released.
+            let entry = self.pending.table.lock().abandon(self.id);
+            drop(entry);
         }
     }
 }
@@ -238,8 +242,8 @@ mod tests {
         Request::Get(GetRequest::default())
     }
 
-    fn enter(pending: &Pending) -> Waiting<'_> {
-        pending.enter(request()).unwrap()
+    fn enqueue(pending: &Pending) -> Waiting<'_> {
+        pending.enqueue(request()).unwrap()
     }
 
     /// The numbers of the requests that can be sent now.
@@ -250,7 +254,7 @@ mod tests {
 
     fn closed(outcome: RequestOutcome) -> (String, bool) {
         match outcome {
-            RequestOutcome::Closed { why, in_doubt } => (why.to_string(), in_doubt),
+            RequestOutcome::Closed { why, may_have_begun } => (why.to_string(), may_have_begun),
             RequestOutcome::Answered(_) => panic!("answered"),
         }
     }
@@ -258,14 +262,14 @@ mod tests {
     #[test]
     fn a_caller_that_leaves_before_its_request_is_sent_takes_it_along() {
         let pending = Pending::new();
-        let first = enter(&pending);
-        let second = enter(&pending);
-        let third = enter(&pending);
-        let last = enter(&pending);
+        let first = enqueue(&pending);
+        let second = enqueue(&pending);
+        let third = enqueue(&pending);
+        let last = enqueue(&pending);
         assert!(second.take_back());
         drop(third);
         // This request reuses the slot of a removed one.
-        let later = enter(&pending);
+        let later = enqueue(&pending);
         assert_eq!(send(&pending), [first.id, last.id, later.id]);
         assert!(!first.take_back() && !second.take_back());
         drop((first, second, last, later));
@@ -275,9 +279,9 @@ mod tests {
     #[test]
     fn those_who_come_and_leave_while_nothing_is_sent_leave_no_queue() {
         let pending = Pending::new();
-        let stays = enter(&pending);
-        (0..10_000).for_each(|_| drop(enter(&pending)));
-        assert!(pending.table.lock().queue.len() <= QUEUE_UNTIDY + 3);
+        let stays = enqueue(&pending);
+        (0..10_000).for_each(|_| drop(enqueue(&pending)));
+        assert!(pending.table.lock().queue.len() <= STALE_IDS_ALLOWED + 3);
         assert_eq!(send(&pending), [stays.id]);
     }
 
@@ -285,9 +289,9 @@ mod tests {
     fn whoever_sends_lets_others_ask_first_once() {
         let pending = Pending::new();
         assert!(send(&pending).is_empty());
-        let first = enter(&pending);
+        let first = enqueue(&pending);
         assert!(send(&pending).is_empty());
-        let second = enter(&pending);
+        let second = enqueue(&pending);
         assert_eq!(send(&pending), [first.id, second.id]);
     }
 
@@ -295,7 +299,7 @@ mod tests {
     async fn whoever_sends_is_woken_by_a_request_and_by_the_end() {
         let pending = Pending::new();
         let next = || poll_fn(|cx| pending.poll_next(cx));
-        let (sent, waiting) = tokio::join!(next(), async { enter(&pending) });
+        let (sent, waiting) = tokio::join!(next(), async { enqueue(&pending) });
         assert_eq!(sent.unwrap().id, waiting.id);
         let (sent, ()) = tokio::join!(next(), async { pending.close("over") });
         assert_eq!(sent, None);
@@ -304,24 +308,24 @@ mod tests {
     #[tokio::test]
     async fn those_who_wait_when_the_connection_ends_hear_whether_they_were_sent() {
         let pending = Pending::new();
-        let mut sent = enter(&pending);
+        let mut sent = enqueue(&pending);
         assert_eq!(send(&pending), [sent.id]);
-        let mut queued = enter(&pending);
+        let mut queued = enqueue(&pending);
         pending.close("reset");
         pending.close("again");
         assert_eq!(closed((&mut queued.outcome).await.unwrap()), ("reset".to_owned(), false));
         assert_eq!(closed((&mut sent.outcome).await.unwrap()), ("reset".to_owned(), true));
         assert!(send(&pending).is_empty() && !queued.take_back());
-        assert_eq!(pending.enter(request()).map(|_| ()).unwrap_err().as_ref(), "reset");
+        assert_eq!(pending.enqueue(request()).map(|_| ()).unwrap_err().as_ref(), "reset");
         assert_eq!((pending.is_open(), pending.len()), (false, 0));
     }
 
     #[tokio::test]
     async fn when_all_that_was_begun_is_answered_nobody_who_waits_is_in_doubt() {
         let pending = Pending::new();
-        let mut sent = enter(&pending);
+        let mut sent = enqueue(&pending);
         assert_eq!(send(&pending), [sent.id]);
-        let mut queued = enter(&pending);
+        let mut queued = enqueue(&pending);
         pending.close_answered("it stops");
         pending.close("reset");
         assert_eq!(closed((&mut queued.outcome).await.unwrap()), ("it stops".to_owned(), false));
@@ -332,12 +336,12 @@ mod tests {
     #[tokio::test]
     async fn the_second_answer_to_a_request_and_one_to_nobody_are_dropped() {
         let pending = Pending::new();
-        let mut waiting = enter(&pending);
+        let mut waiting = enqueue(&pending);
         pending.answered(waiting.id + 1, None);
         pending.answered(waiting.id, None);
-        let later = enter(&pending);
+        let later = enqueue(&pending);
         pending.answered(waiting.id, None);
         assert!(matches!((&mut waiting.outcome).await.unwrap(), RequestOutcome::Answered(None)));
-        assert_eq!((place_of(later.id), pending.len()), (place_of(waiting.id), 1));
+        assert_eq!((index_of(later.id), pending.len()), (index_of(waiting.id), 1));
     }
 }

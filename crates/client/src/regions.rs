@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The time limit of a call to another region. Pings find a lost connection sooner.
-const LINK_TIME: Duration = Duration::from_secs(60);
+const LINK_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn client(channel: NodeChannel) -> RegionsClient<NodeChannel> {
     RegionsClient::new(channel).max_decoding_message_size(RESPONSE_BYTES)
@@ -40,7 +40,8 @@ impl Records {
     /// Too few nodes answer, or the table has no other regions.
     pub async fn order_regions(&self, order: RegionOrder) -> Result<(), Error> {
         let send = |channel, request| async move { client(channel).order(request).await };
-        Attempts::new(self, None).call_over(&order, send).await.map(drop)
+        Attempts::new(self, None).call_over(&order, send).await?;
+        Ok(())
     }
 
     /// Makes a call of `dynamo region rejoin` or `keep`.
@@ -57,7 +58,7 @@ impl Records {
         self.addresses().len()
     }
 
-    /// Makes a call of the replicator. One about a partition goes to one of its homes if it can.
+    /// Makes a call of the replicator. One about a partition goes to one of its replicas if it can.
     ///
     /// # Errors
     /// No node carries it out.
@@ -84,8 +85,21 @@ impl Records {
 pub struct RegionLink {
     endpoints: Vec<String>,
     connector: Connector,
-    /// How many connections have failed, and the present one with the number of its credentials.
-    state: Mutex<(usize, Option<(NodeChannel, u64)>)>,
+    state: Mutex<LinkState>,
+}
+
+#[derive(Clone, Default)]
+struct LinkState {
+    /// How many connections have failed. It selects the endpoint.
+    failures: usize,
+    open: Option<OpenLink>,
+}
+
+#[derive(Clone)]
+struct OpenLink {
+    channel: NodeChannel,
+    /// The generation of the credentials with which the channel was opened.
+    credentials_generation: u64,
 }
 
 impl RegionLink {
@@ -111,26 +125,28 @@ impl RegionLink {
     /// # Errors
     /// The region can't be reached, or refuses.
     pub async fn call(&self, body: Bytes) -> Result<Bytes, Error> {
-        let (failures, open) = self.state.lock().clone();
-        let credentials = self.connector.credentials();
+        let LinkState { failures, open } = self.state.lock().clone();
+        let credentials_generation = self.connector.credentials_generation();
         let address = &self.endpoints[failures % self.endpoints.len()];
         let call = async {
-            let channel = match open.filter(|(_, number)| *number == credentials) {
-                Some((channel, _)) => channel,
+            let channel = match open.filter(|open| open.credentials_generation == credentials_generation) {
+                Some(open) => open.channel,
                 None => {
                     let opened = timeout(self.connector.timeout, self.connector.unchecked_channel(address)).await;
                     let channel = opened.unwrap_or_else(|_| Err(unreachable(address, "not connected in time")))?;
-                    self.state.lock().1 = Some((channel.clone(), credentials));
+                    self.state.lock().open = Some(OpenLink { channel: channel.clone(), credentials_generation });
                     channel
                 }
             };
             client(channel).link(RegionMessage { body }).await.map_err(|status| refusal(&status, address))
         };
         let response =
-            timeout(LINK_TIME, call).await.unwrap_or_else(|_| Err(unreachable(address, "no answer in time")));
+            timeout(LINK_TIMEOUT, call).await.unwrap_or_else(|_| Err(unreachable(address, "no answer in time")));
+
+        // Calls that fail together move on by only one endpoint.
         let mut state = self.state.lock();
-        if response.is_err() && state.0 == failures {
-            *state = (failures + 1, None);
+        if response.is_err() && state.failures == failures {
+            *state = LinkState { failures: failures + 1, open: None };
         }
         Ok(response?.into_inner().body)
     }
@@ -145,6 +161,7 @@ fn refusal(status: &Status, address: &str) -> Error {
                 "{address} is no node, or runs a release before 0.5: nothing was sent; check the link, or upgrade it"
             ),
         ),
-        _ => Error::named_by(status, address).unwrap_or_else(|| unreachable(address, &crate::error::cause_of(status))),
+        _ => Error::from_metadata(status, address)
+            .unwrap_or_else(|| unreachable(address, &crate::error::cause_of(status))),
     }
 }

@@ -24,11 +24,11 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    attempt::{Failed, Kind, Next, Timeouts},
+    attempt::{FailedAttempt, Kind, Retry, Timeouts},
     channel::NodeChannel,
     connect::{Connector, unreachable},
     error::cause_of,
-    large::{self, LARGE, bytes_of},
+    large::{self, SESSION_REQUEST_BYTES_MAX, bytes_of},
     liveness::Liveness,
     pending::{Pending, RequestOutcome, Waiting},
 };
@@ -84,35 +84,37 @@ impl Session {
     }
 
     /// Sends a request, and waits for the answer.
-    pub(crate) async fn ask(&self, request: Request, timeout: Timeouts) -> Result<Response, Failed> {
+    pub(crate) async fn send(&self, request: Request, timeouts: Timeouts) -> Result<Response, FailedAttempt> {
         let kind = Kind::of(&request);
-        let response = if bytes_of(&request) > LARGE {
-            self.ask_large(request, timeout).await?
+        let response = if bytes_of(&request) > SESSION_REQUEST_BYTES_MAX {
+            self.send_large(request, timeouts).await?
         } else {
-            let waiting = self.pending.enter(request).map_err(|why| Failed::closed_before(&self.node, &why))?;
-            let outcome = self.wait(waiting, kind, timeout).await?;
-            self.answer(outcome, kind)?
+            let waiting =
+                self.pending.enqueue(request).map_err(|why| FailedAttempt::closed_before(&self.node, &why))?;
+            let outcome = self.wait(waiting, kind, timeouts).await?;
+            self.response_of(outcome, kind)?
         };
         match response {
-            Response::Failure(failure) => Err(Failed::answered(failure.code, failure.message)),
+            Response::Failure(failure) => Err(FailedAttempt::answered(failure.code, failure.message)),
             response if kind.is_answered_by(&response) => Ok(response),
-            _ => Err(Failed::nonsense(&self.node, kind)),
+            _ => Err(FailedAttempt::unexpected_response(&self.node, kind)),
         }
     }
 
     /// Sends a large request. The connection of the last one may have ended since. Then nothing was sent, and this
     /// opens a new one.
-    async fn ask_large(&self, request: Request, timeout: Timeouts) -> Result<Response, Failed> {
-        let channel = self.channel(timeout).await?;
-        match large::ask(&channel, &self.node, request.clone(), timeout).await {
-            Err(Failed { next: Next::Elsewhere, .. }) if channel.has_ended() => {
-                large::ask(&self.channel(timeout).await?, &self.node, request, timeout).await
+    async fn send_large(&self, request: Request, timeouts: Timeouts) -> Result<Response, FailedAttempt> {
+        let channel = self.channel(timeouts).await?;
+        match large::send(&channel, &self.node, request.clone(), timeouts).await {
+            Err(FailedAttempt { retry: Retry::AnyNode, .. }) if channel.has_ended() => {
+                large::send(&self.channel(timeouts).await?, &self.node, request, timeouts).await
             }
-            asked => asked,
+            result => result,
         }
     }
 
-    async fn channel(&self, timeout: Timeouts) -> Result<NodeChannel, Failed> {
+    /// The connection for large requests. Concurrent callers share the attempt to open it.
+    async fn channel(&self, timeouts: Timeouts) -> Result<NodeChannel, FailedAttempt> {
         let cell = {
             let mut cell = self.channel.lock();
             if cell.get().is_some_and(NodeChannel::has_ended) {
@@ -121,36 +123,50 @@ impl Session {
             cell.clone()
         };
         let connecting = cell.get_or_try_init(|| self.connector.channel(&self.node));
-        match timeout_at(timeout.to_send, connecting).await {
-            Ok(channel) => channel.cloned().map_err(Failed::unsent),
-            Err(_) => Err(Failed::unsent(unreachable(&self.node, "not connected in time"))),
+        match timeout_at(timeouts.send_deadline, connecting).await {
+            Ok(channel) => channel.cloned().map_err(FailedAttempt::unsent),
+            Err(_) => Err(FailedAttempt::unsent(unreachable(&self.node, "not connected in time"))),
         }
     }
 
-    async fn wait(&self, mut waiting: Waiting<'_>, kind: Kind, timeout: Timeouts) -> Result<RequestOutcome, Failed> {
+    /// Waits for the outcome of a queued request. It wakes up after each period of `timeouts.silence`, to check whether
+    /// the node has sent anything.
+    async fn wait(
+        &self,
+        mut waiting: Waiting<'_>,
+        kind: Kind,
+        timeouts: Timeouts,
+    ) -> Result<RequestOutcome, FailedAttempt> {
         loop {
-            let heard = self.liveness.count();
-            let look = Instant::now() + timeout.silence;
-            if let Ok(outcome) = timeout_at(look.min(timeout.to_answer), &mut waiting.outcome).await {
-                return Ok(outcome.expect(GIVEN));
+            let received = self.liveness.count();
+            let silence_deadline = Instant::now() + timeouts.silence;
+            if let Ok(outcome) =
+                timeout_at(silence_deadline.min(timeouts.response_deadline), &mut waiting.outcome).await
+            {
+                return Ok(outcome.expect(OUTCOME_IS_SENT));
             }
+
             let now = Instant::now();
-            let is_silent = now >= look && self.liveness.none_since(heard);
-            if (is_silent || now >= timeout.to_send) && waiting.take_back() {
-                return Err(Failed::stalled(&self.node));
+            let is_silent = now >= silence_deadline && self.liveness.none_since(received);
+            // A request that is still in the queue can safely go to another node.
+            if (is_silent || now >= timeouts.send_deadline) && waiting.take_back() {
+                return Err(FailedAttempt::stalled(&self.node));
             }
-            if is_silent && kind.reads() || now >= timeout.to_answer {
-                return Err(Failed::silent(&self.node, kind));
+            // A write that was sent can't go to another node, so it waits until its deadline.
+            if (is_silent && kind.is_read()) || now >= timeouts.response_deadline {
+                return Err(FailedAttempt::silent(&self.node, kind));
             }
         }
     }
 
-    fn answer(&self, outcome: RequestOutcome, kind: Kind) -> Result<Response, Failed> {
+    fn response_of(&self, outcome: RequestOutcome, kind: Kind) -> Result<Response, FailedAttempt> {
         match outcome {
             RequestOutcome::Answered(Some(response)) => Ok(response),
-            RequestOutcome::Answered(None) => Err(Failed::nonsense(&self.node, kind)),
-            RequestOutcome::Closed { why, in_doubt: true } => Err(Failed::lost(&self.node, &why, kind)),
-            RequestOutcome::Closed { why, in_doubt: false } => Err(Failed::closed_before(&self.node, &why)),
+            RequestOutcome::Answered(None) => Err(FailedAttempt::unexpected_response(&self.node, kind)),
+            RequestOutcome::Closed { why, may_have_begun: true } => Err(FailedAttempt::lost(&self.node, &why, kind)),
+            RequestOutcome::Closed { why, may_have_begun: false } => {
+                Err(FailedAttempt::closed_before(&self.node, &why))
+            }
         }
     }
 }
@@ -166,7 +182,7 @@ impl Drop for Session {
 const CLOSED: &str = "it closed the connection";
 const ENDED: &str = "it ended the session";
 /// The reason why a caller that waits always gets an outcome.
-const GIVEN: &str = "whoever takes an entry out of the table gives it its outcome";
+const OUTCOME_IS_SENT: &str = "an entry is removed only by its caller, or together with sending its outcome";
 
 /// The requests to send, in order. The stream ends with the session.
 struct Requests(Arc<Pending>);
@@ -193,7 +209,7 @@ impl Incoming for Responses {
     }
 
     fn heard(&mut self) {
-        self.liveness.heard();
+        self.liveness.note_received();
     }
 
     fn take(&mut self, SessionResponse { id, response }: SessionResponse) {
@@ -204,7 +220,7 @@ impl Incoming for Responses {
     }
 
     fn ended(&mut self) -> Result<(), Status> {
-        // This is in order if the node has announced the end before.
+        // The end of the stream is no error if the node has announced it, which has closed `pending`.
         if self.pending.is_open() { Err(Status::unavailable(CLOSED)) } else { Ok(()) }
     }
 }

@@ -25,7 +25,7 @@ pub struct Version(Bytes);
 
 impl Version {
     fn of(context: &Bytes) -> Option<Self> {
-        (context.first() == Some(&CONTEXT_OF_ITEM)).then(|| Self(context.clone()))
+        if context.first() == Some(&CONTEXT_OF_ITEM) { Some(Self(context.clone())) } else { None }
     }
 }
 
@@ -143,9 +143,9 @@ impl Client {
         condition: Option<Condition>,
     ) -> Result<WriteResponse, Error> {
         let request = WriteRequest { bucket: table.to_owned(), key: key.clone(), change: Some(change), condition };
-        match self.shared.ask(&key, Request::Write(request), self.shared.deadline()).await? {
+        match self.shared.send(&key, Request::Write(request), self.shared.deadline()).await? {
             Response::Write(written) => Ok(written),
-            other => unreachable!("a session tells {other:?} from the answer to a write"),
+            other => unreachable!("the session checks the kind of a response, but a write got {other:?}"),
         }
     }
 }

@@ -82,9 +82,9 @@ impl Client {
         check_quorum('R', r)?;
         let key = key.into();
         let request = Request::Fetch(FetchRequest { bucket: bucket.to_owned(), key: key.clone(), r: r.unwrap_or(0) });
-        match self.shared.ask_from(self.replica_for_reads(), &key, request, self.shared.deadline()).await? {
+        match self.shared.send_from(self.replica_for_reads(), &key, request, self.shared.deadline()).await? {
             Response::Fetch(response) => fetched(*response),
-            other => unreachable!("a session tells {other:?} from the answer to a fetch"),
+            other => unreachable!("the session checks the kind of a response, but a fetch got {other:?}"),
         }
     }
 
@@ -94,7 +94,8 @@ impl Client {
     /// See [`Code`]. If you repeat an increment after [`Error::may_have_happened`], it may count twice.
     pub async fn apply(&self, Update(request): Update) -> Result<(), Error> {
         let key = request.key.clone();
-        self.shared.ask(&key, Request::Update(Box::new(request)), self.shared.deadline()).await.map(drop)
+        self.shared.send(&key, Request::Update(Box::new(request)), self.shared.deadline()).await?;
+        Ok(())
     }
 }
 

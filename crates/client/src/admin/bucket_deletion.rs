@@ -35,9 +35,9 @@ impl Client {
     /// A node does not confirm it. The deletion may have begun all the same.
     pub async fn begin_bucket_deletion(&self, name: &str, generation: u64) -> Result<(), Error> {
         let request = BucketDeletionRequest { name: name.to_owned(), generation };
-        self.call_any(Service::new, async move |mut node: Service| node.begin_deletion(request.clone()).await)
-            .await
-            .map(drop)
+        let begin = async move |mut node: Service| node.begin_deletion(request.clone()).await;
+        self.call_any(Service::new, begin).await?;
+        Ok(())
     }
 
     /// Frees the name and the place of a bucket that is being deleted. Keys that are left can't be reached any more,
@@ -47,8 +47,8 @@ impl Client {
     /// The deletion has not begun, or a node does not confirm its end.
     pub async fn finish_bucket_deletion(&self, name: &str, generation: u64) -> Result<(), Error> {
         let request = BucketDeletionRequest { name: name.to_owned(), generation };
-        self.call_any(Service::new, async move |mut node: Service| node.finish_deletion(request.clone()).await)
-            .await
-            .map(drop)
+        let finish = async move |mut node: Service| node.finish_deletion(request.clone()).await;
+        self.call_any(Service::new, finish).await?;
+        Ok(())
     }
 }

@@ -8,10 +8,9 @@ use dynamo_wire::v1::{self, explanation, insight_client::InsightClient};
 use tokio::time::timeout;
 use tonic::{Response, Status};
 
-use super::nobody;
 use crate::{
     Client, Code, Error, Fetched, Found, Put, Update, Written, channel::NodeChannel, client::check_quorum,
-    large::RESPONSE_BYTES, types::fetched,
+    error::no_known_node, large::RESPONSE_BYTES, types::fetched,
 };
 
 /// The result of a request, and how it came about.
@@ -46,12 +45,8 @@ impl Client {
         let duration_ms = duration.as_millis().try_into().unwrap_or(u32::MAX);
         let request = v1::HotKeysRequest { duration_ms, top, table: table.to_owned() };
         // The node also waits for its slowest peer.
-        self.call_once(
-            None,
-            duration.saturating_add(duration / 5),
-            |mut node| async move { node.hot_keys(request).await },
-        )
-        .await
+        let extra_time = duration.saturating_add(duration / 5);
+        self.call_once(None, extra_time, |mut node| async move { node.hot_keys(request).await }).await
     }
 
     /// The load of the nodes that answer.
@@ -127,7 +122,7 @@ impl Client {
         Ok(Explained { result, explanation })
     }
 
-    /// Calls the first node that takes a connection. The homes of the key come first.
+    /// Calls the first node that takes a connection. The replicas of the key come first.
     async fn call_once<T, F: Future<Output = Result<Response<T>, Status>>>(
         &self,
         key: Option<&[u8]>,
@@ -135,24 +130,29 @@ impl Client {
         call: impl FnOnce(InsightClient<NodeChannel>) -> F,
     ) -> Result<T, Error> {
         let shared = &self.shared;
-        let mut last = nobody();
-        for address in shared.nodes_for(key.map(|key| self.ring().partitions().partition_of(Position::of(key)))) {
+        let mut last_error = no_known_node();
+        let partition = key.map(|key| self.ring().partitions().partition_of(Position::of(key)));
+        for address in shared.nodes_for(partition) {
             let node = match shared.nodes.channel(&address).await {
                 Ok(channel) => InsightClient::new(channel).max_decoding_message_size(RESPONSE_BYTES),
                 Err(error) => {
-                    last = last.followed_by(error);
+                    last_error = last_error.followed_by(error);
                     continue;
                 }
             };
-            let late = format!("{address} did not answer in time: a write may or may not have happened; try again");
+
+            // The request may be a write, so it goes to no other node from here on.
+            let timeout_message =
+                format!("{address} did not answer in time: a write may or may not have happened; try again");
             let response = timeout(shared.config.timeout.saturating_add(extra_time), call(node)).await;
-            let reply = response.map_err(|_| Error::new(Code::Timeout, late))?;
+            let reply = response.map_err(|_| Error::new(Code::Timeout, timeout_message))?;
             return reply.map(Response::into_inner).map_err(|status| Error::from_status(&status, &address));
         }
-        Err(last)
+        Err(last_error)
     }
 }
 
+/// The error of an explained request that has no result of the expected kind.
 fn error_in(result: Option<explanation::Result>) -> Error {
     match result {
         Some(explanation::Result::Failure(failure)) => Error::from_code(failure.code, failure.message),

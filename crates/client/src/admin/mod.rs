@@ -15,8 +15,8 @@ use tonic::{Response, Status};
 use crate::{
     channel::NodeChannel,
     client::Client,
-    error::{Code, Error},
-    map::describe,
+    error::{Code, Error, no_known_node},
+    ring_map::describe,
 };
 
 /// The largest answer. A cluster with the most buckets that it can have stays far below it.
@@ -41,8 +41,7 @@ impl Client {
         let service = |channel| AdminClient::new(channel).max_decoding_message_size(RESPONSE_BYTES);
         let status =
             async |mut admin: AdminClient<NodeChannel>| admin.status(StatusRequest {}).await.map(Response::into_inner);
-        let late = |_| Error::new(Code::Timeout, format!("{address} did not answer in time"));
-        timeout(self.shared.attempt(), self.call_one(address, service, &status)).await.map_err(late)?
+        self.call_at(address, service, &status).await
     }
 
     /// Accepts the possible loss that [`Client::status`] reports under this id. That ends the report, and recovers no
@@ -52,7 +51,8 @@ impl Client {
     /// No node answers, or the cluster reports another loss by now.
     pub async fn accept_loss(&self, id: &str) -> Result<(), Error> {
         let request = v1::AcceptLossRequest { id: id.to_owned() };
-        self.call_any(LossesClient::new, async |mut losses| losses.accept(request.clone()).await.map(drop)).await
+        self.call_any(LossesClient::new, async |mut losses| losses.accept(request.clone()).await).await?;
+        Ok(())
     }
 
     /// The background work of the node with this client address. It is never `None`.
@@ -63,8 +63,7 @@ impl Client {
         let list = async |mut tasks: TasksClient<NodeChannel>| {
             tasks.list(v1::ListTasksRequest {}).await.map(Response::into_inner)
         };
-        let late = |_| Error::new(Code::Timeout, format!("{address} did not answer in time"));
-        timeout(self.shared.attempt(), self.call_one(address, TasksClient::new, &list)).await.map_err(late)?.map(Some)
+        self.call_at(address, TasksClient::new, &list).await.map(Some)
     }
 
     /// The ring and its members.
@@ -72,20 +71,20 @@ impl Client {
     /// # Errors
     /// No node answers.
     pub async fn describe_ring(&self) -> Result<v1::DescribeRingResponse, Error> {
-        let until = self.shared.deadline();
-        let mut last = nobody();
-        for (address, within) in self.shared.everyone_with_timeout() {
-            let described = describe(&self.shared.nodes.connector, &address, within);
-            match timeout_at(until, described).await {
+        let deadline = self.shared.deadline();
+        let mut last_error = no_known_node();
+        for (address, time_limit) in self.shared.all_addresses_with_timeout() {
+            let described = describe(&self.shared.nodes.connector, &address, time_limit);
+            match timeout_at(deadline, described).await {
                 Ok(Ok(description)) => return Ok(description),
-                Ok(Err(error)) => last = last.followed_by(error),
+                Ok(Err(error)) => last_error = last_error.followed_by(error),
                 Err(_) => break,
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
-    /// Asks one node after the other. Only for calls that can be repeated.
+    /// Calls the `Admin` service at one node after the other. Only for calls that can be repeated.
     async fn admin<T>(&self, call: impl AsyncFn(AdminClient<NodeChannel>) -> Result<T, Status>) -> Result<T, Error> {
         self.call_any(|channel| AdminClient::new(channel).max_decoding_message_size(RESPONSE_BYTES), call).await
     }
@@ -96,33 +95,50 @@ impl Client {
         service: fn(NodeChannel) -> S,
         call: impl AsyncFn(S) -> Result<T, Status>,
     ) -> Result<T, Error> {
-        let until = self.shared.deadline();
-        let mut last = nobody();
-        for address in self.shared.everyone() {
-            let attempt_until = until.min(Instant::now() + self.shared.attempt());
+        let deadline = self.shared.deadline();
+        let mut last_error = no_known_node();
+        for address in self.shared.all_addresses() {
+            let attempt_until = self.shared.attempt_deadline(deadline);
             match timeout_at(attempt_until, self.call_one(&address, service, &call)).await {
                 Ok(Ok(response)) => return Ok(response),
-                Ok(Err(error)) => last = last.followed_by(error),
+                Ok(Err(error)) => last_error = last_error.followed_by(error),
                 Err(_) => {
                     let message =
                         format!("{address} did not answer in time: a change may or may not have been made; try again");
-                    last = Error::new(Code::Timeout, message);
+                    last_error = Error::new(Code::Timeout, message);
                 }
             }
-            match last.code {
+
+            match last_error.code {
                 Code::Unreachable | Code::Timeout | Code::CoordinatorLost | Code::BadEndpoint | Code::Untrusted => {
                     self.shared.nodes.failed(&address);
                 }
+                // The node is alive, so other requests need not avoid it.
                 Code::NotReady | Code::Overloaded => {}
+                // Any other node would refuse the call too.
                 _ => break,
             }
-            if Instant::now() >= until {
+            if Instant::now() >= deadline {
                 break;
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
+    /// Calls the node at `address`, and waits as long as one attempt may take.
+    async fn call_at<S, T>(
+        &self,
+        address: &str,
+        service: fn(NodeChannel) -> S,
+        call: &impl AsyncFn(S) -> Result<T, Status>,
+    ) -> Result<T, Error> {
+        match timeout(self.shared.attempt_timeout(), self.call_one(address, service, call)).await {
+            Ok(result) => result,
+            Err(_) => Err(Error::new(Code::Timeout, format!("{address} did not answer in time"))),
+        }
+    }
+
+    /// Connects to a node and calls it, without a time limit.
     async fn call_one<S, T>(
         &self,
         address: &str,
@@ -132,8 +148,4 @@ impl Client {
         let client = service(self.shared.nodes.channel(address).await?);
         call(client).await.map_err(|status| Error::from_status(&status, address))
     }
-}
-
-fn nobody() -> Error {
-    Error::new(Code::Unreachable, "no node of the cluster is known: nothing was read or written")
 }

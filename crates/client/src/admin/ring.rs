@@ -11,13 +11,13 @@ use dynamo_wire::v1::{
 use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
-use super::{RESPONSE_BYTES, nobody};
+use super::RESPONSE_BYTES;
 use crate::{
-    ask::Shared,
     channel::NodeChannel,
     client::Client,
     connect::unreachable,
-    error::{Code, Error, cause_of},
+    error::{Code, Error, cause_of, no_known_node},
+    routing::Shared,
 };
 
 type Admin = RingAdminClient<NodeChannel>;
@@ -32,11 +32,19 @@ pub struct RingChanges<'a> {
 enum NodeResult<T> {
     Answered(T),
     /// The node has begun nothing. Another one may be asked.
-    Elsewhere(Error),
+    NotBegun(Error),
     /// The node's refusal.
     Refused(Error),
     /// The node was lost. It may have done what it was asked.
     Lost(String),
+}
+
+/// The result of a call that changes the ring.
+enum Change<T> {
+    /// A node has answered or refused, or no node has begun the change.
+    Known(Result<T, Error>),
+    /// The node that got the call was lost, in the way that the text describes. It may have begun the change.
+    NodeLost(String),
 }
 
 impl Client {
@@ -61,22 +69,21 @@ impl RingChanges<'_> {
     /// The change does not fit the ring, and nothing was changed. After [`Error::may_have_happened`], the message says
     /// what was found out about the change. Look at [`RingChanges::progress`] before you apply it again.
     pub async fn apply(&self, request: ApplyRequest) -> Result<ApplyResponse, Error> {
-        let planned = request.version;
-        let applied = self.once(async |mut admin: Admin| admin.apply(request.clone()).await).await;
-        match applied {
-            Ok(response) => response,
-            Err(lost) => {
-                let found = self.found().await;
-                let found = found.map_or_else(|| NOBODY_KNOWS.to_owned(), |found| begun(&found, planned));
-                Err(Error::new(
-                    Code::CoordinatorLost,
-                    format!(
-                        "{lost}: the change may or may not have begun. {found} Look at `dynamo ring status` before you \
-                         apply it again"
-                    ),
-                ))
-            }
-        }
+        let planned_version = request.version;
+        let lost = match self.change(async |mut admin: Admin| admin.apply(request.clone()).await).await {
+            Change::Known(result) => return result,
+            Change::NodeLost(how) => how,
+        };
+
+        let finding = match self.progress().await {
+            Ok(progress) => describe_after_apply(&progress, planned_version),
+            Err(_) => NO_OTHER_NODE.to_owned(),
+        };
+        let message = format!(
+            "{lost}: the change may or may not have begun. {finding} Look at `dynamo ring status` before you apply it \
+             again"
+        );
+        Err(Error::new(Code::CoordinatorLost, message))
     }
 
     /// Cancels a change.
@@ -85,20 +92,20 @@ impl RingChanges<'_> {
     /// No such change is under way. After [`Error::may_have_happened`], the message says what was found out about the
     /// change.
     pub async fn cancel(&self, request: CancelRequest) -> Result<CancelResponse, Error> {
-        match self.once(async |mut admin: Admin| admin.cancel(request).await).await {
-            Ok(response) => response,
-            Err(lost) => {
-                let found = self.found().await;
-                let found = found.map_or_else(|| NOBODY_KNOWS.to_owned(), |found| taken_back(&found));
-                Err(Error::new(
-                    Code::CoordinatorLost,
-                    format!(
-                        "{lost}: the change may or may not be taken back. {found} Look at `dynamo ring status` before \
-                         you take it back again"
-                    ),
-                ))
-            }
-        }
+        let lost = match self.change(async |mut admin: Admin| admin.cancel(request).await).await {
+            Change::Known(result) => return result,
+            Change::NodeLost(how) => how,
+        };
+
+        let finding = match self.progress().await {
+            Ok(progress) => describe_after_cancel(&progress),
+            Err(_) => NO_OTHER_NODE.to_owned(),
+        };
+        let message = format!(
+            "{lost}: the change may or may not be taken back. {finding} Look at `dynamo ring status` before you take \
+             it back again"
+        );
+        Err(Error::new(Code::CoordinatorLost, message))
     }
 
     /// The progress of the change under way, as the first node that answers knows it.
@@ -125,141 +132,138 @@ impl RingChanges<'_> {
     /// # Errors
     /// No node answers.
     pub async fn view(&self, confirm: bool) -> Result<ViewResponse, Error> {
-        let until = self.shared.deadline();
-        let (mut newest, mut last): (Option<ViewResponse>, Error) = (None, nobody());
+        let deadline = self.shared.deadline();
+        let mut newest: Option<ViewResponse> = None;
+        let mut last_error = no_known_node();
         let mut unconfirmed = 0;
-        for address in self.shared.everyone() {
-            let timeout = until.min(Instant::now() + self.shared.attempt());
+        for address in self.shared.all_addresses() {
+            let attempt_deadline = self.shared.attempt_deadline(deadline);
             let view = async |mut admin: Admin| admin.view(ViewRequest { confirm }).await;
-            match self.ask(&address, timeout, timeout, &view).await {
+            match self.call_node(&address, attempt_deadline, attempt_deadline, &view).await {
                 NodeResult::Answered(view) if view.confirmed || !confirm => return Ok(view),
                 NodeResult::Answered(view) => {
                     unconfirmed += 1;
-                    let newer = newest.as_ref().is_none_or(|newest| newest.version < view.version);
-                    newest = if newer { Some(view) } else { newest };
+                    if newest.as_ref().is_none_or(|newest| newest.version < view.version) {
+                        newest = Some(view);
+                    }
                 }
-                NodeResult::Elsewhere(error) | NodeResult::Refused(error) => last = last.followed_by(error),
-                NodeResult::Lost(why) => last = silent(&why),
+                NodeResult::NotBegun(error) | NodeResult::Refused(error) => last_error = last_error.followed_by(error),
+                NodeResult::Lost(why) => last_error = read_unanswered(&why),
             }
             // Each of these nodes takes a while to notice that it reaches no majority.
-            if unconfirmed == UNCONFIRMED_MAX || Instant::now() >= until {
+            if unconfirmed == UNCONFIRMED_MAX || Instant::now() >= deadline {
                 break;
             }
         }
-        newest.ok_or(last)
+        newest.ok_or(last_error)
     }
 
     /// Asks one node after the other. Only for calls that change nothing.
     async fn read<T>(&self, call: impl AsyncFn(Admin) -> Result<Response<T>, Status>) -> Result<T, Error> {
-        let until = self.shared.deadline();
-        let mut last = nobody();
-        for address in self.shared.everyone() {
-            let timeout = until.min(Instant::now() + self.shared.attempt());
-            let error = match self.ask(&address, timeout, timeout, &call).await {
+        let deadline = self.shared.deadline();
+        let mut last_error = no_known_node();
+        for address in self.shared.all_addresses() {
+            let attempt_deadline = self.shared.attempt_deadline(deadline);
+            let error = match self.call_node(&address, attempt_deadline, attempt_deadline, &call).await {
                 NodeResult::Answered(response) => return Ok(response),
-                // This node may be the one that is cut off, if it reaches no majority, or not the node that it was
-                // asked about.
+                // This node reaches no majority, or not the node in question. It may be cut off itself, so
+                // another node may do better.
                 NodeResult::Refused(error) if error.code == Code::NoMajority => error,
                 NodeResult::Refused(error) => return Err(error),
-                NodeResult::Elsewhere(error) => error,
-                NodeResult::Lost(why) => silent(&why),
+                NodeResult::NotBegun(error) => error,
+                NodeResult::Lost(why) => read_unanswered(&why),
             };
-            last = last.followed_by(error);
-            if Instant::now() >= until {
+            last_error = last_error.followed_by(error);
+            if Instant::now() >= deadline {
                 break;
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
     /// Asks one node after the other, until one may have begun the change.
-    ///
-    /// # Errors
-    /// How that node was lost.
-    async fn once<T>(
-        &self,
-        call: impl AsyncFn(Admin) -> Result<Response<T>, Status>,
-    ) -> Result<Result<T, Error>, String> {
-        let until = self.shared.deadline();
-        let mut last = nobody();
-        for address in self.shared.everyone() {
-            let to_connect = until.min(Instant::now() + self.shared.attempt());
-            match self.ask(&address, to_connect, until, &call).await {
-                NodeResult::Answered(response) => return Ok(Ok(response)),
-                NodeResult::Refused(error) => return Ok(Err(error)),
-                NodeResult::Lost(why) => return Err(why),
-                NodeResult::Elsewhere(error) => last = last.followed_by(error),
+    async fn change<T>(&self, call: impl AsyncFn(Admin) -> Result<Response<T>, Status>) -> Change<T> {
+        let deadline = self.shared.deadline();
+        let mut last_error = no_known_node();
+        for address in self.shared.all_addresses() {
+            let connect_deadline = self.shared.attempt_deadline(deadline);
+            match self.call_node(&address, connect_deadline, deadline, &call).await {
+                NodeResult::Answered(response) => return Change::Known(Ok(response)),
+                NodeResult::Refused(error) => return Change::Known(Err(error)),
+                NodeResult::Lost(why) => return Change::NodeLost(why),
+                NodeResult::NotBegun(error) => last_error = last_error.followed_by(error),
             }
-            if Instant::now() >= until {
+            if Instant::now() >= deadline {
                 break;
             }
         }
-        Ok(Err(last))
+        Change::Known(Err(last_error))
     }
 
-    async fn ask<T>(
+    async fn call_node<T>(
         &self,
         address: &str,
-        to_connect: Instant,
-        to_answer: Instant,
+        connect_deadline: Instant,
+        response_deadline: Instant,
         call: &impl AsyncFn(Admin) -> Result<Response<T>, Status>,
     ) -> NodeResult<T> {
         let nodes = &self.shared.nodes;
-        let channel = match timeout_at(to_connect, nodes.channel(address)).await {
-            Ok(Ok(channel)) => channel,
-            failed => {
+        let connected = timeout_at(connect_deadline, nodes.channel(address)).await;
+        let channel = match connected.unwrap_or_else(|_| Err(unreachable(address, "not connected in time"))) {
+            Ok(channel) => channel,
+            Err(error) => {
                 nodes.failed(address);
-                let in_time = failed.unwrap_or_else(|_| Err(unreachable(address, "not connected in time")));
-                return NodeResult::Elsewhere(in_time.err().unwrap_or_else(nobody));
+                return NodeResult::NotBegun(error);
             }
         };
+
         let admin = RingAdminClient::new(channel).max_decoding_message_size(RESPONSE_BYTES);
-        let ended = match timeout_at(to_answer, call(admin)).await {
+        let result = match timeout_at(response_deadline, call(admin)).await {
             Ok(Ok(response)) => NodeResult::Answered(response.into_inner()),
-            Ok(Err(status)) => refused(&status, address),
+            Ok(Err(status)) => classify_status(&status, address),
             Err(_) => NodeResult::Lost(format!("{address} did not answer in time")),
         };
-        match ended {
+        match result {
             NodeResult::Lost(_) => nodes.failed(address),
             _ => nodes.answered(address),
         }
-        ended
-    }
-
-    /// Asks the other nodes about a change after a node was lost.
-    async fn found(&self) -> Option<ProgressResponse> {
-        self.progress().await.ok()
+        result
     }
 }
 
 /// After this many nodes that reach no majority, the client stops asking: most likely none can be reached.
 const UNCONFIRMED_MAX: usize = 3;
 
-const NOBODY_KNOWS: &str = "No other node could be asked.";
+const NO_OTHER_NODE: &str = "No other node could be asked.";
 
 /// Decides by a node's status whether another node may be asked. Errors that the client itself has created have a
 /// source. Only that distinguishes a broken connection from a node that reports a missing majority.
-fn refused<T>(status: &Status, address: &str) -> NodeResult<T> {
+fn classify_status<T>(status: &Status, address: &str) -> NodeResult<T> {
     use std::error::Error as _;
-    if let Some(error) = Error::named_by(status, address) {
+    if let Some(error) = Error::from_metadata(status, address) {
         return match error.code {
-            Code::NotReady | Code::Overloaded | Code::BadEndpoint => NodeResult::Elsewhere(error),
+            Code::NotReady | Code::Overloaded | Code::BadEndpoint => NodeResult::NotBegun(error),
             _ => NodeResult::Refused(error),
         };
     }
-    let told = status.source().is_none() && !status.message().is_empty();
+    let is_from_node = status.source().is_none() && !status.message().is_empty();
     let code = match status.code() {
-        tonic::Code::Unimplemented => return NodeResult::Elsewhere(Error::from_status(status, address)),
+        tonic::Code::Unimplemented => return NodeResult::NotBegun(Error::from_status(status, address)),
         tonic::Code::FailedPrecondition => Code::RingConflict,
         tonic::Code::InvalidArgument => Code::InvalidArgument,
         tonic::Code::NotFound => Code::UnknownNode,
         tonic::Code::Unavailable => Code::NoMajority,
         _ => return NodeResult::Lost(lost(address, status)),
     };
-    if told { NodeResult::Refused(Error::new(code, status.message())) } else { NodeResult::Lost(lost(address, status)) }
+    if is_from_node {
+        NodeResult::Refused(Error::new(code, status.message()))
+    } else {
+        NodeResult::Lost(lost(address, status))
+    }
 }
 
-fn silent(why: &str) -> Error {
+/// The error of a call that changes nothing, after its node was lost.
+fn read_unanswered(why: &str) -> Error {
     Error::new(Code::Unreachable, format!("{why}: nothing was changed; try again, or name another endpoint"))
 }
 
@@ -268,20 +272,21 @@ fn lost(address: &str, status: &Status) -> String {
 }
 
 /// Describes what was found out about a change that may have been applied to the planned version.
-fn begun(found: &ProgressResponse, planned: u64) -> String {
-    match &found.change {
+fn describe_after_apply(progress: &ProgressResponse, planned_version: u64) -> String {
+    match &progress.change {
         Some(change) => format!("Change {} is under way ({}), which may be it.", change.change, change.what),
-        None if planned > 0 && found.version <= planned => {
+        None if planned_version > 0 && progress.version <= planned_version => {
             "The node that was asked next has not heard of a change, but there may still be one.".to_owned()
         }
-        None => format!("The ring is settled at epoch {}, version {}.", found.epoch, found.version),
+        None => format!("The ring is settled at epoch {}, version {}.", progress.epoch, progress.version),
     }
 }
 
-fn taken_back(found: &ProgressResponse) -> String {
-    match &found.change {
+/// Describes what was found out about a change that may have been cancelled.
+fn describe_after_cancel(progress: &ProgressResponse) -> String {
+    match &progress.change {
         Some(change) if change.cancelled => format!("Change {} is being taken back.", change.change),
         Some(change) => format!("Change {} is under way ({}), and not taken back.", change.change, change.what),
-        None => format!("The ring is settled at epoch {}, version {}.", found.epoch, found.version),
+        None => format!("The ring is settled at epoch {}, version {}.", progress.epoch, progress.version),
     }
 }

@@ -25,22 +25,23 @@ use self::attempts::Attempts;
 pub use self::{listing::Listing, store::Stored};
 use crate::{channel::NodeChannel, client::Client, config::Routing, error::Error};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How many batches of records are under way at once. Further ones wait. A node takes twice as many.
-const BATCHES: usize = 16;
+const CONCURRENT_BATCHES: usize = 16;
 
 type OnWait = dyn Fn(&Error) + Send + Sync;
 
 /// Scans and stores records. Cheap to clone; all clones share connections.
 ///
-/// After a passing failure a call goes to other nodes, with growing pauses, until its patience ends.
+/// After a transient failure a call goes to other nodes, with growing pauses. [`Records::with_patience`] sets for how
+/// long.
 #[derive(Clone)]
 pub struct Records {
     client: Client,
     channels: Arc<Channels>,
     /// When each node last failed.
     failures: Arc<Mutex<HashMap<Arc<str>, Instant>>>,
-    batches: Arc<Semaphore>,
+    batch_permits: Arc<Semaphore>,
     timeout: Duration,
     on_wait: Arc<OnWait>,
 }
@@ -55,8 +56,8 @@ impl Client {
             client: self.clone(),
             channels: Arc::default(),
             failures: Arc::default(),
-            batches: Arc::new(Semaphore::new(BATCHES)),
-            timeout: TIMEOUT,
+            batch_permits: Arc::new(Semaphore::new(CONCURRENT_BATCHES)),
+            timeout: RETRY_TIMEOUT,
             on_wait: Arc::new(|_| {}),
         }
     }
@@ -72,8 +73,8 @@ impl Records {
 
     /// Sets a function that gets the reason before each pause of a call that has failed for a second.
     #[must_use]
-    pub fn on_wait(self, tell: impl Fn(&Error) + Send + Sync + 'static) -> Self {
-        Self { on_wait: Arc::new(tell), ..self }
+    pub fn on_wait(self, report: impl Fn(&Error) + Send + Sync + 'static) -> Self {
+        Self { on_wait: Arc::new(report), ..self }
     }
 
     /// The address of each node, in a fixed order.
@@ -105,7 +106,7 @@ impl Records {
         attempts.call(&request, |mut node, request| async move { node.create_dataset(request).await }).await
     }
 
-    /// Makes a call of the archiver. One about a partition goes to one of its homes if it can.
+    /// Makes a call of the archiver. One about a partition goes to one of its replicas if it can.
     ///
     /// # Errors
     /// Too few nodes answer.
@@ -123,7 +124,7 @@ impl Records {
         attempts.call(&request, |mut node, request| async move { node.read_stream(request).await }).await
     }
 
-    /// Reads one page of a partition, at one of its homes if it can.
+    /// Reads one page of a partition, at one of its replicas if it can.
     ///
     /// # Errors
     /// Too few nodes answer for the request's coverage, a dataset does not exist, or the request is invalid.

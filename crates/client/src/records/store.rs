@@ -1,4 +1,4 @@
-//! Stores records: sends them to their homes in batches, and repeats those that fail for a passing reason.
+//! Stores records: sends them to their replicas in batches, and repeats those that fail for a transient reason.
 
 use std::collections::BTreeMap;
 
@@ -22,17 +22,17 @@ pub enum Stored {
     Kept,
 }
 
-/// Records with the same first home.
+/// Records with the same first replica.
 struct Batch {
     /// The partition of the first record.
     partition: Partition,
     records: Vec<Record>,
-    /// The place of each record in the caller's list.
-    places: Vec<usize>,
+    /// The index of each record in the caller's list.
+    indexes: Vec<usize>,
     bytes: usize,
 }
 
-/// Results with their places in the caller's list.
+/// Results with their indexes in the caller's list.
 type Results = Vec<(usize, Result<Stored, Error>)>;
 
 impl Records {
@@ -50,64 +50,68 @@ impl Records {
         records: Vec<Record>,
         keep_existing: bool,
     ) -> Result<Vec<Result<Stored, Error>>, Error> {
-        let batches = split(&self.client.ring(), records).into_iter();
+        let batches = split_into_batches(&self.client.ring(), records).into_iter();
         let stored = try_join_all(batches.map(|batch| self.store_batch(dataset, batch, keep_existing)));
         let mut results: Results = stored.await?.into_iter().flatten().collect();
-        results.sort_unstable_by_key(|(place, _)| *place);
+        results.sort_unstable_by_key(|(index, _)| *index);
         Ok(results.into_iter().map(|(_, result)| result).collect())
     }
 
     async fn store_batch(&self, dataset: &Dataset, batch: Batch, keep_existing: bool) -> Result<Results, Error> {
-        let _turn = self.batches.acquire().await;
-        let Batch { partition, records, mut places, bytes } = batch;
+        let _permit = self.batch_permits.acquire().await;
+        let Batch { partition, records, mut indexes, bytes } = batch;
         let mut request = StoreRequest { dataset: Some(dataset.clone()), records, keep_existing };
         let mut attempts = Attempts::new(self, Some(partition));
         let mut done = Results::new();
         loop {
             let response = attempts.call(&request, |mut node, request| async move { node.store(request).await }).await;
             let results = match response {
-                Ok(response) if response.results.len() == places.len() => response.results,
+                Ok(response) if response.results.len() == indexes.len() => response.results,
                 Ok(_) => return Err(Error::new(Code::Internal, "the node's answer does not fit the records")),
                 // The one record is larger than any message that the node reads.
                 Err(error) if bytes > BATCH_BYTES && error.code == Code::InvalidArgument => {
-                    return Ok(vec![(places[0], Err(error))]);
+                    return Ok(vec![(indexes[0], Err(error))]);
                 }
                 Err(error) => return Err(error),
             };
-            let sent = std::mem::take(&mut places).into_iter().zip(std::mem::take(&mut request.records));
-            let mut passing = None;
-            for ((place, record), result) in sent.zip(results) {
+
+            // Only the records with a transient error stay in the request for the next attempt.
+            let sent = std::mem::take(&mut indexes).into_iter().zip(std::mem::take(&mut request.records));
+            let mut transient_error = None;
+            for ((index, record), result) in sent.zip(results) {
                 match result_of(result) {
                     Err(error) if error.is_transient() => {
-                        passing = Some(error);
-                        places.push(place);
+                        transient_error = Some(error);
+                        indexes.push(index);
                         request.records.push(record);
                     }
                     result => {
                         attempts.progressed();
-                        done.push((place, result));
+                        done.push((index, result));
                     }
                 }
             }
-            let Some(error) = passing else { return Ok(done) };
+            let Some(error) = transient_error else { return Ok(done) };
             attempts.failed(error).await?;
         }
     }
 }
 
-fn split(ring: &Ring, records: Vec<Record>) -> Vec<Batch> {
+/// Groups the records by their first replica, in batches of limited size.
+fn split_into_batches(ring: &Ring, records: Vec<Record>) -> Vec<Batch> {
     let mut full = Vec::new();
     let mut open = BTreeMap::new();
-    for (place, record) in records.into_iter().enumerate() {
+    for (index, record) in records.into_iter().enumerate() {
         let partition = ring.partitions().partition_of(Position::of(&record.key));
-        let empty = || Batch { partition, records: Vec::new(), places: Vec::new(), bytes: 0 };
+        let empty = || Batch { partition, records: Vec::new(), indexes: Vec::new(), bytes: 0 };
         let batch = open.entry(ring.walk_ids(partition)[0]).or_insert_with(empty);
         let bytes = record.bytes() + record.context.len();
-        if batch.records.len() == BATCH_RECORDS || !batch.records.is_empty() && batch.bytes + bytes > BATCH_BYTES {
+        let would_overflow = !batch.records.is_empty() && batch.bytes + bytes > BATCH_BYTES;
+        if batch.records.len() == BATCH_RECORDS || would_overflow {
             full.push(std::mem::replace(batch, empty()));
         }
         batch.bytes += bytes;
-        batch.places.push(place);
+        batch.indexes.push(index);
         batch.records.push(record);
     }
     full.extend(open.into_values());

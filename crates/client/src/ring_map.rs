@@ -10,7 +10,7 @@ use tonic::Status;
 use crate::{
     channel::NodeChannel,
     connect::{Connector, unreachable, untrusted},
-    error::{Code, Error, cause_of, no_node},
+    error::{Code, Error, cause_of, not_a_node_message},
 };
 
 /// After this time the client reads the map again, so that it also learns of changes that cause no errors.
@@ -21,16 +21,16 @@ const AGE_INCOMPLETE: Duration = Duration::from_secs(1);
 const DESCRIPTION_BYTES: usize = 64 << 20;
 
 /// The ring, and the addresses of its members.
-pub(crate) struct Map {
+pub(crate) struct RingMap {
     pub(crate) ring: Arc<Ring>,
     /// Clients' addresses, by the index of the ring's members. Empty if not known.
     addresses: Vec<Arc<str>>,
-    learnt: Instant,
+    fetched_at: Instant,
     /// How long the map is used.
     age_max: Duration,
 }
 
-impl Map {
+impl RingMap {
     /// The map that a node describes.
     pub(crate) fn of(description: &DescribeRingResponse) -> Result<Self, Error> {
         let ring = Ring::decode(&description.ring).map_err(|error| {
@@ -41,23 +41,25 @@ impl Map {
             );
             Error::new(Code::Internal, message)
         })?;
+
         let address = |id: String| {
             let described = description.members.iter().find(|member| member.id == id);
             described.map_or("", |member| member.client_address.as_str()).into()
         };
         let addresses = ring.members().iter().map(|member| address(member.id.to_string())).collect();
-        let map = Self { ring: Arc::new(ring), addresses, learnt: Instant::now(), age_max: AGE_MAX };
-        Ok(map.with_age())
+        let map = Self { ring: Arc::new(ring), addresses, fetched_at: Instant::now(), age_max: AGE_MAX };
+        Ok(map.with_age_max())
     }
 
     /// Replaces this map by a newer one of the same cluster. Fails if the other one is older, because its node lags
     /// behind. Addresses that the newer map lacks are kept.
     pub(crate) fn followed_by(&self, mut newer: Self) -> Result<Self, Error> {
-        if newer.ring.epoch() < self.ring.epoch() {
-            let theirs = newer.ring.epoch();
-            let ours = self.ring.epoch();
+        let theirs = newer.ring.epoch();
+        let ours = self.ring.epoch();
+        if theirs < ours {
             return Err(Error::new(Code::NotReady, format!("the node has ring {theirs}, and ours is {ours}")));
         }
+
         for (member, address) in newer.ring.members().iter().zip(&mut newer.addresses) {
             if address.is_empty()
                 && let Some(known) = self.ring.members().iter().position(|known| known.id == member.id)
@@ -65,10 +67,10 @@ impl Map {
                 *address = self.addresses[known].clone();
             }
         }
-        Ok(newer.with_age())
+        Ok(newer.with_age_max())
     }
 
-    fn with_age(mut self) -> Self {
+    fn with_age_max(mut self) -> Self {
         let complete = self.addresses.iter().all(|address| !address.is_empty());
         self.age_max = if complete { AGE_MAX } else { AGE_INCOMPLETE };
         self
@@ -76,23 +78,23 @@ impl Map {
 
     /// Whether it is time to read the map again.
     pub(crate) fn is_old(&self) -> bool {
-        self.learnt.elapsed() > self.age_max
+        self.fetched_at.elapsed() > self.age_max
     }
 
-    /// The known addresses of the nodes for a key: its homes in the order of preference, then the fallbacks.
+    /// The known addresses of the nodes for a key: its replicas in the order of preference, then the fallbacks.
     pub(crate) fn walk(&self, key: &[u8]) -> impl Iterator<Item = &Arc<str>> {
         self.walk_partition(self.ring.partitions().partition_of(Position::of(key)))
     }
 
-    /// The known address of a key's first home in a zone.
+    /// The known address of a key's first replica in a zone.
     pub(crate) fn replica_in(&self, zone: &str, key: &[u8]) -> Option<&Arc<str>> {
         let walk = self.ring.walk_ids(self.ring.partitions().partition_of(Position::of(key)));
         let mut replicas = walk[..self.ring.replicas()].iter().map(|index| usize::from(*index));
-        let near = replicas.find(|index| self.ring.members()[*index].zone == zone)?;
-        Some(&self.addresses[near]).filter(|address| !address.is_empty())
+        let index_in_zone = replicas.find(|index| self.ring.members()[*index].zone == zone)?;
+        Some(&self.addresses[index_in_zone]).filter(|address| !address.is_empty())
     }
 
-    /// The known addresses of the nodes for a partition, in the order of [`Map::walk`].
+    /// The known addresses of the nodes for a partition, in the order of [`RingMap::walk`].
     pub(crate) fn walk_partition(&self, partition: Partition) -> impl Iterator<Item = &Arc<str>> {
         let walk = self.ring.walk_ids(partition).iter().map(|index| &self.addresses[usize::from(*index)]);
         walk.filter(|address| !address.is_empty())
@@ -108,13 +110,13 @@ impl Map {
 pub(crate) async fn describe(
     connector: &Connector,
     address: &str,
-    within: Duration,
+    time_limit: Duration,
 ) -> Result<DescribeRingResponse, Error> {
-    let asking = async {
+    let request = async {
         let channel = connector.unchecked_channel(address).await?;
-        describe_over(&channel, connector, address, within).await
+        describe_over(&channel, connector, address, time_limit).await
     };
-    timeout(within, asking).await.unwrap_or_else(|_| Err(silent(address)))
+    timeout(time_limit, request).await.unwrap_or_else(|_| Err(silent(address)))
 }
 
 /// The same over an existing connection.
@@ -125,12 +127,13 @@ pub(crate) async fn describe_over(
     channel: &NodeChannel,
     connector: &Connector,
     address: &str,
-    within: Duration,
+    time_limit: Duration,
 ) -> Result<DescribeRingResponse, Error> {
     let mut client = KvClient::new(channel.clone()).max_decoding_message_size(DESCRIPTION_BYTES);
-    let described = timeout(within, client.describe_ring(DescribeRingRequest {})).await.map_err(|_| silent(address))?;
+    let described =
+        timeout(time_limit, client.describe_ring(DescribeRingRequest {})).await.map_err(|_| silent(address))?;
     let described = described.map_err(|status| not_described(&status, address))?.into_inner();
-    connector.check(address, &described.cluster)?;
+    connector.check_cluster(address, &described.cluster)?;
     Ok(described)
 }
 
@@ -145,7 +148,7 @@ fn silent(address: &str) -> Error {
 /// The error if something answers, but does not describe a ring like a node.
 fn not_described(status: &Status, address: &str) -> Error {
     use std::error::Error as _;
-    if let Some(error) = Error::named_by(status, address) {
+    if let Some(error) = Error::from_metadata(status, address) {
         return error;
     }
     if let Some(why) = dynamo_tls::refusal(status) {
@@ -153,18 +156,18 @@ fn not_described(status: &Status, address: &str) -> Error {
     }
     let cause = cause_of(status);
     match status.code() {
-        tonic::Code::Unimplemented => Error::new(Code::BadEndpoint, no_node(address)),
+        tonic::Code::Unimplemented => Error::new(Code::BadEndpoint, not_a_node_message(address)),
         // The answer is no HTTP/2, or the error of another gRPC server.
-        tonic::Code::Internal => bad(address, &cause),
-        _ if status.source().is_none() => bad(address, &cause),
+        tonic::Code::Internal => not_a_node(address, &cause),
+        _ if status.source().is_none() => not_a_node(address, &cause),
         _ => {
-            let wants = "does it want TLS (--tls-ca), or a certificate of yours?";
-            unreachable(address, &format!("it accepts the connection and ends it: {cause}; {wants}"))
+            let hint = "does it want TLS (--tls-ca), or a certificate of yours?";
+            unreachable(address, &format!("it accepts the connection and ends it: {cause}; {hint}"))
         }
     }
 }
 
-fn bad(address: &str, cause: &str) -> Error {
+fn not_a_node(address: &str, cause: &str) -> Error {
     let message = format!(
         "{address} does not answer as a node of a Dynamo cluster ({cause}): nothing was read or written; check the \
          address, and whether it wants TLS (--tls-ca) or has none"
@@ -202,11 +205,11 @@ mod tests {
         }
     }
 
-    fn map(cluster: &str, addresses: [&str; 2]) -> Map {
-        Map::of(&description(cluster, addresses)).unwrap()
+    fn map(cluster: &str, addresses: [&str; 2]) -> RingMap {
+        RingMap::of(&description(cluster, addresses)).unwrap()
     }
 
-    fn addresses(map: &Map) -> Vec<&str> {
+    fn addresses(map: &RingMap) -> Vec<&str> {
         let mut addresses: Vec<&str> = map.addresses().map(AsRef::as_ref).collect();
         addresses.sort_unstable();
         addresses
@@ -236,7 +239,7 @@ mod tests {
                 ring: bytes::Bytes::copy_from_slice(ring),
                 ..description("shop", ["a:1", "b:1"])
             };
-            assert_eq!(Map::of(&described).map(|_| ()).unwrap_err().code, Code::Internal);
+            assert_eq!(RingMap::of(&described).map(|_| ()).unwrap_err().code, Code::Internal);
         }
     }
 

@@ -40,12 +40,12 @@ impl Checkpoint {
         }
     }
 
-    /// Returns when the disk has it.
+    /// Replaces the file, and returns when the new one is on disk.
     pub fn save(&self, state: &impl Serialize) -> io::Result<()> {
         write_atomically(&self.0, &serde_json::to_vec(state)?, Readers::All)
     }
 
-    /// A failure does no harm: `--resume` checks what a checkpoint says.
+    /// Removes the file. A failure does no harm: `--resume` checks what a checkpoint says.
     pub fn remove(&self) {
         let _ = fs::remove_file(&self.0);
         let _ = fs::remove_file(temporary(&self.0));

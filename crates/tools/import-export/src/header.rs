@@ -29,14 +29,14 @@ struct TableSettings {
     definition: Value,
 }
 
-/// The other members are for people.
+/// The members of the header that an import needs. The others are for readers of the file.
 #[derive(Deserialize)]
 struct Header {
     bucket: Option<BucketSettings>,
     table: Option<TableSettings>,
 }
 
-/// The line, with its end.
+/// The header of an export, with its newline.
 pub fn write(dataset: &Dataset, cluster: &str, started: Timestamp, prefix: &[u8]) -> String {
     let format = if super::data_type(dataset).is_some() { FORMAT } else { 1 };
     let mut header = json!({ "format": format, "cluster": cluster, "started": format!("{started:.0}") });

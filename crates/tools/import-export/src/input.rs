@@ -18,6 +18,9 @@ use dynamo_text::LineError;
 
 const READ_BYTES: usize = 64 << 10;
 
+/// No text begins with this byte, and all gzip data does.
+pub(crate) const GZIP_FIRST_BYTE: u8 = 0x1f;
+
 /// The name of a file for messages.
 pub fn name(file: &Path) -> String {
     if file == Path::new("-") { "standard input".to_owned() } else { file.display().to_string() }
@@ -25,7 +28,7 @@ pub fn name(file: &Path) -> String {
 
 /// An open input.
 pub struct Input {
-    from: Counted,
+    from: CountingReader,
     /// Its length, if it is a regular file.
     pub bytes: Option<u64>,
 }
@@ -41,12 +44,12 @@ impl Position {
     }
 }
 
-struct Counted {
+struct CountingReader {
     from: Box<dyn Read + Send>,
     position: Position,
 }
 
-impl Read for Counted {
+impl Read for CountingReader {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let read = self.from.read(into)?;
         self.position.0.fetch_add(read as u64, Ordering::Relaxed);
@@ -76,7 +79,7 @@ impl Input {
 
     /// An input from any reader. `bytes` is its length, if known.
     pub fn new(from: impl Read + Send + 'static, bytes: Option<u64>) -> Self {
-        Self { from: Counted { from: Box::new(from), position: Position::default() }, bytes }
+        Self { from: CountingReader { from: Box::new(from), position: Position::default() }, bytes }
     }
 
     /// The unchanged contents.
@@ -117,25 +120,37 @@ enum Shape {
 }
 
 impl Shape {
-    fn of(begin: &[u8]) -> Self {
-        let begin = begin.trim_ascii_start();
-        let after = |first: &[u8]| Some(begin.strip_prefix(first)?.trim_ascii_start().first().copied());
-        let line = begin.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        let next = begin.get(line.len() + 1..).unwrap_or_default();
-        let goes_on_indented = matches!(next.first(), Some(b' ' | b'\t'))
-            && match line.trim_ascii_end().last() {
-                Some(b'}') => false,
-                Some(b'[' | b',' | b':') => true,
-                // No object can follow here, so the first line was cut.
-                _ => !next.trim_ascii_start().starts_with(b"{"),
-            };
-        match after(b"[") {
-            // `[1]` is a line that is no record, and not the beginning of an array of records.
-            Some(None | Some(b'{' | b']')) => Self::Array,
-            _ if line.trim_ascii_end() == b"{" && line.len() < begin.len() => Self::Objects,
-            _ if line.starts_with(b"{") && goes_on_indented => Self::Objects,
-            _ => Self::Lines,
+    /// Guesses the shape from the beginning of the text.
+    fn of(head: &[u8]) -> Self {
+        let head = head.trim_ascii_start();
+        // `[1]` is a line that is no record, and not the beginning of an array of records.
+        if let Some(rest) = head.strip_prefix(b"[")
+            && matches!(rest.trim_ascii_start().first(), None | Some(b'{' | b']'))
+        {
+            return Self::Array;
         }
+
+        let line = head.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        let rest = head.get(line.len() + 1..).unwrap_or_default();
+        let is_lone_brace = line.trim_ascii_end() == b"{" && line.len() < head.len();
+        if is_lone_brace || (line.starts_with(b"{") && continues_indented(line, rest)) {
+            Self::Objects
+        } else {
+            Self::Lines
+        }
+    }
+}
+
+/// Whether the object that begins in `line` goes on in indented lines at the start of `rest`.
+fn continues_indented(line: &[u8], rest: &[u8]) -> bool {
+    if !matches!(rest.first(), Some(b' ' | b'\t')) {
+        return false;
+    }
+    match line.trim_ascii_end().last() {
+        Some(b'}') => false,
+        Some(b'[' | b',' | b':') => true,
+        // No object can follow here. If one does, it is the next record, and the first line was cut.
+        _ => !rest.trim_ascii_start().starts_with(b"{"),
     }
 }
 
@@ -161,9 +176,9 @@ fn read_values(
     bytes_max: usize,
     mut each: impl FnMut(u64, Text) -> ControlFlow<()>,
 ) -> io::Result<()> {
-    let mut values = Values { outside: usize::from(is_array), ..Values::default() };
+    let mut splitter = ValueSplitter { outer_depth: usize::from(is_array), ..ValueSplitter::default() };
     let mut line = 1;
-    let mut begins = 1;
+    let mut first_line = 1;
     loop {
         let bytes = text.fill_buf()?;
         if bytes.is_empty() {
@@ -171,33 +186,35 @@ fn read_values(
         }
         let count = bytes.len();
         for &byte in bytes {
-            if values.value.is_empty() {
-                begins = line;
+            if splitter.value.is_empty() {
+                first_line = line;
             }
             line += u64::from(byte == b'\n');
-            let next = match values.add(byte) {
-                None if values.value.len() > bytes_max => {
+            let next = match splitter.add(byte) {
+                None if splitter.value.len() > bytes_max => {
                     let problem = format!("longer than {bytes_max} bytes. Nothing was read from here on");
-                    let _ = each(begins, Err(problem));
+                    let _ = each(first_line, Err(problem));
                     return Ok(());
                 }
                 None => continue,
                 Some(value) => Ok(value.into()),
             };
-            if each(begins, next).is_break() {
+            if each(first_line, next).is_break() {
                 return Ok(());
             }
         }
         text.consume(count);
     }
-    let rest = values.value.trim_ascii_end();
+
+    // The input has ended. What is left is a last value, or a sign that the input was cut.
+    let rest = splitter.value.trim_ascii_end();
     let bad = |line, problem: &str| (line, Err(problem.to_owned()));
-    let (line, last) = match (rest.is_empty(), values.ended) {
-        (false, false) if values.in_string || values.depth > values.outside => {
-            bad(begins, "half-written JSON: a quote or a bracket is not closed, so nothing was read from here on")
+    let (line, last) = match (rest.is_empty(), splitter.ended) {
+        (false, false) if splitter.in_string || splitter.depth > splitter.outer_depth => {
+            bad(first_line, "half-written JSON: a quote or a bracket is not closed, so nothing was read from here on")
         }
-        (false, false) => (begins, Ok(Bytes::copy_from_slice(rest))),
-        (false, true) => bad(begins, "something follows the array, and was not read"),
+        (false, false) => (first_line, Ok(Bytes::copy_from_slice(rest))),
+        (false, true) => bad(first_line, "something follows the array, and was not read"),
         (true, false) if is_array => bad(line, "half-written JSON: the array does not end"),
         _ => return Ok(()),
     };
@@ -208,9 +225,9 @@ fn read_values(
 /// Splits a text into JSON values. It looks only at brackets, quotes and commas, so that a broken value does not
 /// affect the next ones.
 #[derive(Default)]
-struct Values {
+struct ValueSplitter {
     /// The number of brackets around each value. It is 1 in an array.
-    outside: usize,
+    outer_depth: usize,
     depth: usize,
     in_string: bool,
     escaped: bool,
@@ -220,7 +237,7 @@ struct Values {
     ended: bool,
 }
 
-impl Values {
+impl ValueSplitter {
     /// Takes the next byte. Returns a value if the byte ends one.
     fn add(&mut self, byte: u8) -> Option<Vec<u8>> {
         if self.value.is_empty() && byte.is_ascii_whitespace() {
@@ -233,24 +250,25 @@ impl Values {
             return None;
         }
         match byte {
+            // The array's own brackets belong to no value.
             b'[' | b'{' => {
                 self.depth += 1;
-                if self.depth == self.outside {
+                if self.depth == self.outer_depth {
                     return None;
                 }
             }
-            b']' | b'}' if self.depth > self.outside => {
+            b']' | b'}' if self.depth > self.outer_depth => {
                 self.depth -= 1;
-                if self.depth == self.outside {
+                if self.depth == self.outer_depth {
                     self.value.push(byte);
                     return Some(mem::take(&mut self.value));
                 }
             }
-            b']' if self.outside > 0 => {
+            b']' if self.outer_depth > 0 => {
                 self.ended = true;
-                return self.whole();
+                return self.take_value();
             }
-            b',' if self.depth == self.outside => return self.whole(),
+            b',' if self.depth == self.outer_depth => return self.take_value(),
             b'"' => self.in_string = true,
             _ => {}
         }
@@ -258,8 +276,8 @@ impl Values {
         None
     }
 
-    fn whole(&mut self) -> Option<Vec<u8>> {
+    fn take_value(&mut self) -> Option<Vec<u8>> {
         let value = mem::take(&mut self.value).trim_ascii_end().to_vec();
-        (!value.is_empty()).then_some(value)
+        if value.is_empty() { None } else { Some(value) }
     }
 }

@@ -68,7 +68,8 @@ impl Name {
         }
     }
 
-    /// An export would have only some of its items, and a failure of the API's import would delete new ones.
+    /// Refuses a table that is still being restored or imported. An export would have only some of its items, and a
+    /// failure of the API's import would delete new ones.
     fn check_filled(&self, cluster: &DescribeDatasetsResponse) -> Result<(), Failure> {
         match self {
             Self::Table(name) if cluster.unfilled.contains(name) => Err(Failure::usage(format!(
@@ -78,7 +79,7 @@ impl Name {
         }
     }
 
-    /// The refusal if the cluster lacks it. A bucket of mode `table` is easily taken for a DynamoDB table.
+    /// The refusal if the cluster lacks this name. A bucket of mode `table` is easily taken for a DynamoDB table.
     fn missing(&self, datasets: &[Dataset], advice: &str) -> Failure {
         let advice = match datasets.iter().find(|dataset| dataset.name() == self.parts().1).map(Self::of) {
             Some(other) => format!("If you mean the {other}, use --{}. {advice}", other.parts().0),

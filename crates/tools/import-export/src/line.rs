@@ -24,11 +24,13 @@ use super::manifest::{INCREMENTAL, ION};
 /// How records become lines.
 #[derive(Clone)]
 pub enum Encoding {
+    /// The keys of a bucket, with all their values.
     Keys,
     /// Sets, maps or counters.
     Typed,
     /// The keys of a bucket without siblings, as items with the attributes `key` and `value`.
     Pairs,
+    /// The items of a DynamoDB table.
     Items(ItemFormat),
 }
 
@@ -84,6 +86,7 @@ pub enum Line {
     Item,
 }
 
+/// The members that any kind of line can have.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Members {
@@ -122,6 +125,7 @@ impl Line {
                 return Err(format!("{begin:?} does not begin a JSON object: {SHAPE}, and CSV needs --table"));
             }
         }
+
         let Members { key, values, value, set, map, counter, bucket, item, export, end, .. } =
             serde_json::from_slice(text).map_err(|error| explain(text, &error))?;
         let values = match (values, value) {
@@ -133,6 +137,7 @@ impl Line {
             (Some(typed), None) => (Some(typed.data_type()), Some(vec![Data(typed.encode())])),
             (None, values) => (None, values),
         };
+
         match (key, values, item, export, end) {
             (Some(key), Some(values), None, None, None) => {
                 Ok(Self::Key { record: record(key, values)?, bucket, data_type })
@@ -145,6 +150,7 @@ impl Line {
     }
 }
 
+/// The set, map or counter of a line, if it has one.
 fn typed(
     set: Option<Vec<Data>>,
     map: Option<BTreeMap<String, Data>>,
@@ -196,7 +202,7 @@ pub fn is_foreign(text: &[u8]) -> bool {
     })
 }
 
-/// Names the formats that people may take for this one.
+/// Explains why a line is no record. It names the formats that users may take for this one.
 fn explain(text: &[u8], error: &serde_json::Error) -> String {
     if str::from_utf8(text).is_err_and(|error| error.error_len().is_some()) {
         return "it is not valid UTF-8: save the file as UTF-8".to_owned();
@@ -225,7 +231,9 @@ fn explain(text: &[u8], error: &serde_json::Error) -> String {
 pub fn without_line(message: &str) -> String {
     match message.rsplit_once(" at line ") {
         Some((what, _)) if what.ends_with("hex escape") => "a string has half of a \\u surrogate pair".to_owned(),
-        Some((what, place)) if place.starts_with("1 column") => format!("{what:.300} at {}", &place[2..]),
+        Some((what, position)) if position.starts_with("1 column") => {
+            format!("{what:.300} at {}", &position["1 ".len()..])
+        }
         Some((what, _)) => format!("{what:.300}"),
         None => format!("{message:.300}"),
     }

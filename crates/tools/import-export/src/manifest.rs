@@ -35,6 +35,9 @@ pub const JSON_FORMAT: &str = "DYNAMODB_JSON";
 pub const ION: &str = "Amazon Ion is not supported: export the table again with --export-format DYNAMODB_JSON";
 pub const INCREMENTAL: &str = "incremental exports are not supported: export the table with --export-type FULL_EXPORT";
 
+/// The largest JSON object in a manifest.
+const OBJECT_BYTES_MAX: usize = 1 << 20;
+
 pub type Checksum = [u8; 16];
 
 /// Reads to the end. More bytes can be added to the result.
@@ -89,10 +92,12 @@ impl DataFile {
     /// Finds the file in a local copy, which need not have the prefix in S3. An unzipped file may keep its name.
     fn locate(&mut self, folder: &Path) {
         let zipped = folder.join(DATA).join(self.path.file_name().unwrap_or_default());
-        let unzipped = Some(zipped.with_extension("")).filter(|unzipped| !zipped.exists() && unzipped.is_file());
-        self.path = unzipped.unwrap_or(zipped);
+        let unzipped = zipped.with_extension("");
+        self.path = if !zipped.exists() && unzipped.is_file() { unzipped } else { zipped };
+
         let mut first = [0];
-        self.is_unzipped = File::open(&self.path).and_then(|mut file| file.read(&mut first)).is_ok() && first != [0x1f];
+        self.is_unzipped = File::open(&self.path).and_then(|mut file| file.read(&mut first)).is_ok()
+            && first != [input::GZIP_FIRST_BYTE];
     }
 }
 
@@ -127,7 +132,10 @@ impl Manifest {
         if listed != summary.item_count {
             return Err(format!("{SUMMARY} counts {} items, but {FILES} counts {listed}", summary.item_count));
         }
-        files.iter_mut().for_each(|file| file.locate(&folder));
+        for file in &mut files {
+            file.locate(&folder);
+        }
+
         let settings = folder.join(SETTINGS);
         let settings = if settings.exists() { read::<Value>(&settings)?.pop() } else { None };
         let settings = settings.map(|line| header::read(&line["export"])).transpose()?;
@@ -155,9 +163,9 @@ pub fn not_found(folder: &Path) -> String {
     )
 }
 
-/// The oldest first.
+/// The finished exports below a folder, the oldest first.
 fn exports_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
-    let root = Some(folder.join(ROOT)).filter(|root| root.is_dir()).unwrap_or(folder.to_owned());
+    let root = if folder.join(ROOT).is_dir() { folder.join(ROOT) } else { folder.to_owned() };
     let entries = fs::read_dir(&root).map_err(|error| unreadable(&root, &error))?;
     let mut exports: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     exports.retain(|export| export.join(SUMMARY).exists());
@@ -165,14 +173,19 @@ fn exports_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(exports)
 }
 
+/// The export in `folder`, or the only one below it.
 fn find(folder: &Path) -> Result<PathBuf, String> {
     if folder.join(SUMMARY).exists() {
         return Ok(folder.to_owned());
     }
     let exports = exports_in(folder)?;
     let newest = exports.last().ok_or_else(|| not_found(folder))?;
-    // Without one that can be imported, the user hears why the newest can't.
-    let Some(full) = exports.iter().rfind(|export| Summary::read(export).is_ok()).filter(|_| exports.len() > 1) else {
+    if exports.len() == 1 {
+        return Ok(newest.clone());
+    }
+
+    // If none can be imported, the caller reports why the newest can't.
+    let Some(full) = exports.iter().rfind(|export| Summary::read(export).is_ok()) else {
         return Ok(newest.clone());
     };
     let several = format!("{} has {} exports: name one, such as {}", folder.display(), exports.len(), full.display());
@@ -194,7 +207,9 @@ fn read<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, String> {
         objects.push(object.map_err(|why| format!("{}, line {line}: {why}", path.display())));
         next
     };
-    File::open(path).and_then(|file| input::split(file, 1 << 20, add)).map_err(|error| unreadable(path, &error))?;
+    File::open(path)
+        .and_then(|file| input::split(file, OBJECT_BYTES_MAX, add))
+        .map_err(|error| unreadable(path, &error))?;
     objects.into_iter().collect()
 }
 

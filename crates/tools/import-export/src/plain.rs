@@ -64,9 +64,9 @@ impl<'de> Visitor<'de> for Members<'de> {
 
 /// Reads an item in plain JSON. A string is base64 in the attributes for which `is_binary` holds.
 pub fn item(json: &[u8], is_binary: impl Fn(&str) -> bool) -> Result<Value, String> {
-    let mut values = 0;
+    let mut value_count = 0;
     let attribute = |(name, given): Member<'_>| {
-        let value = typed(given, 1, &mut values)?;
+        let value = typed(given, 1, &mut value_count)?;
         let is_base64 = given.get().starts_with('"') && is_binary(&name);
         Ok((name, if is_base64 { json!({ "B": value["S"] }) } else { value }))
     };
@@ -108,17 +108,24 @@ fn members(json: &[u8]) -> Result<Vec<Member<'_>>, String> {
     serde_json::from_slice(json).map(|Members(members)| members).map_err(|error| without_line(&error.to_string()))
 }
 
-fn typed(value: &RawValue, depth: usize, values: &mut usize) -> Result<Value, String> {
-    *values += 1;
+/// Converts a value at this depth of its item. `value_count` counts the values of the whole item.
+fn typed(value: &RawValue, depth: usize, value_count: &mut usize) -> Result<Value, String> {
+    *value_count += 1;
+    if depth > DEPTH_MAX {
+        return Err(format!("it has more than {DEPTH_MAX} levels"));
+    }
+    if *value_count > VALUES_MAX {
+        return Err(TOO_LARGE.to_owned());
+    }
+
     let text = value.get();
     let invalid = |error: serde_json::Error| without_line(&error.to_string());
     Ok(match text.as_bytes()[0] {
-        _ if depth > DEPTH_MAX => return Err(format!("it has more than {DEPTH_MAX} levels")),
-        _ if *values > VALUES_MAX => return Err(TOO_LARGE.to_owned()),
-        b'{' => typed_object(members(text.as_bytes())?, depth, values)?,
+        b'{' => typed_object(members(text.as_bytes())?, depth, value_count)?,
         b'[' => {
             let elements: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid)?;
-            let list: Result<Value, _> = elements.into_iter().map(|value| typed(value, depth + 1, values)).collect();
+            let list: Result<Value, _> =
+                elements.into_iter().map(|value| typed(value, depth + 1, value_count)).collect();
             Value::from_iter([("L", list?)])
         }
         b'"' => json!({ "S": serde_json::from_str::<String>(text).map_err(invalid)? }),
@@ -128,10 +135,10 @@ fn typed(value: &RawValue, depth: usize, values: &mut usize) -> Result<Value, St
     })
 }
 
-/// A wrapper is no level of the item. One with the wrong content is an ordinary map.
-fn typed_object(object: Vec<Member<'_>>, depth: usize, values: &mut usize) -> Result<Value, String> {
+/// Converts an object. A wrapper is no level of the item, and one with the wrong content is an ordinary map.
+fn typed_object(object: Vec<Member<'_>>, depth: usize, value_count: &mut usize) -> Result<Value, String> {
     let unwrapped = match &object[..] {
-        [(name, inner)] if name == SET => set(inner, values),
+        [(name, inner)] if name == SET => set(inner, value_count),
         [(name, inner)] if name == STRING => string(inner).map(|text| json!({ "S": text })),
         _ => binary(&object).map(|base64| json!({ "B": base64 })),
     };
@@ -142,7 +149,7 @@ fn typed_object(object: Vec<Member<'_>>, depth: usize, values: &mut usize) -> Re
         [(name, inner)] if name == MAP && inner.get().starts_with('{') => members(inner.get().as_bytes())?,
         _ => object,
     };
-    let entries = entries.into_iter().map(|(name, value)| Ok((name, typed(value, depth + 1, values)?)));
+    let entries = entries.into_iter().map(|(name, value)| Ok((name, typed(value, depth + 1, value_count)?)));
     Ok(Value::from_iter([("M", entries.collect::<Result<Map<_, _>, String>>()?)]))
 }
 
@@ -162,9 +169,9 @@ fn binary(object: &[Member<'_>]) -> Option<String> {
 }
 
 /// The set of these elements, if they have one type that a set can hold.
-fn set(list: &RawValue, values: &mut usize) -> Option<Value> {
+fn set(list: &RawValue, value_count: &mut usize) -> Option<Value> {
     let elements: Vec<&RawValue> = serde_json::from_str(list.get()).ok()?;
-    if *values + elements.len() > VALUES_MAX {
+    if *value_count + elements.len() > VALUES_MAX {
         return None;
     }
     let (kind, read): (_, fn(&RawValue) -> Option<String>) = match elements.first()?.get().as_bytes()[0] {
@@ -173,20 +180,24 @@ fn set(list: &RawValue, values: &mut usize) -> Option<Value> {
         _ => ("NS", |element| is_number(element.get().as_bytes()).then(|| element.get().to_owned())),
     };
     let texts = elements.into_iter().map(read).collect::<Option<Vec<_>>>()?;
-    *values += texts.len();
+    *value_count += texts.len();
     Some(json!({ kind: texts }))
 }
 
 /// Whether a value looks like DynamoDB JSON, such as `{"N": "1"}`.
 pub fn is_typed(value: &Value) -> bool {
-    value.as_object().is_some_and(|its| its.len() == 1 && TYPES.iter().any(|kind| its.contains_key(*kind)))
+    value.as_object().is_some_and(|members| members.len() == 1 && TYPES.iter().any(|kind| members.contains_key(*kind)))
 }
 
 /// Reads a cell with a map, a list or a set. With `may_be_typed`, it may be as AWS's console writes it.
 pub(crate) fn collection(kind: &str, cell: &str, may_be_typed: bool) -> Option<Value> {
     let is_set = kind.len() == 2;
-    let in_braces = cell.trim().strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).filter(|_| is_set);
-    let cell = in_braces.map_or(cell.to_owned(), |members| format!("[{members}]"));
+    // A set may also be in braces: `{"a", "b"}`.
+    let cell = match cell.trim().strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
+        Some(members) if is_set => format!("[{members}]"),
+        _ => cell.to_owned(),
+    };
+
     let converted = value(&cell).ok()?.get_mut(if kind == "M" { "M" } else { "L" })?.take();
     let as_given: Value = cell.parse().ok()?;
     let is_given_typed = match &as_given {
@@ -197,6 +208,8 @@ pub(crate) fn collection(kind: &str, cell: &str, may_be_typed: bool) -> Option<V
     if !is_set {
         return Some(json!({ kind: inner }));
     }
+
+    // A set lists its members without their types.
     let member = |value: &Value| value.as_object()?.values().next().filter(|text| text.is_string()).cloned();
     Some(json!({ kind: inner.as_array()?.iter().map(member).collect::<Option<Value>>()? }))
 }
@@ -209,7 +222,7 @@ pub fn is_number(text: &[u8]) -> bool {
 /// An item as plain JSON, with the attributes `first` in front. [`item()`] reads it back, with the same `is_binary`.
 pub fn print(item: &Value, first: &[String], is_binary: impl Fn(&str) -> bool) -> String {
     let mut attributes = Vec::from_iter(item.as_object().into_iter().flatten());
-    attributes.sort_by_key(|(name, _)| first.iter().position(|own| own == *name).unwrap_or(first.len()));
+    attributes.sort_by_key(|(name, _)| first.iter().position(|wanted| wanted == *name).unwrap_or(first.len()));
     object(attributes.into_iter().map(|(name, value)| match value.get("S") {
         Some(text) if is_binary(name) => (name.as_str(), object([(STRING, text.to_string())])),
         _ => (name.as_str(), print_value(value)),

@@ -14,7 +14,7 @@ use crate::Name;
 /// One result for each record, unless no record can be stored.
 pub type StoreResults = Result<Vec<Result<Stored, Failure>>, Failure>;
 
-/// The calls of `records.proto`. Each waits through passing failures.
+/// The calls of `records.proto`. Each waits through transient failures.
 #[async_trait]
 pub trait Store: Send + Sync {
     /// The cluster. Of its datasets, the response may have only the one with this name.

@@ -17,9 +17,9 @@ use crate::manifest::{Checksum, FILES, JSON_FORMAT, ROOT, SETTINGS, SUMMARY, exp
 pub struct WrittenFile {
     /// Its key in S3.
     pub key: String,
-    /// Its lines.
+    /// The number of its lines.
     pub items: u64,
-    /// Of its bytes.
+    /// The checksum of its bytes.
     pub md5: Checksum,
 }
 
@@ -43,6 +43,7 @@ impl Written<'_> {
         for (name, text) in self.manifests(&self.summary()) {
             write_atomically(&folder.join(name), text.as_bytes(), Readers::All)?;
         }
+        // Syncs the names of the summary, of its folder, and of `AWSDynamoDB`.
         folder.join(SUMMARY).ancestors().take(3).try_for_each(sync_name)
     }
 

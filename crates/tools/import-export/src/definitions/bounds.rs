@@ -6,18 +6,20 @@ use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-/// Each 64 bytes of a string count as a further value.
+/// So many bytes of a string count as a further value.
+const STRING_BYTES_PER_VALUE: usize = 64;
 const JSON_VALUES_MAX: usize = 4_000_000;
 const YAML_VALUES_MAX: usize = 500_000;
 const YAML_BYTES_MAX: usize = 4 << 20;
 /// The parser's time grows with the square of the open brackets.
 const BRACKETS_MAX: usize = 1000;
 
-/// Fails only for a limit. The parser reports other faults.
+/// Checks the number of values in JSON documents. Fails only for a limit. The parser reports other faults.
 pub fn check_json(text: &str) -> Result<(), String> {
     let values = Cell::new(0);
-    let counter = Counter { values: &values, most: JSON_VALUES_MAX };
+    let counter = Counter { values: &values, limit: JSON_VALUES_MAX };
     let mut documents = serde_json::Deserializer::from_str(text);
+    // The end of the text is an error too.
     while counter.deserialize(&mut documents).is_ok() {}
     counter.check()
 }
@@ -29,15 +31,16 @@ pub fn check_yaml(text: &str) -> Result<(), String> {
     }
     check_brackets(text)?;
     let values = Cell::new(0);
-    let counter = Counter { values: &values, most: YAML_VALUES_MAX };
+    let counter = Counter { values: &values, limit: YAML_VALUES_MAX };
     let _ = serde_yaml::Deserializer::from_str(text).try_for_each(|document| counter.deserialize(document));
     counter.check()
 }
 
-/// It leaves out the brackets between double quotes.
+/// Checks the depth of brackets. Those between double quotes do not count.
 pub fn check_brackets(text: &str) -> Result<(), String> {
     let mut open = 0usize;
     for line in text.lines() {
+        // Without the escaped quotes, every second part of the line is outside a string.
         let line = line.replace(r"\\", "").replace("\\\"", "");
         for byte in line.split('"').step_by(2).flat_map(str::bytes) {
             match byte {
@@ -53,16 +56,17 @@ pub fn check_brackets(text: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// A visitor that builds nothing. It counts values, and stops the parser at the limit.
 #[derive(Clone, Copy)]
 struct Counter<'a> {
     values: &'a Cell<usize>,
-    most: usize,
+    limit: usize,
 }
 
 impl Counter<'_> {
     fn check(self) -> Result<(), String> {
-        if self.values.get() > self.most {
-            return Err(format!("it stands for more than the limit of {} values", self.most));
+        if self.values.get() > self.limit {
+            return Err(format!("it stands for more than the limit of {} values", self.limit));
         }
         Ok(())
     }
@@ -114,7 +118,7 @@ impl<'de> Visitor<'de> for Counter<'_> {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
-        self.add(text.len() / 64)
+        self.add(text.len() / STRING_BYTES_PER_VALUE)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {

@@ -17,28 +17,34 @@ use crate::{
 const BYTES_MAX: u64 = 32 << 20;
 /// Each kind of definition has one of these words.
 const SIGNS: [&str; 7] = ["KeySchema", "keySchema", "\"DataModel\"", "AWS::", "service:", "\"service\":", "Resources:"];
+/// A file with one of these words in its first [`HEAD_BYTES`] is meant as a definition.
+const HEAD_SIGNS: [&str; 4] = ["\"DataModel\"", "\"ModelName\"", "\"KeySchema\"", "AWS::DynamoDB"];
+const HEAD_BYTES: usize = 64 << 10;
+/// The header of an export has a table's definition too, but the file is one of items.
+const EXPORT_START: &str = "{\"export\"";
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
-/// The documents of a file. None if it can only be a file of items.
+/// The documents of a file. The list is empty if it can only be a file of items.
 pub fn read_if_definition(path: &Path) -> Result<Vec<Value>, String> {
     let ending = ending(path);
     if ["csv", "tsv", "jsonl", "ndjson"].contains(&ending.as_str()) {
         return path.metadata().map(|_| Vec::new()).map_err(|error| unreadable(path, &error));
     }
-    let bytes = bytes(path)?;
-    let head = String::from_utf8_lossy(&bytes[..bytes.len().min(64 << 10)]);
+    let bytes = read_bounded(path)?;
+    let head = String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD_BYTES)]);
     let is_yaml = ["yaml", "yml", "template"].contains(&ending.as_str());
-    if is_yaml
-        || ["\"DataModel\"", "\"ModelName\"", "\"KeySchema\"", "AWS::DynamoDB"].iter().any(|sign| head.contains(sign))
-            && !head.starts_with("{\"export\"")
-    {
+    let begins_as_definition = HEAD_SIGNS.iter().any(|sign| head.contains(sign)) && !head.starts_with(EXPORT_START);
+    // A definition that is too large is an error. Any other large file is taken for items.
+    if is_yaml || begins_as_definition {
         check_size(&bytes, path)?;
     }
-    if bytes.len() as u64 > BYTES_MAX || bytes.starts_with(&[0x1f, 0x8b]) {
+    if bytes.len() as u64 > BYTES_MAX || bytes.starts_with(&GZIP_MAGIC) {
         return Ok(Vec::new());
     }
+
     let text = dynamo_text::decode(bytes).map_err(|why| format!("{}: {why}", input::name(path)))?;
-    let is_possible = SIGNS.iter().any(|sign| text.contains(sign)) && !text.starts_with("{\"export\"");
-    if is_possible {
+    let may_be_definition = SIGNS.iter().any(|sign| text.contains(sign)) && !text.starts_with(EXPORT_START);
+    if may_be_definition {
         return parse(&text, path);
     }
     let checked = if is_yaml { bounds::check_yaml(&text) } else { bounds::check_brackets(&text) };
@@ -47,7 +53,7 @@ pub fn read_if_definition(path: &Path) -> Result<Vec<Value>, String> {
 
 /// The first document of a file that a template includes.
 pub fn read(path: &Path) -> Result<Value, String> {
-    let bytes = bytes(path)?;
+    let bytes = read_bounded(path)?;
     check_size(&bytes, path)?;
     let text = dynamo_text::decode(bytes).map_err(|why| format!("{}: {why}", path.display()))?;
     Ok(parse(&text, path)?.into_iter().next().unwrap_or_default())
@@ -64,39 +70,49 @@ fn check_size(bytes: &[u8], path: &Path) -> Result<(), String> {
     ))
 }
 
-fn bytes(path: &Path) -> Result<Vec<u8>, String> {
+/// Reads at most one byte more than the limit.
+fn read_bounded(path: &Path) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     let read = Input::open(path).and_then(|input| input.into_bytes().take(BYTES_MAX + 1).read_to_end(&mut bytes));
     read.map(|_| bytes).map_err(|error| unreadable(path, &error))
 }
 
-/// YAML also reads JSON with trailing commas.
+/// Parses the documents as JSON, or else as YAML, which also reads JSON with trailing commas.
 fn parse(text: &str, path: &Path) -> Result<Vec<Value>, String> {
     let uncommented =
         Vec::from_iter(text.lines().map(|line| if line.trim_start().starts_with("//") { "" } else { line })).join("\n");
     let in_file = |why| format!("{}: {why}", input::name(path));
     bounds::check_json(&uncommented).map_err(in_file)?;
     let as_json = serde_json::Deserializer::from_str(&uncommented).into_iter().collect::<Result<Vec<Value>, _>>();
-    let yaml = |document| {
-        let mut value = Yaml::deserialize(document)?;
-        value.apply_merge().map(|()| from_yaml(value))
+    let json_error = match as_json {
+        Ok(documents) => return Ok(documents),
+        Err(error) => error,
     };
-    as_json.or_else(|json_error| {
-        bounds::check_yaml(text)
-            .map_err(|why| {
-                if text.trim_start().starts_with(['{', '[']) {
-                    format!("it is no valid JSON ({json_error}), and {why}")
-                } else {
-                    why
-                }
-            })
-            .map_err(in_file)?;
-        let as_yaml = serde_yaml::Deserializer::from_str(text).map(yaml).collect::<Result<_, serde_yaml::Error>>();
-        as_yaml.map_err(|yaml_error| match text.trim_start().starts_with(['{', '[']) {
-            true => format!("{} is no valid JSON: {json_error}", input::name(path)),
-            false => format!("{} is no valid YAML: {yaml_error}", input::name(path)),
-        })
-    })
+
+    // If YAML fails too, the user gets the error for the format that the file looks like.
+    let looks_like_json = text.trim_start().starts_with(['{', '[']);
+    if let Err(why) = bounds::check_yaml(text) {
+        return Err(in_file(if looks_like_json {
+            format!("it is no valid JSON ({json_error}), and {why}")
+        } else {
+            why
+        }));
+    }
+    match parse_yaml(text) {
+        Ok(documents) => Ok(documents),
+        Err(_) if looks_like_json => Err(format!("{} is no valid JSON: {json_error}", input::name(path))),
+        Err(yaml_error) => Err(format!("{} is no valid YAML: {yaml_error}", input::name(path))),
+    }
+}
+
+fn parse_yaml(text: &str) -> Result<Vec<Value>, serde_yaml::Error> {
+    let mut documents = Vec::new();
+    for document in serde_yaml::Deserializer::from_str(text) {
+        let mut value = Yaml::deserialize(document)?;
+        value.apply_merge()?;
+        documents.push(from_yaml(value));
+    }
+    Ok(documents)
 }
 
 fn from_yaml(value: Yaml) -> Value {

@@ -40,7 +40,7 @@ pub enum Format {
 pub struct Export {
     /// What to export.
     pub name: Name,
-    /// False if that is the default, and the user may have given a name in the place of the path.
+    /// False if `name` is the default. The user may then have given a name where the path belongs.
     pub is_name_given: bool,
     /// Only the keys that begin like this.
     pub prefix: Bytes,
@@ -52,7 +52,7 @@ pub struct Export {
     pub resume: bool,
     /// Replaces an existing file.
     pub force: bool,
-    /// False where the lines, or the next command of a pipe, would tear a bar.
+    /// False if a progress bar would be mixed up with the lines, or with the output of the next command in a pipe.
     pub shows_progress: bool,
     /// How many partitions it reads at once.
     pub concurrency: usize,
@@ -106,6 +106,7 @@ impl Export {
         }
         self.name.check_filled(&cluster)?;
         self.check_path(&cluster.datasets)?;
+
         if let Some(closed) = self.name.find(&cluster.closed) {
             progress.note(format!(
                 "warning: this region has closed the {}, so the export may lack items or have outdated ones. See \
@@ -117,6 +118,7 @@ impl Export {
         let advice = "`dynamo bucket list` and `dynamo table list` show the names";
         let dataset = self.name.find(&cluster.datasets).ok_or_else(|| self.name.missing(&cluster.datasets, advice))?;
         let encoding = self.encoding(dataset)?;
+
         let mut state = State {
             subject: self.subject(dataset, &cluster.cluster),
             started,
@@ -127,6 +129,7 @@ impl Export {
         };
         let sink = sink::open(self, dataset, &mut state)?;
         let resumed_keys = state.counts.keys;
+        // The sink has replaced the state by a saved one.
         if state.started != started {
             progress.note(format!(
                 "resuming the export of {:.0} after {}",
@@ -134,6 +137,7 @@ impl Export {
                 counted(resumed_keys, "key")
             ));
         }
+
         let datasets = vec![dataset.clone()];
         let prefix = self.prefix.clone();
         let request = ScanRequest { scan: rand::random(), datasets, prefix, ..ScanRequest::default() };
@@ -146,7 +150,7 @@ impl Export {
         Ok(Exported { counts: state.counts, resumed_keys, path })
     }
 
-    /// Refuses a path by which the user would take the file for something else.
+    /// Refuses a path that suggests a mistake: a name for CSV, or the name of another bucket or table.
     fn check_path(&self, datasets: &[Dataset]) -> Result<(), Failure> {
         let Some(path) = &self.path else { return Ok(()) };
         let word = hints::word(path);
@@ -157,11 +161,11 @@ impl Export {
             )));
         }
         match datasets.iter().find(|dataset| path == dataset.name()).map(Name::of) {
-            Some(meant) if !self.is_name_given && meant != self.name => Err(Failure::usage(format!(
+            Some(other) if !self.is_name_given && other != self.name => Err(Failure::usage(format!(
                 "{word} would be the file for the {}, but it is the name of a {kind}. Nothing was written. Add \
                  --{kind} {word}, or --bucket default",
                 self.name,
-                kind = meant.parts().0
+                kind = other.parts().0
             ))),
             _ => Ok(()),
         }
@@ -187,14 +191,16 @@ impl Export {
         }
     }
 
+    /// See [`State::subject`].
     fn subject(&self, dataset: &Dataset, cluster: &str) -> String {
         let id = dataset.dynamodb_table().map(|table| format!(" (id {:x})", table.id)).unwrap_or_default();
-        let prefix = (!self.prefix.is_empty()).then(|| format!(" with the prefix {}", shown(&self.prefix)));
-        format!("the {}{id} of the cluster {cluster}{}", self.name, prefix.unwrap_or_default())
+        let prefix =
+            if self.prefix.is_empty() { String::new() } else { format!(" with the prefix {}", shown(&self.prefix)) };
+        format!("the {}{id} of the cluster {cluster}{prefix}", self.name)
     }
 }
 
-/// Writing blocks this thread, while other threads fetch and encode the next pages.
+/// Copies all pages to the sink. Writing blocks this thread, while other threads fetch and encode the next pages.
 async fn copy(
     mut pages: Pages,
     mut sink: Box<dyn Sink>,

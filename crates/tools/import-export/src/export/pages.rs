@@ -16,7 +16,7 @@ pub struct Position {
     pub partitions: u32,
     /// The partitions before this one are done or open.
     next_partition: u32,
-    /// Partitions with their cursors. They take turns.
+    /// The partitions that are being read, each with its cursor. They are read round-robin.
     open: VecDeque<(u32, Vec<u8>)>,
 }
 
@@ -30,9 +30,11 @@ impl Position {
     }
 }
 
+/// One page of a partition, encoded as lines.
 pub struct Page {
     pub lines: Vec<u8>,
     pub counts: Counts,
+    /// The cursor of the next page. Empty after the last one.
     next: Vec<u8>,
 }
 
@@ -56,12 +58,15 @@ impl Pages {
             position.open.push_back((position.next_partition, Vec::new()));
             position.next_partition += 1;
         }
+        // A resumed export may have more open partitions than it reads at once.
         for (partition, after) in position.open.iter().take(self.concurrency).skip(self.fetching.len()) {
             let request = ScanRequest { partition: *partition, after: after.clone().into(), ..self.request.clone() };
             self.fetching.push_back(tokio::spawn(fetch(self.store.clone(), request, self.encoding.clone())));
         }
+
         let Some((task, (partition, _))) = self.fetching.pop_front().zip(position.open.pop_front()) else {
-            return self.store.confirm(&self.request.datasets[0]).await.map(|()| None);
+            self.store.confirm(&self.request.datasets[0]).await?;
+            return Ok(None);
         };
         let page = task.await.expect("fetching does not panic")?;
         if !page.next.is_empty() {

@@ -23,11 +23,13 @@ use crate::{
 const RESUME: &str = "The export is incomplete. Fix the cause, and run the command again with --resume";
 const START_OVER: &str = "Nothing was written. To start over, use --force without --resume";
 
+/// The output of an export.
 pub(super) trait Sink {
     /// Writes a page. `state` already includes it.
     fn write(&mut self, lines: &[u8], state: &mut State) -> io::Result<()>;
     /// Completes the export, and returns its path.
     fn finish(&mut self, state: &mut State) -> io::Result<Option<PathBuf>>;
+    /// The message for an error of `write` or `finish`.
     fn failure(&self, error: io::Error) -> Failure;
     /// What the user can do after any failure.
     fn advice(&self) -> &'static str {
@@ -35,9 +37,11 @@ pub(super) trait Sink {
     }
 }
 
-/// Replaces `state` if the export resumes.
+/// Opens the sink that the flags ask for. Replaces `state` if the export resumes.
 pub(super) fn open(export: &Export, dataset: &Dataset, state: &mut State) -> Result<Box<dyn Sink>, Failure> {
-    export.path.as_deref().map_or(Ok(()), check_local)?;
+    if let Some(path) = &export.path {
+        check_local(path)?;
+    }
     Ok(match (export.format, export.path.as_deref()) {
         (Format::Dynamodb, Some(path)) => Box::new(Folder::open(export, path, dataset, state)?),
         (Format::Dynamodb, None) => {
@@ -76,7 +80,7 @@ fn locked(path: &Path, opened: io::Result<File>) -> Result<File, Failure> {
 }
 
 /// Takes over the state of an interrupted export, if the user has asked for that.
-fn take_over(export: &Export, path: &Path, checkpoint: &Checkpoint, state: &mut State) -> Result<(), Failure> {
+fn load_state(export: &Export, path: &Path, checkpoint: &Checkpoint, state: &mut State) -> Result<(), Failure> {
     if !export.resume {
         if checkpoint.0.exists() && !export.force {
             return Err(refusal(path, "holds an unfinished export. Go on with --resume, or start over with --force"));
@@ -118,7 +122,8 @@ impl Sink for Stream {
 
     fn finish(&mut self, state: &mut State) -> io::Result<Option<PathBuf>> {
         self.out.write_all(line::end(state.counts.keys).as_bytes())?;
-        self.out.flush().map(|()| self.path.clone())
+        self.out.flush()?;
+        Ok(self.path.clone())
     }
 
     fn failure(&self, error: io::Error) -> Failure {
@@ -150,11 +155,14 @@ impl Lines {
             return Err(refusal(path, EXISTS));
         }
         // The export replaces the file that a link leads to, and not the link.
-        let path = path.canonicalize().ok().filter(|_| path.is_symlink()).unwrap_or(path.to_owned());
+        let path = match path.canonicalize() {
+            Ok(real) if path.is_symlink() => real,
+            _ => path.to_owned(),
+        };
         let partial = path.with_added_extension("partial");
         let checkpoint = Checkpoint(path.with_added_extension("resume"));
         let file = locked(&path, File::options().read(true).append(true).create(true).open(&partial))?;
-        take_over(export, &partial, &checkpoint, state)?;
+        load_state(export, &partial, &checkpoint, state)?;
         let out = match state.parts.first() {
             Some(part) => PartWriter::resume(file, part).map_err(|error| unresumable(&partial, &error))?,
             None if !export.force && !export.resume && file.metadata().is_ok_and(|file| file.len() > 0) => {
@@ -179,7 +187,8 @@ impl Lines {
         }
         let mut member = GzEncoder::new(&mut self.out, Compression::fast());
         member.write_all(lines)?;
-        member.finish().map(drop)
+        member.finish()?;
+        Ok(())
     }
 }
 
@@ -201,7 +210,8 @@ impl Sink for Lines {
         }
         fs::rename(&self.partial, &self.path)?;
         self.checkpoint.remove();
-        sync_name(&self.path).map(|()| Some(self.path.clone()))
+        sync_name(&self.path)?;
+        Ok(Some(self.path.clone()))
     }
 
     fn failure(&self, error: io::Error) -> Failure {
@@ -213,23 +223,32 @@ impl Sink for Lines {
 struct Folder {
     path: PathBuf,
     dataset: Dataset,
-    /// The open data file, and the bytes of its lines.
-    data: Option<(GzEncoder<PartWriter>, usize)>,
+    data: Option<OpenDataFile>,
     checkpoint: Checkpoint,
     _lock: File,
+}
+
+struct OpenDataFile {
+    encoder: GzEncoder<PartWriter>,
+    /// The size of its lines before compression.
+    line_bytes: usize,
 }
 
 impl Folder {
     fn open(export: &Export, root: &Path, dataset: &Dataset, state: &mut State) -> Result<Self, Failure> {
         let lock = locked(root, fs::create_dir_all(root).and_then(|()| File::open(root)))?;
         let checkpoint = Checkpoint(root.join("export.resume"));
-        take_over(export, root, &checkpoint, state)?;
+        load_state(export, root, &checkpoint, state)?;
         let folder_of = |state: &State| root.join(manifest::ROOT).join(manifest::export_id(state.started));
         let path = folder_of(state);
+
+        // With --force, this export takes the place of an unfinished one, whose folder would stay behind.
         let earlier = checkpoint.load().ok().flatten().map(|saved| folder_of(&saved));
-        if let Some(given_up) = earlier.filter(|other| *other != path && !other.join(manifest::SUMMARY).exists()) {
-            let _ = fs::remove_dir_all(given_up);
+        if let Some(abandoned) = earlier.filter(|other| *other != path && !other.join(manifest::SUMMARY).exists()) {
+            let _ = fs::remove_dir_all(abandoned);
         }
+
+        // A resumed export relies on the finished data files, so they must be unchanged.
         for (number, part) in state.parts.iter().enumerate() {
             let data = path.join(manifest::data_file(number));
             let file = File::options().read(true).write(true).open(&data);
@@ -246,16 +265,18 @@ impl Folder {
         self.path.join(manifest::data_file(state.parts.len()))
     }
 
-    fn take_data(&mut self, state: &State) -> io::Result<(GzEncoder<PartWriter>, usize)> {
+    /// Takes the open data file, or creates the next one.
+    fn take_data(&mut self, state: &State) -> io::Result<OpenDataFile> {
         if let Some(open) = self.data.take() {
             return Ok(open);
         }
-        Ok((GzEncoder::new(PartWriter::new(File::create(self.data_path(state))?)?, Compression::fast()), 0))
+        let file = PartWriter::new(File::create(self.data_path(state))?)?;
+        Ok(OpenDataFile { encoder: GzEncoder::new(file, Compression::fast()), line_bytes: 0 })
     }
 
     fn close_data(&mut self, state: &mut State) -> io::Result<()> {
         let keys = state.counts.keys - state.parts.iter().map(|part| part.keys).sum::<u64>();
-        let part = self.take_data(state)?.0.finish()?.sync(keys)?;
+        let part = self.take_data(state)?.encoder.finish()?.sync(keys)?;
         sync_name(&self.data_path(state))?;
         state.parts.push(part);
         self.checkpoint.save(state)
@@ -264,11 +285,12 @@ impl Folder {
 
 impl Sink for Folder {
     fn write(&mut self, lines: &[u8], state: &mut State) -> io::Result<()> {
-        let (mut data, bytes) = self.take_data(state)?;
-        data.write_all(lines)?;
-        self.data = Some((data, bytes + lines.len()));
+        let mut data = self.take_data(state)?;
+        data.encoder.write_all(lines)?;
+        data.line_bytes += lines.len();
         // Files double from 1 to 256 MiB. So a small export can resume, too, and a large one has few files.
-        let is_full = bytes + lines.len() >= (1 << 20) << state.parts.len().min(8);
+        let is_full = data.line_bytes >= (1 << 20) << state.parts.len().min(8);
+        self.data = Some(data);
         if is_full { self.close_data(state) } else { Ok(()) }
     }
 
@@ -276,15 +298,21 @@ impl Sink for Folder {
         if self.data.is_some() {
             self.close_data(state)?;
         }
-        let files: Vec<_> = state.parts.iter().map(|part| (part.keys, part.md5)).collect();
-        let header = &state.header;
-        let started = state.started;
-        let bytes = state.counts.billed_bytes;
-        let key =
-            |number| format!("{}/{}/{}", manifest::ROOT, manifest::export_id(started), manifest::data_file(number));
-        let files =
-            Vec::from_iter((0..).zip(files).map(|(number, (items, md5))| WrittenFile { key: key(number), items, md5 }));
-        Written { dataset: &self.dataset, header, started, bytes, files: &files }.save(&self.path)?;
+
+        let id = manifest::export_id(state.started);
+        let mut files = Vec::new();
+        for (number, part) in state.parts.iter().enumerate() {
+            let key = format!("{}/{id}/{}", manifest::ROOT, manifest::data_file(number));
+            files.push(WrittenFile { key, items: part.keys, md5: part.md5 });
+        }
+        let written = Written {
+            dataset: &self.dataset,
+            header: &state.header,
+            started: state.started,
+            bytes: state.counts.billed_bytes,
+            files: &files,
+        };
+        written.save(&self.path)?;
         self.checkpoint.remove();
         Ok(Some(self.path.clone()))
     }

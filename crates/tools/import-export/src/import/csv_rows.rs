@@ -5,18 +5,20 @@
 //! their column a type. `object` reads the API's CSV with the same rows and header, and without these guesses.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::BTreeSet,
     io::{self, Read},
     ops::ControlFlow,
     path::Path,
 };
 
-use csv::{ByteRecord, ReaderBuilder};
+use csv::ByteRecord;
 use serde_json::{Map, Value, json};
 
 use super::{
+    csv_reader::{Row, Rows},
+    declared::Declared,
     files::ending,
-    type_inference::{TypeInference, unguarded},
+    type_inference::TypeInference,
 };
 use crate::{
     input::Text,
@@ -31,73 +33,18 @@ const SEPARATORS: [u8; 4] = *b",;\t|";
 pub const HEAD_BYTES: u64 = 256 << 10;
 const HEAD_ROWS: usize = 20;
 pub const COLUMNS_MAX: usize = 16_384;
-/// Far more than an item can have. It bounds the memory if a quote is never closed.
-const ROW_BYTES_MAX: usize = 16 << 20;
-const BAD_QUOTES: &str = "its quotes do not match";
-const HOW_TO_QUOTE: &str = "enclose the whole cell in quotes, and double each quote in it";
-
-/// The attributes whose types a table declares.
-#[derive(Clone)]
-pub struct Declared {
-    /// Names and types, those of the table's key first.
-    pub attributes: Vec<(String, String)>,
-    /// How many belong to the table's key. The others are keys of indexes.
-    pub keys: usize,
-    /// The types that the user has given to columns.
-    pub given: Vec<(String, String)>,
-    /// See [`Import::strips_apostrophes`](super::Import::strips_apostrophes).
-    pub strips_apostrophes: bool,
-}
-
-impl Declared {
-    pub fn of_keys(keys: &[(String, String)]) -> Option<Self> {
-        (!keys.is_empty()).then(|| Self {
-            attributes: keys.to_vec(),
-            keys: keys.len(),
-            given: Vec::new(),
-            strips_apostrophes: false,
-        })
-    }
-
-    /// From the parameters of `CreateTable`.
-    pub fn of_definition(definition: &str) -> Option<Self> {
-        let definition: Value = definition.parse().ok()?;
-        let keys = definition["KeySchema"].as_array()?;
-        let pair = |value: &Value| {
-            Some((value["AttributeName"].as_str()?.to_owned(), value["AttributeType"].as_str()?.to_owned()))
-        };
-        let mut attributes = Vec::from_iter(definition["AttributeDefinitions"].as_array()?.iter().filter_map(pair));
-        attributes.sort_by_key(|(name, _)| keys.iter().all(|key| key["AttributeName"] != *name));
-        Some(Self { attributes, keys: keys.len(), given: Vec::new(), strips_apostrophes: false })
-    }
-
-    pub fn key_names(&self) -> impl Iterator<Item = &str> {
-        self.attributes.iter().take(self.keys).map(|(name, _)| name.as_str())
-    }
-
-    /// The names of the key, for a message.
-    pub fn show_key(&self) -> String {
-        Vec::from_iter(self.key_names().map(|key| format!("{key:?}"))).join(" and ")
-    }
-
-    fn text_of<'a>(&self, cell: &'a str) -> &'a str {
-        unguarded(cell).filter(|_| self.strips_apostrophes).unwrap_or(cell)
-    }
-
-    pub fn type_of(&self, attribute: &str) -> Option<&str> {
-        self.attributes.iter().find(|(name, _)| name == attribute).map(|(_, kind)| kind.as_str())
-    }
-}
 
 /// Whether a file with this name and beginning is CSV. JSON with a damaged first line is not.
-pub fn is_csv(path: &Path, begin: &[u8]) -> bool {
-    let begin = begin.trim_ascii_start();
+pub fn is_csv(path: &Path, head: &[u8]) -> bool {
+    let head = head.trim_ascii_start();
+    if matches!(head, [] | [b'{' | b'[', ..]) || head.starts_with(b"$ion_") {
+        return false;
+    }
     match ending(path).as_str() {
-        _ if matches!(begin, [] | [b'{' | b'[', ..]) || begin.starts_with(b"$ion_") => false,
         "json" | "jsonl" | "ndjson" => false,
         "csv" | "tsv" => true,
-        // Within a cell, no name follows a single quote.
-        _ => !begin.windows(4).any(|four| four.starts_with(b"\n{\"") && four[3].is_ascii_alphanumeric()),
+        // A later line that begins with `{"name` is JSON. Within a cell of CSV, that quote would be doubled.
+        _ => !head.windows(4).any(|four| four.starts_with(b"\n{\"") && four[3].is_ascii_alphanumeric()),
     }
 }
 
@@ -110,54 +57,67 @@ pub fn read(
 ) -> io::Result<()> {
     let mut head = Vec::new();
     text.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
-    let Found { header, line: header_line, is_announced } =
-        Found::in_head(&head, declared).map_err(io::Error::other)?;
+    let FoundHeader { header, line: header_line, follows_separator_line } =
+        FoundHeader::in_head(&head, declared).map_err(io::Error::other)?;
     if header.style == Style::Loose {
-        let columns = header.columns.iter().zip(&header.attributes);
-        for (column, (name, _)) in columns.filter(|(column, (name, _))| !column.starts_with(name)) {
-            note(format!("the column {column:?} is taken as the attribute {name:?}"));
+        for (title, attribute) in header.titles.iter().zip(&header.attributes) {
+            let name = &attribute.name;
+            if !title.starts_with(name) {
+                note(format!("the column {title:?} is taken as the attribute {name:?}"));
+            }
         }
     }
-    let mut looks = TypeInference::new(header.columns.len());
+
+    let mut inference = TypeInference::new(header.titles.len());
     let mut rows = Rows::new(head.as_slice().chain(text), header.separator);
     while let Some(row) = rows.next_filled()? {
         let line = row.line;
-        let item = match line {
-            _ if line == header_line || (line < header_line && is_announced) => continue,
-            _ if line < header_line && header.could_be_item(&row, declared) => {
-                Err(format!("it looks like an item, but the header is in line {header_line}: move it, or remove it"))
-            }
-            _ if line < header_line => {
+        if line == header_line || (line < header_line && follows_separator_line) {
+            continue;
+        }
+
+        let item = if line < header_line {
+            if !header.could_be_item(&row, declared) {
                 note(format!("line {line} is above the header, and is left out"));
                 continue;
             }
-            _ if row.is_well_quoted && header.is_repeated_by(&row.cells) => {
-                note(format!("line {line} repeats the header, and is left out"));
-                continue;
-            }
+            Err(format!("it looks like an item, but the header is in line {header_line}: move it, or remove it"))
+        } else if row.is_well_quoted && header.is_repeated_by(&row.cells) {
+            note(format!("line {line} repeats the header, and is left out"));
+            continue;
+        } else if header.is_replaced_by(&row.cells, declared) {
             // The rows below it would get their cells under the wrong names, so no flag skips this line.
-            _ if header.is_replaced_by(&row.cells, declared) => {
-                let why = "is a header with other columns, or in another order: name the files, and do not join them";
-                return Err(io::Error::other(format!("line {line} {why}")));
-            }
-            _ => {
-                looks.add(line, &row.cells);
-                header.item(&row, declared)
-            }
+            let why = "is a header with other columns, or in another order: name the files, and do not join them";
+            return Err(io::Error::other(format!("line {line} {why}")));
+        } else {
+            inference.add(line, &row.cells);
+            header.item(&row, declared)
         };
         if each(line, item).is_break() {
             return Ok(());
         }
     }
-    looks.notes(&header.attributes, declared.strips_apostrophes || header.style == Style::Own).for_each(note);
+
+    let removes_guards = declared.strips_apostrophes || header.style == Style::Typed;
+    for text in inference.notes(&header.attributes, removes_guards) {
+        note(text);
+    }
     Ok(())
+}
+
+/// The attribute that a column holds.
+pub struct Attribute {
+    /// Empty if the column has no title.
+    pub name: String,
+    /// Its type, if the user, the header or the table gives one. Otherwise the cells are strings.
+    pub kind: Option<String>,
 }
 
 /// How a header names the attributes. The form in which it has the table's key decides.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Style {
-    /// `id:S`, as in [`typed_csv`]. Only such a file has guards.
-    Own,
+    /// `id:S`, as in [`typed_csv`]. Only such a file has guards: apostrophes before text that would be misread.
+    Typed,
     /// `id`. All its names are meant exactly.
     Exact,
     /// `ID` or `id (S)`.
@@ -168,64 +128,60 @@ impl Style {
     /// `None` unless the cells name the table's key.
     pub fn of(cells: &[impl AsRef<str>], declared: &Declared) -> Option<Self> {
         let has = |style: Self, key| cells.iter().any(|cell| style.names(cell.as_ref(), key));
-        [Self::Own, Self::Exact, Self::Loose].into_iter().find(|style| declared.key_names().all(|key| has(*style, key)))
+        [Self::Typed, Self::Exact, Self::Loose]
+            .into_iter()
+            .find(|style| declared.key_names().all(|key| has(*style, key)))
     }
 
     fn names(self, cell: &str, key: &str) -> bool {
         match self {
-            Self::Own => Column::of_title(cell).is_some_and(|column| column.name == key),
+            Self::Typed => Column::of_title(cell).is_some_and(|column| column.name == key),
             Self::Exact => cell == key,
             Self::Loose => typed_name(cell).0.eq_ignore_ascii_case(key),
         }
     }
 
     /// The attribute of a column, and the type that the header gives it.
-    fn attribute(self, cell: &str, declared: &Declared) -> (String, Option<String>) {
+    fn attribute(self, cell: &str, declared: &Declared) -> Attribute {
         match self {
-            Self::Own => {
-                Column::of_title(cell).map_or((cell.to_owned(), None), |column| (column.name, Some(column.kind)))
-            }
-            Self::Exact => (declared.text_of(cell).to_owned(), None),
+            Self::Typed => match Column::of_title(cell) {
+                Some(column) => Attribute { name: column.name, kind: Some(column.kind) },
+                None => Attribute { name: cell.to_owned(), kind: None },
+            },
+            Self::Exact => Attribute { name: declared.text_of(cell).to_owned(), kind: None },
             Self::Loose => {
                 let (name, kind) = typed_name(cell);
-                let name = declared.text_of(name);
-                let meant = declared.attributes.iter().find(|(own, _)| own.eq_ignore_ascii_case(name));
-                let name = meant.filter(|_| declared.type_of(name).is_none()).map_or(name, |(own, _)| own);
-                (name.to_owned(), kind.map(str::to_owned))
+                let name = declared.spelling_of(declared.text_of(name));
+                Attribute { name: name.to_owned(), kind: kind.map(str::to_owned) }
             }
         }
     }
 }
 
-/// The header of a file that says nothing about its layout.
-struct Found {
+/// The header of a file, found by trying each separator on the first rows.
+struct FoundHeader {
     header: Header,
     line: u64,
     /// The only line above it names the separator.
-    is_announced: bool,
+    follows_separator_line: bool,
 }
 
-impl Found {
+impl FoundHeader {
     fn in_head(head: &[u8], declared: &Declared) -> Result<Self, String> {
         let first_line = head.trim_ascii_start().split(|byte| b"\r\n".contains(byte)).next().unwrap_or_default();
         let named = separator_in(first_line);
-        let candidate = |separator| {
-            let mut rows = Rows::new(head, separator);
-            std::iter::from_fn(|| rows.next_filled().ok()?).take(HEAD_ROWS).find_map(|row| {
-                let cells = Vec::from_iter(row.cells.iter().map(|cell| String::from_utf8_lossy(cell.trim_ascii())));
-                let style = Style::of(&cells, declared)?;
-                Some((separator, style, row))
-            })
-        };
+        let separators = named.map_or(SEPARATORS.to_vec(), |named| vec![named]);
+        let candidates = separators.into_iter().filter_map(|separator| Candidate::in_head(head, separator, declared));
         // The first row wins, because a later one may have a value that equals the key's name.
-        let candidates = named.map_or(SEPARATORS.to_vec(), |named| vec![named]).into_iter().filter_map(candidate);
-        let Some((separator, style, row)) = candidates.min_by_key(|(_, style, row)| (row.line, *style)) else {
+        let best = candidates.min_by_key(|candidate| (candidate.row.line, candidate.style));
+        let Some(Candidate { separator, style, row }) = best else {
             return Err(format!(
                 "it is no JSON, and as CSV it needs a header that names the key {}. It begins with {:?}",
                 declared.show_key(),
                 String::from_utf8_lossy(&first_line[..first_line.len().min(100)])
             ));
         };
+
         let in_line = |why: String| format!("line {}: {why}", row.line);
         let columns = row.texts().map_err(in_line)?;
         let has_spaces = |name: &str| name.trim() != name;
@@ -235,9 +191,31 @@ impl Found {
                  the rows"
             )));
         }
+
         let header = Header::new(&columns, style, separator, declared).map_err(in_line)?;
-        let header = Header { doubts_numbers: true, ..header };
-        Ok(Self { header, line: row.line, is_announced: named.is_some() && row.line == 2 })
+        let header = Header { refuses_unclear_numbers: true, ..header };
+        Ok(Self { header, line: row.line, follows_separator_line: named.is_some() && row.line == 2 })
+    }
+}
+
+/// The first row that names the table's key, if the text is split at one separator.
+struct Candidate {
+    separator: u8,
+    style: Style,
+    row: Row,
+}
+
+impl Candidate {
+    fn in_head(head: &[u8], separator: u8, declared: &Declared) -> Option<Self> {
+        let mut rows = Rows::new(head, separator);
+        for _ in 0..HEAD_ROWS {
+            let row = rows.next_filled().ok()??;
+            let cells = Vec::from_iter(row.cells.iter().map(|cell| String::from_utf8_lossy(cell.trim_ascii())));
+            if let Some(style) = Style::of(&cells, declared) {
+                return Some(Self { separator, style, row });
+            }
+        }
+        None
     }
 }
 
@@ -245,12 +223,12 @@ impl Found {
 pub struct Header {
     separator: u8,
     style: Style,
-    /// Spreadsheets add columns without a name.
-    columns: Vec<String>,
-    /// The attribute of each column, and its type if it has one.
-    attributes: Vec<(String, Option<String>)>,
+    /// The cells of the header. Spreadsheets add columns with an empty one.
+    titles: Vec<String>,
+    /// One for each column.
+    attributes: Vec<Attribute>,
     /// Refuses what a spreadsheet may have meant as another number.
-    doubts_numbers: bool,
+    refuses_unclear_numbers: bool,
 }
 
 impl Header {
@@ -261,95 +239,108 @@ impl Header {
         let mut attributes = Vec::new();
         let mut seen = BTreeSet::new();
         for column in columns {
-            let (name, kind) = style.attribute(column, declared);
-            let given = declared.given.iter().rfind(|(own, _)| *own == name).map(|(_, kind)| kind.clone());
-            let in_table = declared.type_of(&name);
-            let kind = given.or(kind).or(in_table.map(str::to_owned));
+            let Attribute { name, kind } = style.attribute(column, declared);
+            let type_in_table = declared.type_of(&name);
+            let kind = declared.given_type_of(&name).or(kind.as_deref()).or(type_in_table).map(str::to_owned);
+
             // A table may have items whose attribute does not fit a global index, and our own CSV holds those too.
-            let has_to_fit = style != Style::Own || declared.key_names().any(|key| key == name);
-            if let Some((own, kind)) = in_table.zip(kind.as_deref()).filter(|(own, kind)| has_to_fit && own != kind) {
-                return Err(format!("{name} has the type {own} in the table, not {kind}"));
+            let has_to_fit = style != Style::Typed || declared.is_key(&name);
+            if has_to_fit
+                && let (Some(expected), Some(kind)) = (type_in_table, &kind)
+                && expected != kind
+            {
+                return Err(format!("{name} has the type {expected} in the table, not {kind}"));
             }
+
             // Our own CSV has a column for each type of an attribute.
-            let identity = (name.clone(), if style == Style::Own { kind.clone() } else { None });
+            let identity = (name.clone(), if style == Style::Typed { kind.clone() } else { None });
             if !name.is_empty() && !seen.insert(identity) {
                 return Err(format!("two columns have the name {name:?}. Rename one"));
             }
-            attributes.push((name, kind));
+            attributes.push(Attribute { name, kind });
         }
-        if let Some((name, _)) = declared.given.iter().find(|(name, _)| attributes.iter().all(|its| its.0 != *name)) {
-            return Err(format!("--type names {name:?}, and the header has no such column"));
+
+        for (name, _) in &declared.given_types {
+            if attributes.iter().all(|attribute| attribute.name != *name) {
+                return Err(format!("--type names {name:?}, and the header has no such column"));
+            }
         }
-        let columns = columns.iter().map(|column| (*column).to_owned()).collect();
-        Ok(Self { separator, style, columns, attributes, doubts_numbers: false })
+        let titles = columns.iter().map(|column| (*column).to_owned()).collect();
+        Ok(Self { separator, style, titles, attributes, refuses_unclear_numbers: false })
     }
 
-    /// Files that were joined with `cat` repeat it, perhaps with a byte order mark.
+    /// Whether a row repeats the header, as in files that were joined with `cat`, perhaps with a byte order mark.
     fn is_repeated_by(&self, cells: &ByteRecord) -> bool {
-        let plain = cells.iter().map(without_mark);
+        let plain = cells.iter().map(without_byte_order_mark);
         // In a single column without guards, the header's text is as likely a key.
-        (self.columns.len() > 1 || self.style == Style::Own) && plain.eq(self.columns.iter().map(String::as_bytes))
+        (self.titles.len() > 1 || self.style == Style::Typed) && plain.eq(self.titles.iter().map(String::as_bytes))
     }
 
     /// Whether a row that does not repeat this header is another one.
     fn is_replaced_by(&self, cells: &ByteRecord, declared: &Declared) -> bool {
-        let has = |name: &String| cells.iter().any(|cell| without_mark(cell) == name.as_bytes());
-        if self.style == Style::Own {
+        let has = |name: &String| cells.iter().any(|cell| without_byte_order_mark(cell) == name.as_bytes());
+        if self.style == Style::Typed {
             // A value that equals a title has a guard.
-            let mut columns = self.columns.iter().zip(&self.attributes);
-            return columns.any(|(title, (name, _))| declared.key_names().any(|key| key == name) && has(title));
+            let mut columns = self.titles.iter().zip(&self.attributes);
+            return columns.any(|(title, attribute)| declared.is_key(&attribute.name) && has(title));
         }
-        self.columns.len() > 1 && cells.len() == self.columns.len() && self.columns.iter().all(has)
+        self.titles.len() > 1 && cells.len() == self.titles.len() && self.titles.iter().all(has)
     }
 
-    /// A title has one cell, or does not fit the columns.
+    /// Whether a row above the header could be an item. A caption has one cell, or does not fit the columns.
     fn could_be_item(&self, row: &Row, declared: &Declared) -> bool {
         let filled = row.cells.iter().filter(|cell| !cell.is_empty()).count();
-        filled >= self.columns.len().min(2) && self.item(row, declared).is_ok()
+        filled >= self.titles.len().min(2) && self.item(row, declared).is_ok()
     }
 
+    /// Turns a row into a line `{"Item": ...}`. An empty cell is a missing attribute.
     pub fn item(&self, row: &Row, declared: &Declared) -> Text {
         let cells = row.texts()?;
-        let named = self.columns.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
-        if !(named..=self.columns.len()).contains(&cells.len()) {
+        // A row may leave out the untitled columns at the end.
+        let cells_min = self.titles.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+        if !(cells_min..=self.titles.len()).contains(&cells.len()) {
             return Err(format!(
                 "the header has {} cells, and this row has {}: give it one for each column, and quote those with {:?}",
-                self.columns.len(),
+                self.titles.len(),
                 cells.len(),
                 char::from(self.separator)
             ));
         }
+
         let mut item = Map::new();
-        for ((name, kind), cell) in self.attributes.iter().zip(cells).filter(|(_, cell)| !cell.is_empty()) {
+        for (Attribute { name, kind }, cell) in self.attributes.iter().zip(cells).filter(|(_, cell)| !cell.is_empty()) {
             if name.is_empty() {
                 return Err(format!("{cell:?} is in a column without a name: give it one"));
             }
             let text = match self.style {
-                Style::Own => typed_csv::unguarded(cell, &self.columns),
+                Style::Typed => typed_csv::unguarded(cell, &self.titles),
                 Style::Exact | Style::Loose => declared.text_of(cell),
             };
-            let value = self.value(kind.as_deref().unwrap_or("S"), text);
-            if item.insert(name.clone(), value.map_err(|why| format!("{name} is {cell:?}, {why}"))?).is_some() {
+            let value =
+                self.value(kind.as_deref().unwrap_or("S"), text).map_err(|why| format!("{name} is {cell:?}, {why}"))?;
+            if item.insert(name.clone(), value).is_some() {
                 return Err(format!("{name} has a value in two of its columns: empty one"));
             }
         }
+
         match declared.key_names().find(|key| !item.contains_key(*key)) {
             Some(key) => Err(format!("the cell of the key {key} is empty")),
             None => Ok(json!({ "Item": item }).to_string().into()),
         }
     }
 
+    /// A cell as DynamoDB JSON. The error continues the sentence "NAME is CELL, ...".
     fn value(&self, kind: &str, cell: &str) -> Result<Value, &'static str> {
         let word = if matches!(kind, "BOOL" | "NULL") { cell.trim().to_lowercase() } else { String::new() };
-        let inner = |value: Value| json!({ kind: value });
-        let collection = || plain::collection(kind, cell, self.style != Style::Own);
+        let typed = |value: Value| json!({ kind: value });
+        let collection = || plain::collection(kind, cell, self.style != Style::Typed);
         match (kind, word.as_str()) {
-            ("S" | "B", _) => Ok(inner(cell.into())),
-            ("N", _) if self.doubts_numbers => self.number(cell.trim()).map(|number| inner(number.into())),
-            ("N", _) => Ok(inner(cell.trim().into())),
-            ("BOOL", "true" | "false") => Ok(inner((word == "true").into())),
+            ("S" | "B", _) => Ok(typed(cell.into())),
+            ("N", _) if self.refuses_unclear_numbers => self.number(cell.trim()).map(|number| typed(number.into())),
+            ("N", _) => Ok(typed(cell.trim().into())),
+            ("BOOL", "true" | "false") => Ok(typed((word == "true").into())),
             ("BOOL", _) => Err("and a boolean is true or false"),
-            ("NULL", "true" | "null") => Ok(inner(true.into())),
+            ("NULL", "true" | "null") => Ok(typed(true.into())),
             ("NULL", _) => Err("and a column of type NULL has only null, true or empty cells"),
             ("M", _) => collection().ok_or(r#"and a map is an object in JSON, such as {"a": 1}"#),
             ("L", _) => collection().ok_or(r#"and a list is an array in JSON, such as ["a", 1]"#),
@@ -383,7 +374,7 @@ fn typed_name(column: &str) -> (&str, Option<&str>) {
 }
 
 /// Removes a byte order mark, and the quotes behind it.
-fn without_mark(cell: &[u8]) -> &[u8] {
+fn without_byte_order_mark(cell: &[u8]) -> &[u8] {
     match cell.strip_prefix("\u{feff}".as_bytes()) {
         Some([b'"', quoted @ .., b'"']) => quoted,
         other => other.unwrap_or(cell),
@@ -393,126 +384,8 @@ fn without_mark(cell: &[u8]) -> &[u8] {
 /// Excel reads a first line such as `sep=;`.
 fn separator_in(line: &[u8]) -> Option<u8> {
     let line = line.strip_prefix(b"\"").unwrap_or(line);
-    line.split_at_checked(4).filter(|(word, _)| word.eq_ignore_ascii_case(b"sep="))?.1.first().copied()
-}
-
-pub struct Row {
-    pub line: u64,
-    is_well_quoted: bool,
-    cells: ByteRecord,
-}
-
-impl Row {
-    pub fn texts(&self) -> Result<Vec<&str>, String> {
-        if !self.is_well_quoted {
-            return Err(format!("{BAD_QUOTES}: {HOW_TO_QUOTE}"));
-        }
-        let texts = self.cells.iter().map(str::from_utf8).collect::<Result<_, _>>();
-        texts.map_err(|_| "it is not valid UTF-8: save the file as \"CSV UTF-8\"".to_owned())
-    }
-}
-
-pub struct Rows<R>(csv::Reader<Watched<R>>);
-
-impl<R: Read> Rows<R> {
-    pub fn new(from: R, separator: u8) -> Self {
-        let watched =
-            Watched { from, separator, at: At::RowStart, line: 1, last: 0, row_bytes: 0, rows: VecDeque::new() };
-        Self(ReaderBuilder::new().has_headers(false).flexible(true).delimiter(separator).from_reader(watched))
-    }
-
-    /// The next row that is not empty. Fails at a stray quote that has swallowed further lines.
-    pub fn next(&mut self) -> io::Result<Option<Row>> {
-        let mut cells = ByteRecord::new();
-        while self.0.read_byte_record(&mut cells)? {
-            let (line, is_well_quoted) = self.0.get_mut().rows.pop_front().unwrap_or_default();
-            if !is_well_quoted && cells.as_slice().trim_ascii_end().iter().any(|byte| b"\r\n".contains(byte)) {
-                let why = format!("line {line}: {BAD_QUOTES}, so no row from there on was read: {HOW_TO_QUOTE}");
-                return Err(io::Error::other(why));
-            }
-            if !is_well_quoted || !cells.as_slice().is_empty() {
-                return Ok(Some(Row { line, is_well_quoted, cells }));
-            }
-        }
-        Ok(None)
-    }
-
-    /// The next row that has more than spaces.
-    fn next_filled(&mut self) -> io::Result<Option<Row>> {
-        loop {
-            match self.next()? {
-                Some(row) if row.is_well_quoted && row.cells.as_slice().trim_ascii().is_empty() => {}
-                other => return Ok(other),
-            }
-        }
-    }
-}
-
-/// Follows the quotes in the text that the crate `csv` reads. That crate accepts any text, so a stray quote would
-/// swallow the next rows in silence. Its line numbers also leave out empty lines before a row.
-struct Watched<R> {
-    from: R,
-    separator: u8,
-    at: At,
-    line: u64,
-    last: u8,
-    row_bytes: usize,
-    /// For each row that has begun: its line, and whether its quotes match. The crate's buffer bounds their number.
-    rows: VecDeque<(u64, bool)>,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum At {
-    RowStart,
-    CellStart,
-    Plain,
-    Quoted,
-    /// Behind a quote that ends the cell, unless a second one follows.
-    Quote,
-}
-
-impl<R> Watched<R> {
-    fn watch(&mut self, byte: u8) {
-        if self.at == At::RowStart && !b"\r\n".contains(&byte) {
-            self.rows.push_back((self.line, true));
-            self.row_bytes = 0;
-        }
-        self.at = match (self.at, byte) {
-            (At::Quoted, b'"') => At::Quote,
-            (At::Quoted, _) | (At::RowStart | At::CellStart | At::Quote, b'"') => At::Quoted,
-            (_, b'\r' | b'\n') => At::RowStart,
-            _ if byte == self.separator => At::CellStart,
-            (At::Quote, _) => {
-                self.spoil_row();
-                At::Plain
-            }
-            _ => At::Plain,
-        };
-        self.line += u64::from(byte == b'\r' || (byte == b'\n' && self.last != b'\r'));
-        self.last = byte;
-        self.row_bytes += 1;
-    }
-
-    fn spoil_row(&mut self) {
-        self.rows.back_mut().into_iter().for_each(|(_, is_well_quoted)| *is_well_quoted = false);
-    }
-}
-
-impl<R: Read> Read for Watched<R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let read = self.from.read(into)?;
-        into[..read].iter().for_each(|byte| self.watch(*byte));
-        if read == 0 && self.at == At::Quoted {
-            self.spoil_row();
-        }
-        match self.rows.back().filter(|_| self.row_bytes > ROW_BYTES_MAX) {
-            Some((line, _)) => Err(io::Error::other(format!(
-                "the row in line {line} does not end: check its quotes. The limit is {} MiB",
-                ROW_BYTES_MAX >> 20
-            ))),
-            None => Ok(read),
-        }
-    }
+    let (word, rest) = line.split_at_checked("sep=".len())?;
+    if word.eq_ignore_ascii_case(b"sep=") { rest.first().copied() } else { None }
 }
 
 #[cfg(test)]
@@ -567,15 +440,10 @@ mod tests {
     }
 
     #[test]
-    fn any_text_has_as_many_rows_as_were_watched_and_causes_no_panic() {
+    fn no_text_causes_a_panic() {
         let declared = Declared::of_keys(&[("a".to_owned(), "N".to_owned())]).unwrap();
         dynamo_test_support::fuzz::with_rubbish(2000, |rubbish| {
             let text = Vec::from_iter(rubbish.iter().map(|byte| b"a1.,;\"\"\r\n \xff"[usize::from(*byte) % 11]));
-            let mut rows = Rows::new(text.as_slice(), b',');
-            while let Some(row) = rows.next().transpose() {
-                assert!(row.map_or_else(|error| !error.to_string().starts_with("line 0"), |row| row.line != 0));
-            }
-            assert!(rows.0.get_ref().rows.is_empty());
             let _ = read([b"a;b\n", &text[..]].concat().as_slice(), &declared, drop, |_, _| ControlFlow::Continue(()));
         });
     }

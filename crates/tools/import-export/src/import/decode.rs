@@ -30,6 +30,14 @@ pub struct Entry {
     pub is_repeat: bool,
 }
 
+/// The items that a global index leaves out, because a key attribute does not fit it.
+struct IndexMisfits {
+    count: u64,
+    /// Where the first one is, and what does not fit.
+    first: String,
+}
+
+/// Decodes the lines of one pass over the input, in their order.
 pub struct Decoder<'a> {
     import: &'a Import,
     target: &'a Target,
@@ -39,89 +47,112 @@ pub struct Decoder<'a> {
     keys: BTreeSet<[u8; 12]>,
     /// The first line that repeats a key, for a message.
     first_repeat: Option<String>,
-    /// The items that a global index leaves out: how many, and the first one's fault.
-    misfits: Option<(u64, String)>,
+    index_misfits: Option<IndexMisfits>,
+    /// A hash of all lines so far.
     digest: u64,
-    /// Several exports may follow each other.
+    /// How many headers and last lines there were. Several exports may follow each other.
     headers: u64,
     ends: u64,
     /// The sum of the last lines' counts.
-    announced: u64,
-    good: u64,
-    bad: u64,
+    announced_keys: u64,
+    good_lines: u64,
+    bad_lines: u64,
 }
 
 impl<'a> Decoder<'a> {
     pub fn new(import: &'a Import, source: &Source, target: &'a Target) -> Self {
-        let is_full_export = source.manifest.is_some();
-        let keys = BTreeSet::new();
         Self {
             import,
             target,
-            is_full_export,
-            keys,
+            is_full_export: source.manifest.is_some(),
+            keys: BTreeSet::new(),
             first_repeat: None,
-            misfits: None,
+            index_misfits: None,
             digest: 0,
             headers: 0,
             ends: 0,
-            announced: 0,
-            good: 0,
-            bad: 0,
+            announced_keys: 0,
+            good_lines: 0,
+            bad_lines: 0,
         }
     }
 
-    /// Fails if the following lines must not be imported either.
+    /// Decodes one line. The outer error stops the import: the following lines must not be imported either.
     pub fn decode(&mut self, position: &RecordPosition, text: Text) -> Result<Decoded, String> {
         self.digest = xxh3_64_with_seed(text.as_deref().unwrap_or_default(), self.digest);
-        match position.table.as_ref().map(|table| Name::Table(table.to_string())) {
-            None if self.import.is_one_of_several => return Ok(text.and(Err("it does not name its table".to_owned()))),
-            Some(own) if own != self.target.name && self.import.is_one_of_several => return Ok(Ok(None)),
-            Some(own) if own != self.target.name && position.has_other_tables => {
+        let at_position = |why| format!("{position}: {why}");
+
+        // A request to BatchWriteItem names the table of each item.
+        if let Some(table) = &position.table {
+            let table = Name::Table(table.to_string());
+            if table != self.target.name && self.import.is_one_of_several {
+                // The import of that table takes this item.
+                return Ok(Ok(None));
+            }
+            if table != self.target.name && position.has_other_tables {
                 return Err(format!(
                     "{position}: the request writes to several tables: give it as a file, without --table"
                 ));
             }
-            own => own.iter().try_for_each(|own| self.check_name(own)).map_err(|why| format!("{position}: {why}"))?,
+            self.check_name(&table).map_err(at_position)?;
+        } else if self.import.is_one_of_several {
+            return Ok(text.and(Err("it does not name its table".to_owned())));
         }
+
         let record = match text.and_then(|text| self.read(&text)) {
             Ok(Line::Header(header)) => {
-                let own = header::read(&header).and_then(|dataset| self.check_name(&Name::of(&dataset)));
                 self.headers += 1;
-                return own.map(|()| Ok(None)).map_err(|why| format!("{position}: {why}"));
+                let dataset = header::read(&header).map_err(at_position)?;
+                self.check_name(&Name::of(&dataset)).map_err(at_position)?;
+                return Ok(Ok(None));
             }
             Ok(Line::End { keys }) => {
                 self.ends += 1;
-                self.announced = self.announced.saturating_add(keys);
+                self.announced_keys = self.announced_keys.saturating_add(keys);
                 return Ok(Ok(None));
             }
             Ok(Line::Key { record, .. }) if !record.key.starts_with(&self.import.prefix) => Ok(None),
-            Ok(Line::Key { data_type: own, .. }) if own != data_type(&self.target.dataset) => {
-                let held =
-                    |its: Option<DataType>| its.map_or("plain value".to_owned(), |data_type| data_type.to_string());
-                let own = held(own);
-                let name = &self.target.name;
-                let other = held(data_type(&self.target.dataset));
-                Err(format!("it is a {own}, and the {name} holds {other}s: name a bucket for {own}s with --bucket"))
+            Ok(Line::Key { record, bucket, data_type }) => {
+                self.check_data_type(data_type).and_then(|()| self.check_record(&record, bucket)).map(|()| Some(record))
             }
-            Ok(Line::Key { record, bucket, .. }) => self.check(&record, bucket).map(|()| Some(record)),
             Ok(Line::Item) => {
                 Err("a bucket takes only items of the two attributes \"key\" and \"value\": use --table".to_owned())
             }
             Err(problem) => Err(problem),
         };
-        *if record.is_ok() { &mut self.good } else { &mut self.bad } += 1;
-        match record {
-            Ok(Some(record)) => {
-                self.note_misfit(position, &record);
-                Ok(Ok(Some(Entry { is_repeat: self.note_key(position, &record)?, record })))
+
+        let record = match record {
+            Ok(record) => record,
+            Err(problem) => {
+                self.bad_lines += 1;
+                return Ok(Err(problem));
             }
-            other => Ok(other.map(|_| None)),
+        };
+        // A key outside the prefix counts too, because the export's last line has counted it.
+        self.good_lines += 1;
+        let Some(record) = record else { return Ok(Ok(None)) };
+        self.note_misfit(position, &record);
+        let is_repeat = self.note_key(position, &record)?;
+        Ok(Ok(Some(Entry { record, is_repeat })))
+    }
+
+    /// Checks that a line holds what the target holds: sets, maps, counters, or with `None` plain values.
+    fn check_data_type(&self, in_line: Option<DataType>) -> Result<(), String> {
+        let in_target = data_type(&self.target.dataset);
+        if in_line == in_target {
+            return Ok(());
         }
+        let describe =
+            |data_type: Option<DataType>| data_type.map_or("plain value".to_owned(), |data_type| data_type.to_string());
+        let found = describe(in_line);
+        let expected = describe(in_target);
+        let name = &self.target.name;
+        Err(format!("it is a {found}, and the {name} holds {expected}s: name a bucket for {found}s with --bucket"))
     }
 
     /// Returns whether an earlier line has this key. Fails if that proves the table's key wrong.
     fn note_key(&mut self, position: &RecordPosition, record: &Record) -> Result<bool, String> {
+        // The length keeps the partition key apart from the sort key.
         let hash = xxh3_128(&[&record.key.len().to_le_bytes()[..], &record.key, &record.sort_key].concat());
         if self.keys.insert(*hash.to_le_bytes().first_chunk().expect("the hash has 16 bytes")) {
             return Ok(false);
@@ -139,30 +170,39 @@ impl<'a> Decoder<'a> {
     }
 
     fn note_misfit(&mut self, position: &RecordPosition, record: &Record) {
-        if let Some(fault) = self.target.format.as_ref().and_then(|format| format.misfit(record.values.first()?)) {
-            self.misfits.get_or_insert_with(|| (0, format!("{position}: {}", fault.message()))).0 += 1;
+        if let Some(fault) = self.index_misfit(record) {
+            let misfits = self
+                .index_misfits
+                .get_or_insert_with(|| IndexMisfits { count: 0, first: format!("{position}: {fault}") });
+            misfits.count += 1;
         }
+    }
+
+    /// Why a global index would leave the item out, if one would.
+    fn index_misfit(&self, record: &Record) -> Option<String> {
+        let fault = self.target.format.as_ref()?.misfit(record.values.first()?)?;
+        Some(fault.message().to_owned())
     }
 
     /// What to tell the user about lines that are imported all the same. `repeated` lines had an earlier line's key.
     pub fn warnings(&self, repeated: u64) -> impl Iterator<Item = String> {
-        let misfits = self.misfits.as_ref().map(|(items, first)| {
-            let items = counted(*items, "item");
+        let index_misfits = self.index_misfits.as_ref().map(|IndexMisfits { count, first }| {
+            let items = counted(*count, "item");
             format!("warning: a global index leaves out {items} of the input, because a key does not fit it: {first}")
         });
-        self.repeat_warning(repeated).into_iter().chain(misfits)
+        self.repeat_warning(repeated).into_iter().chain(index_misfits)
     }
 
     fn repeat_warning(&self, lines: u64) -> Option<String> {
         let first = self.first_repeat.as_ref()?;
         let lines = counted(lines, "line");
-        let stays = if self.import.winner == Some(Winner::File) { "last" } else { "first" };
+        let winner = if self.import.winner == Some(Winner::File) { "last" } else { "first" };
         let advice = self
             .target
             .key_advice()
             .map(|advice| format!(". If these are different items, the key is wrong. {advice}"));
         Some(format!(
-            "warning: {lines} had the key of an earlier line, and only the {stays} line of a key counts: {first}{}",
+            "warning: {lines} had the key of an earlier line, and only the {winner} line of a key counts: {first}{}",
             advice.unwrap_or_default()
         ))
     }
@@ -190,22 +230,33 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn check_name(&self, own: &Name) -> Result<(), String> {
+    /// Checks a bucket or table that the input names. If the user has named the target, it takes all records.
+    fn check_name(&self, named: &Name) -> Result<(), String> {
         let target = &self.target.name;
-        if self.import.name.is_some() || own == target {
+        if self.import.name.is_some() || named == target {
             return Ok(());
         }
         let flag = target.parts().0;
-        Err(format!("it belongs to the {own}, not the {target}: import them one by one, or merge them with --{flag}"))
+        Err(format!("it belongs to the {named}, not the {target}: import them one by one, or merge them with --{flag}"))
     }
 
-    fn check(&self, record: &Record, bucket: Option<String>) -> Result<(), String> {
-        let Target { name, dataset, format: None, key_bytes_max, value_bytes_max, .. } = self.target else {
-            let format = self.target.format.as_ref().filter(|_| self.import.refuses_misfits);
-            return format
-                .and_then(|format| format.misfit(record.values.first()?))
-                .map_or(Ok(()), |fault| Err(fault.message().to_owned()));
-        };
+    /// Checks that the target can take a record. `bucket` is the one that its line names.
+    fn check_record(&self, record: &Record, bucket: Option<String>) -> Result<(), String> {
+        if self.target.format.is_none() {
+            self.check_bucket_limits(record)?;
+            return bucket.map_or(Ok(()), |bucket| self.check_name(&Name::Bucket(bucket)));
+        }
+        // The table's format has checked the item already, when it read the line.
+        if self.import.refuses_misfits
+            && let Some(fault) = self.index_misfit(record)
+        {
+            return Err(fault);
+        }
+        Ok(())
+    }
+
+    fn check_bucket_limits(&self, record: &Record) -> Result<(), String> {
+        let Target { name, dataset, key_bytes_max, value_bytes_max, .. } = self.target;
         let key = record.key.len() as u64;
         let value = record.values.iter().map(|value| value.len() as u64).max();
         if !(1..=*key_bytes_max).contains(&key) {
@@ -225,12 +276,12 @@ impl<'a> Decoder<'a> {
                  of mode siblings"
             ));
         }
-        bucket.map_or(Ok(()), |bucket| self.check_name(&Name::Bucket(bucket)))
+        Ok(())
     }
 
     /// Whether any line was a valid record.
     pub fn has_understood(&self) -> bool {
-        self.good > 0
+        self.good_lines > 0
     }
 
     /// A hash of all lines so far.
@@ -243,12 +294,12 @@ impl<'a> Decoder<'a> {
         if self.headers > self.ends {
             return Err(format!("{input} is cut short, because the export's last line {{\"end\": ...}} is missing"));
         }
-        let found = self.good + self.bad;
-        if found < self.announced {
+        let found = self.good_lines + self.bad_lines;
+        if found < self.announced_keys {
             return Err(format!(
                 "{input} has {}, but the export had {}. If you have filtered it, remove its first and last line too",
                 counted(found, "key"),
-                counted(self.announced, "key")
+                counted(self.announced_keys, "key")
             ));
         }
         match &batches.gap {

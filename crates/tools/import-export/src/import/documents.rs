@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
-use super::csv_rows::Declared;
+use super::declared::Declared;
 use crate::{input::Text, line::without_line, plain};
 
 /// What one JSON object of the input holds.
@@ -90,20 +90,11 @@ impl Document {
         if !json.trim_ascii_start().starts_with(b"{") {
             return Self::Line(text);
         }
-        if let Ok(members) = serde_json::from_slice::<BTreeMap<String, &RawValue>>(json) {
-            // The key decides first, because any other attribute may look like DynamoDB JSON.
-            if let Some(declared) = declared.filter(|declared| has_key(&members, declared, is_plain_key)) {
-                let item = plain::item(json, |name| declared.type_of(name) == Some("B"));
-                return Self::Line(item.map(|item| line_of(item.to_string().as_bytes())));
-            }
-            let has_typed_key = declared.is_some_and(|declared| has_key(&members, declared, plain::looks_typed));
-            if members.values().all(|value| value.get().starts_with('{')) {
-                if members.is_empty() || (members.keys().eq(["Item"]) && !has_typed_key) {
-                    return Self::Line(text);
-                } else if members.values().any(|value| plain::looks_typed(value)) {
-                    return Self::Line(Ok(line_of(json)));
-                }
-            }
+        if let Some(item) = single_item(json, declared) {
+            return Self::Line(match item {
+                SingleItem::AsGiven => text,
+                SingleItem::Converted(line) => line,
+            });
         }
         if let Ok(page) = serde_json::from_slice::<ScanPage>(json)
             // A table may have the name `Items`, too.
@@ -111,8 +102,10 @@ impl Document {
         {
             return page.into();
         }
-        let whole = || serde_json::from_slice(json).map(|BatchWrite { request_items }| request_items);
-        match serde_json::from_slice(json).or_else(|_| whole()) {
+
+        // A request comes with or without its member `RequestItems` around the tables.
+        let whole_request = || serde_json::from_slice(json).map(|BatchWrite { request_items }| request_items);
+        match serde_json::from_slice(json).or_else(|_| whole_request()) {
             Ok(tables) => Self::of_writes(tables),
             // The reader of lines would stop at the first attribute of plain JSON, and blame that.
             Err(_) if declared.is_some() && !json.starts_with(br#"{"Item":"#) => {
@@ -134,6 +127,40 @@ impl Document {
     }
 }
 
+/// A JSON object that is one record.
+enum SingleItem {
+    /// It is a line of an export already, or it is empty.
+    AsGiven,
+    Converted(Text),
+}
+
+/// `None` unless the object is one item, in plain JSON or in DynamoDB JSON.
+fn single_item(json: &[u8], declared: Option<&Declared>) -> Option<SingleItem> {
+    let members: BTreeMap<String, &RawValue> = serde_json::from_slice(json).ok()?;
+    // The key decides first, because any other attribute may look like DynamoDB JSON.
+    if let Some(declared) = declared
+        && has_key(&members, declared, is_plain_key)
+    {
+        let item = plain::item(json, |name| declared.type_of(name) == Some("B"));
+        return Some(SingleItem::Converted(item.map(|item| line_of(item.to_string().as_bytes()))));
+    }
+
+    // In DynamoDB JSON, each value is an object.
+    if !members.values().all(|value| value.get().starts_with('{')) {
+        return None;
+    }
+    // A lone member `Item` wraps an item, unless it is the table's key.
+    let has_typed_key = declared.is_some_and(|declared| has_key(&members, declared, plain::looks_typed));
+    if members.is_empty() || (members.keys().eq(["Item"]) && !has_typed_key) {
+        Some(SingleItem::AsGiven)
+    } else if members.values().any(|value| plain::looks_typed(value)) {
+        Some(SingleItem::Converted(Ok(line_of(json))))
+    } else {
+        None
+    }
+}
+
+/// Whether the object has all attributes of the table's key, each in this form.
 fn has_key(members: &BTreeMap<String, &RawValue>, declared: &Declared, has_form: fn(&RawValue) -> bool) -> bool {
     declared.key_names().all(|key| members.get(key).is_some_and(|value| has_form(value)))
 }

@@ -16,22 +16,35 @@ const UNREADABLE: [&str; 6] = ["zst", "bz2", "xz", "lz4", "zip", "partial"];
 
 /// The export, if the path is its folder, a folder above that, its folder `data`, or one of its manifests.
 pub fn export(path: &Path, progress: &Progress) -> Result<Option<Manifest>, String> {
-    let has_summary = |folder: &&Path| folder.join(manifest::SUMMARY).exists();
-    let real = fs::canonicalize(path).unwrap_or_default();
-    let folder = match path.parent() {
-        Some(folder) if path.ends_with(manifest::SUMMARY) || path.ends_with(manifest::FILES) => folder,
-        _ if !path.is_dir() => return Ok(None),
-        _ if manifest::is_in(path) => path,
-        _ => match real.parent().filter(has_summary).filter(|_| real.ends_with(manifest::DATA)) {
-            Some(folder) => folder,
-            None => return Ok(None),
-        },
-    };
-    let manifest = Manifest::open(folder)?;
+    let Some(folder) = export_folder(path) else { return Ok(None) };
+    let manifest = Manifest::open(&folder)?;
     if manifest.files.iter().any(|file| file.is_unzipped) {
         progress.note("note: unzipped data files are compared with the manifest's counts, but not with its checksums");
     }
     Ok(Some(manifest))
+}
+
+/// The folder in which to look for the manifest of the export that `path` stands for.
+fn export_folder(path: &Path) -> Option<PathBuf> {
+    let is_manifest = path.ends_with(manifest::SUMMARY) || path.ends_with(manifest::FILES);
+    if is_manifest && let Some(folder) = path.parent() {
+        return Some(folder.to_owned());
+    }
+    if !path.is_dir() {
+        return None;
+    }
+    if manifest::is_in(path) {
+        return Some(path.to_owned());
+    }
+
+    // The path may be `.` or a link, and still be the folder `data` of an export.
+    let real = fs::canonicalize(path).ok()?;
+    let parent = real.parent()?;
+    if real.ends_with(manifest::DATA) && parent.join(manifest::SUMMARY).exists() {
+        Some(parent.to_owned())
+    } else {
+        None
+    }
 }
 
 /// The files in the order of the paths. Those of a folder are sorted by name.
@@ -69,11 +82,14 @@ fn in_folder(folder: &Path, progress: &Progress) -> Result<Vec<PathBuf>, String>
             other.display()
         ));
     }
-    others.iter().for_each(|other| progress.note(format_args!("note: {} is left out", other.display())));
+    for other in &others {
+        progress.note(format_args!("note: {} is left out", other.display()));
+    }
     progress.note(format_args!("note: {} has no manifest, so a missing file is not noticed", folder.display()));
     Ok(files)
 }
 
+/// Whether a path is a folder, or a file such as `items.json.zst` without an unpacked copy beside it.
 fn may_have_items(path: &Path) -> bool {
     let inner = path.with_extension("");
     path.is_dir()
@@ -82,13 +98,13 @@ fn may_have_items(path: &Path) -> bool {
             && !inner.exists())
 }
 
-/// In lower case, and without `.gz`.
+/// The extension of a file, in lower case and without `.gz`.
 pub fn ending(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     name.trim_end_matches(".gz").rsplit_once('.').unwrap_or_default().1.to_owned()
 }
 
-/// An interrupted import leaves this file beside its input, where `*` finds it.
+/// Whether this is the file that an interrupted import leaves beside its input, where `*` finds it.
 fn is_checkpoint(path: &Path) -> bool {
     let name = path.to_string_lossy();
     let id = name.trim_end_matches(".new").rsplit_once(".import-").unwrap_or_default().1;

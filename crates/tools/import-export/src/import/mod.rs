@@ -1,7 +1,9 @@
 //! Reads an export into a bucket or table. A file is read twice: first to check all of it, then to write it. A stream
 //! can be read only once, so its import stops at the first bad line.
 
+mod csv_reader;
 mod csv_rows;
+mod declared;
 mod decode;
 mod documents;
 mod files;
@@ -42,7 +44,7 @@ use super::{Name, definitions::TableDefinition, store::Stores};
 /// The check of a file lists this many bad lines.
 const LISTED_MAX: usize = 20;
 /// After this many bad lines and no good one, the rest of a file is not read.
-const HOPELESS: u64 = 10_000;
+const BAD_LINES_MAX: u64 = 10_000;
 
 /// Which value stays if a key has different ones in the file and in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
@@ -147,13 +149,16 @@ impl Import {
         let mut batches = source.read(target::declared(&import, &cluster), None);
         let Some(first) = batches.first().await.map_err(Failure::usage)? else { return Ok(0) };
         let target = Target::choose(&import, &source, Some(first), &cluster, progress)?;
+
         let mut decoder = Decoder::new(&import, &source, &target);
         let mut counts = Counts::default();
         while let Some(batch) = batches.next(progress).await.map_err(Failure::usage)? {
             for (position, text) in batch {
                 let decoded = decoder.decode(&position, text).map_err(Failure::usage)?;
                 let entry = decoded.map_err(|why| Failure::usage(format!("{}: {position}: {why}", source.name)))?;
-                entry.iter().for_each(|entry| counts.add(entry));
+                if let Some(entry) = entry {
+                    counts.add(&entry);
+                }
             }
         }
         decoder.check_whole(&source.name, &batches).map_err(Failure::usage)?;
@@ -183,15 +188,18 @@ impl Import {
         Ok(imports)
     }
 
+    /// The tables that the requests to BatchWriteItem in the files name.
     async fn tables_in_requests(&self) -> Result<BTreeSet<String>, Failure> {
         let mut tables = BTreeSet::new();
         let silent = Progress::default();
+        // A stream can't be read twice.
         if !self.paths.iter().all(|path| path.is_file() && path != "/dev/stdin") {
             return Ok(tables);
         }
         let mut batches = Source::open(&self.paths, &silent)?.read(None, None);
         while let Some(batch) = batches.next(&silent).await.map_err(refusal)? {
             tables.extend(batch.iter().filter_map(|(position, _)| position.table.as_deref().map(str::to_owned)));
+            // An input that does not begin with a request is not read to its end.
             if tables.is_empty() {
                 break;
             }
@@ -205,6 +213,9 @@ impl Import {
         if self.resume && source.is_stream() {
             return Err(refusal("only the import of a file can resume: repeat a stream without --resume".to_owned()));
         }
+
+        // CSV can be read only with the types of a table, so a target that the flags name is looked up first.
+        // Otherwise the first line of the input names it.
         let open = async |name: &Name| {
             let store = stores.open(name).await?;
             store.describe(name, Coverage::Unspecified).await.map(|cluster| (store, cluster))
@@ -217,22 +228,29 @@ impl Import {
         let mut batches = source.read(declared.clone(), Some(progress.clone()));
         let (store, cluster) = match named {
             Some(opened) => opened,
-            None => open(&target::name_and_settings(self, &source, batches.first().await.map_err(refusal)?)?.0).await?,
+            None => {
+                let first = batches.first().await.map_err(refusal)?;
+                let (name, _) = target::name_and_settings(self, &source, first)?;
+                open(&name).await?
+            }
         };
         let mut target = Target::choose(self, &source, batches.first().await.map_err(refusal)?, &cluster, progress)?;
-        let mut checked = None;
+
+        let mut checked_digest = None;
         if self.dry_run || !source.is_stream() {
             let (counts, digest) = self.check(&source, batches, &target, progress).await.map_err(refusal)?;
             if self.dry_run {
                 return Ok(Imported { name: target.name, created: false, counts, resumed_keys: 0, ended: Ok(()) });
             }
-            checked = Some(digest);
+            checked_digest = Some(digest);
             batches = source.read(declared, None);
         }
+
         let created = target.create(&*store, progress).await?;
-        let resume = checked
-            .map(|digest| Resume::open(self, &source, &target, &cluster.cluster, digest, progress))
-            .transpose()?;
+        let resume = match checked_digest {
+            Some(digest) => Some(Resume::open(self, &source, &target, &cluster.cluster, digest, progress)?),
+            None => None,
+        };
         let mut writer = Writer::new(self, store, &target, resume, progress);
         let resumed_keys = writer.counts.keys;
         progress.stage(format!("importing {}", target.dataset.name()));
@@ -253,7 +271,7 @@ impl Import {
         let mut decoder = Decoder::new(self, source, target);
         let mut counts = Counts::default();
         let mut listed = Vec::new();
-        while (decoder.has_understood() || counts.failures < HOPELESS)
+        while (decoder.has_understood() || counts.failures < BAD_LINES_MAX)
             && let Some(batch) = batches.next(progress).await?
         {
             let before = counts;
@@ -263,17 +281,24 @@ impl Import {
                     Ok(Some(entry)) => counts.add(&entry),
                     Err(problem) => {
                         counts.failures += 1;
-                        listed.extend((listed.len() < LISTED_MAX).then(|| format!("{position}: {problem}")));
+                        if listed.len() < LISTED_MAX {
+                            listed.push(format!("{position}: {problem}"));
+                        }
                     }
                 }
             }
             progress.add(counts.keys - before.keys, counts.bytes - before.bytes);
         }
-        if let Some(first) = listed.first().filter(|_| !decoder.has_understood()) {
+
+        if !decoder.has_understood()
+            && let Some(first) = listed.first()
+        {
             return Err(format!("{} has no record for the {}: {first}", source.name, target.name));
         }
         if !self.skip_bad_lines {
-            listed.iter().for_each(|problem| progress.note(problem));
+            for problem in &listed {
+                progress.note(problem);
+            }
             let advice = "To import an incomplete input, add --skip-bad-lines";
             decoder.check_whole(&source.name, &batches).map_err(|why| format!("{why}. {advice}"))?;
             if counts.failures > 0 {
@@ -284,10 +309,16 @@ impl Import {
                 ));
             }
         }
-        decoder.warnings(counts.repeated).filter(|_| self.dry_run).for_each(|its| progress.note(its));
+        // A real import shows the warnings after it has written.
+        if self.dry_run {
+            for warning in decoder.warnings(counts.repeated) {
+                progress.note(warning);
+            }
+        }
         Ok((counts, decoder.digest()))
     }
 
+    /// Writes the records. After a bad line it still stores all lines before that one, and then fails.
     async fn write(
         &self,
         source: &Source,
@@ -309,8 +340,11 @@ impl Import {
             });
             writer.send().await?;
         }
+
         writer.drain().await?;
-        decoder.warnings(writer.counts.repeated).for_each(|warning| progress.note(warning));
+        for warning in decoder.warnings(writer.counts.repeated) {
+            progress.note(warning);
+        }
         let read = read.and_then(|()| writer.finish(decoder.digest()));
         let whole = read.and_then(|()| decoder.check_whole(&source.name, &batches));
         let advice = "The records up to there are imported. It is safe to run the import again";
@@ -320,7 +354,11 @@ impl Import {
 
 impl Counts {
     fn add(&mut self, Entry { record, is_repeat }: &Entry) {
-        *if *is_repeat { &mut self.repeated } else { &mut self.keys } += 1;
+        if *is_repeat {
+            self.repeated += 1;
+        } else {
+            self.keys += 1;
+        }
         self.keys_with_siblings += u64::from(record.values.len() > 1 && !is_repeat);
         self.bytes += record.bytes() as u64;
     }

@@ -9,7 +9,11 @@ use std::{
 
 use serde_json::value::RawValue;
 
-use super::csv_rows::{Declared, Header, Rows, Style};
+use super::{
+    csv_reader::Rows,
+    csv_rows::{Header, Style},
+    declared::Declared,
+};
 use crate::{
     input::{self, Text},
     line::without_line,

@@ -1,4 +1,4 @@
-//! Notes beside a file how far its import has come. Each cluster and target has its own note.
+//! Keeps a checkpoint beside a file, which says how far its import has come. Each cluster and target has its own.
 
 use dynamo_terminal::{
     failure::Failure,
@@ -14,10 +14,11 @@ const START_OVER: &str = "Nothing was written. To start over, leave out --resume
 
 #[derive(Serialize, Deserialize)]
 pub struct State {
-    /// Of the whole input.
+    /// The hash of the whole input.
     digest: u64,
+    /// `--prefix` and `--winner`. They are stored as an array.
     flags: (Vec<u8>, Option<Winner>),
-    /// Of a DynamoDB table. Release 0.4.0 has not noted it.
+    /// The id of a DynamoDB table. Checkpoints of release 0.4.0 lack it.
     table_id: Option<u64>,
     /// The cluster has answered for all lines up to this one. Empty lines don't count.
     pub lines: u64,
@@ -32,6 +33,7 @@ pub struct Resume {
 }
 
 impl Resume {
+    /// Loads the checkpoint if the user has asked to resume, or else starts a new one. `digest` is that of the input.
     pub fn open(
         import: &Import,
         source: &Source,
@@ -51,6 +53,7 @@ impl Resume {
         if saved.take_if(|saved| saved.table_id.is_some() && saved.table_id != table_id).is_some() {
             progress.note(format_args!("the {} was deleted and created again, so the import starts over", target.name));
         }
+
         let state = match saved {
             Some(saved) if saved.digest != digest => {
                 return Err(refusal(&format!("{} has changed since the import was interrupted", source.name)));
@@ -70,7 +73,7 @@ impl Resume {
         Ok(Self { state, checkpoint, pace: Pace::default(), is_writable: true })
     }
 
-    /// An import from a read-only folder goes on without notes.
+    /// Saves the progress, at most once a second. An import from a read-only folder goes on without checkpoints.
     pub fn advance(&mut self, lines: u64, counts: Counts, progress: &Progress) {
         self.state.lines = lines;
         self.state.counts = counts;
@@ -84,7 +87,7 @@ impl Resume {
         }
     }
 
-    /// `digest` is that of the lines that were written.
+    /// Removes the checkpoint. Fails if `digest`, that of the lines that were written, is not the one that was checked.
     pub fn finish(self, digest: u64) -> Result<(), String> {
         self.checkpoint.remove();
         if digest == self.state.digest { Ok(()) } else { Err("the file has changed during the import".to_owned()) }

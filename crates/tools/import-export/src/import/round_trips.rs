@@ -8,7 +8,7 @@ use dynamo_terminal::progress::Progress;
 use dynamo_test_support::chance::Chance;
 use serde_json::{Map, Value, json};
 
-use super::{csv_rows::Declared, source::Source};
+use super::{declared::Declared, source::Source};
 use crate::{plain, typed_csv};
 
 const SEEDS: u64 = 400;

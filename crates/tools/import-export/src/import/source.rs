@@ -17,11 +17,7 @@ use dynamo_terminal::{
 use flate2::read::MultiGzDecoder;
 use tokio::sync::mpsc;
 
-use super::{
-    csv_rows::{self, Declared},
-    documents::Document,
-    files, refusal,
-};
+use super::{csv_rows, declared::Declared, documents::Document, files, refusal};
 use crate::{
     check_local,
     input::{self, Input, Text},
@@ -30,7 +26,7 @@ use crate::{
 };
 
 /// So much of a file shows its format.
-const BEGIN_BYTES: usize = 64 << 10;
+const HEAD_BYTES: usize = 64 << 10;
 const BATCH_LINES: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
 /// A line holds all siblings of its key, and JSON needs up to six bytes for one.
@@ -54,9 +50,14 @@ pub struct RecordPosition {
 
 impl fmt::Display for RecordPosition {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.file.iter().try_for_each(|file| write!(formatter, "{}, ", file.display()))?;
+        if let Some(file) = &self.file {
+            write!(formatter, "{}, ", file.display())?;
+        }
         write!(formatter, "line {}", self.line)?;
-        self.item.iter().try_for_each(|item| write!(formatter, ", item {item}"))
+        if let Some(item) = self.item {
+            write!(formatter, ", item {item}")?;
+        }
+        Ok(())
     }
 }
 
@@ -81,13 +82,7 @@ impl Source {
             Some(manifest) => manifest.files.iter().map(|file| file.path.clone()).collect(),
             None => files::plain(paths, progress).map_err(refusal)?,
         };
-        let mut bytes = Some(0);
-        for file in &files {
-            let is_input = file == "-" || file == "/dev/stdin";
-            let found = (!is_input).then(|| fs::metadata(file)).transpose();
-            let found = found.map_err(|error| refusal(unreadable(file, &error)))?;
-            bytes = bytes.zip(found.filter(fs::Metadata::is_file)).map(|(bytes, found)| bytes + found.len());
-        }
+        let bytes = total_bytes(&files)?;
         let name = match paths {
             [only] => input::name(only),
             _ => format!("the input of {}", counted(files.len() as u64, "file")),
@@ -111,7 +106,7 @@ impl Source {
             let mut reader = Reader { sender, bytes_done: 0, declared, notes, pages: Pages::default() };
             let ended = match listed {
                 Some(listed) => listed.iter().try_for_each(|file| reader.read_listed(file)),
-                None => files.iter().try_for_each(|path| reader.read(path, files.len() > 1).map(drop)),
+                None => reader.read_all(&files),
             };
             let gap = reader.pages.gap();
             let _ = reader.sender.blocking_send(ended.map(|()| Message::End { gap }));
@@ -120,8 +115,30 @@ impl Source {
     }
 }
 
+/// The sum of the files' lengths. `None` if one of them is a stream.
+fn total_bytes(files: &[PathBuf]) -> Result<Option<u64>, Failure> {
+    let mut bytes = 0;
+    let mut has_stream = false;
+    for file in files {
+        if file == "-" || file == "/dev/stdin" {
+            has_stream = true;
+            continue;
+        }
+        let metadata = fs::metadata(file).map_err(|error| refusal(unreadable(file, &error)))?;
+        if metadata.is_file() {
+            bytes += metadata.len();
+        } else {
+            has_stream = true;
+        }
+    }
+    Ok(if has_stream { None } else { Some(bytes) })
+}
+
+/// What the reading thread sends.
 enum Message {
+    /// `position` counts the bytes of the input that were read so far.
     Lines { batch: Batch, position: u64 },
+    /// See [`Batches::gap`].
     End { gap: Option<String> },
 }
 
@@ -134,14 +151,24 @@ struct Pages {
 }
 
 impl Pages {
+    fn add(&mut self, is_last: bool, missing_items: u64) {
+        self.has_any = true;
+        self.has_last |= is_last;
+        self.missing_items = self.missing_items.saturating_add(missing_items);
+    }
+
     fn gap(self) -> Option<String> {
         if self.missing_items > 0 {
             return Some(format!("lacks {} that its Scan or Query counts", counted(self.missing_items, "item")));
         }
-        (self.has_any && !self.has_last).then(|| "lacks the last page of its Scan or Query".to_owned())
+        if self.has_any && !self.has_last {
+            return Some("lacks the last page of its Scan or Query".to_owned());
+        }
+        None
     }
 }
 
+/// The receiving end of one pass over the input.
 pub struct Batches {
     receiver: mpsc::Receiver<Result<Message, String>>,
     peeked: Option<Message>,
@@ -163,7 +190,9 @@ impl Batches {
     pub async fn next(&mut self, progress: &Progress) -> Result<Option<Batch>, String> {
         match self.receive().await? {
             Message::Lines { batch, position } => {
-                self.bytes.into_iter().for_each(|bytes| progress.position(position, bytes));
+                if let Some(bytes) = self.bytes {
+                    progress.position(position, bytes);
+                }
                 Ok(Some(batch))
             }
             Message::End { gap } => {
@@ -181,6 +210,7 @@ impl Batches {
     }
 }
 
+/// The reading thread of one pass over the input.
 struct Reader {
     sender: mpsc::Sender<Result<Message, String>>,
     /// The length of the files before this one.
@@ -191,10 +221,14 @@ struct Reader {
 }
 
 impl Reader {
-    fn note(&self, text: impl fmt::Display) {
-        self.notes.iter().for_each(|progress| progress.note(&text));
+    fn read_all(&mut self, files: &[PathBuf]) -> Result<(), String> {
+        for path in files {
+            self.read(path, files.len() > 1)?;
+        }
+        Ok(())
     }
 
+    /// Reads a data file of an export, and compares it with its entry in the manifest.
     fn read_listed(
         &mut self,
         DataFile { item_count, md5_checksum, path, is_unzipped }: &DataFile,
@@ -213,90 +247,129 @@ impl Reader {
         if self.sender.is_closed() {
             return Err("the import has ended".to_owned());
         }
-        let file: Option<Arc<Path>> = is_one_of_several.then(|| path.into());
         let input = Input::open(path).map_err(|error| unreadable(path, &error))?;
-        let position = input.position();
-        let mut batch = Batch::new();
-        let mut bytes = 0;
-        let mut count = 0;
-        let send = |batch| {
-            let message = Message::Lines { batch, position: self.bytes_done + position.get() };
-            match self.sender.blocking_send(Ok(message)) {
-                Ok(()) => ControlFlow::Continue(()),
-                Err(_) => ControlFlow::Break(()),
-            }
+        let mut batcher = Batcher {
+            sender: self.sender.clone(),
+            file: is_one_of_several.then(|| path.into()),
+            input_position: input.position(),
+            bytes_before: self.bytes_done,
+            batch: Batch::new(),
+            batch_bytes: 0,
+            lines: 0,
         };
-        let mut add = |place, text: Text| {
-            bytes += text.as_ref().map_or(0, |text| text.len());
-            count += 1;
-            batch.push((place, text));
-            // The first line goes alone, so that a slow stream is refused at once if its header is.
-            if count > 1 && batch.len() < BATCH_LINES && bytes < BATCH_BYTES {
-                return ControlFlow::Continue(());
-            }
-            bytes = 0;
-            send(mem::take(&mut batch))
-        };
-        let place =
-            |line| RecordPosition { file: file.clone(), line, item: None, table: None, has_other_tables: false };
-        let mut pages = self.pages;
-        let ended = decompressed(input.into_bytes()).and_then(|bytes| {
-            let mut text = BufReader::with_capacity(BEGIN_BYTES, dynamo_text::text(bytes));
-            let is_csv = csv_rows::is_csv(path, text.fill_buf()?);
-            if let Some(declared) = self.declared.as_ref().filter(|_| is_csv) {
-                let note = |what| self.note(format_args!("note: {}: {what}", input::name(path)));
-                return csv_rows::read(text, declared, note, |line, row| add(place(line), row));
-            }
-            let text = Strings {
-                from: text,
-                length: 0,
-                longest: if self.declared.is_some() { plain::TEXT_BYTES_MAX } else { STRING_BYTES_MAX },
-            };
-            input::split(text, LINE_BYTES_MAX, |line, text| {
-                let lists = match Document::of(text, self.declared.as_ref()) {
-                    Document::Line(text) => return add(place(line), text),
-                    Document::Writes(tables) => {
-                        Vec::from_iter(tables.into_iter().map(|(name, its)| (Some(Arc::from(name)), its)))
-                    }
-                    Document::Page { items, is_last, missing } => {
-                        pages.has_any = true;
-                        pages.has_last |= is_last;
-                        pages.missing_items = pages.missing_items.saturating_add(missing);
-                        vec![(None, items)]
-                    }
-                };
-                let has_other_tables = lists.len() > 1;
-                lists.into_iter().try_for_each(|(table, items)| {
-                    let place = |item| RecordPosition {
-                        item: Some(item),
-                        table: table.clone(),
-                        has_other_tables,
-                        ..place(line)
-                    };
-                    (1..).zip(items).try_for_each(|(item, text)| add(place(item), text))
-                })
-            })
-        });
-        if !batch.is_empty() {
-            let _ = send(batch);
+
+        let ended = self.split(path, input, &mut batcher);
+        // The lines before an error count too.
+        if !batcher.batch.is_empty() {
+            let _ = batcher.send();
         }
-        self.bytes_done += position.get();
-        self.pages = pages;
-        ended.map(|()| count).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => format!("{} is cut short: its gzip data does not end", input::name(path)),
-            _ => unreadable(path, &error),
+        self.bytes_done += batcher.input_position.get();
+
+        match ended {
+            Ok(()) => Ok(batcher.lines),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Err(format!("{} is cut short: its gzip data does not end", input::name(path)))
+            }
+            Err(error) => Err(unreadable(path, &error)),
+        }
+    }
+
+    /// Finds the format of a file, and passes its records to `batcher`.
+    fn split(&mut self, path: &Path, input: Input, batcher: &mut Batcher) -> io::Result<()> {
+        let bytes = decompressed(input.into_bytes())?;
+        let mut text = BufReader::with_capacity(HEAD_BYTES, dynamo_text::text(bytes));
+        let is_csv = csv_rows::is_csv(path, text.fill_buf()?);
+        if is_csv && let Some(declared) = &self.declared {
+            let note = |what| {
+                if let Some(progress) = &self.notes {
+                    progress.note(format_args!("note: {}: {what}", input::name(path)));
+                }
+            };
+            return csv_rows::read(text, declared, note, |line, row| batcher.add_line(line, row));
+        }
+
+        let longest = if self.declared.is_some() { plain::TEXT_BYTES_MAX } else { STRING_BYTES_MAX };
+        let text = StringLimit { from: text, length: 0, longest };
+        input::split(text, LINE_BYTES_MAX, |line, text| match Document::of(text, self.declared.as_ref()) {
+            Document::Line(text) => batcher.add_line(line, text),
+            Document::Page { items, is_last, missing } => {
+                self.pages.add(is_last, missing);
+                batcher.add_items(&batcher.position(line), items)
+            }
+            Document::Writes(tables) => {
+                let has_other_tables = tables.len() > 1;
+                for (table, items) in tables {
+                    let request =
+                        RecordPosition { table: Some(table.into()), has_other_tables, ..batcher.position(line) };
+                    batcher.add_items(&request, items)?;
+                }
+                ControlFlow::Continue(())
+            }
         })
     }
 }
 
+/// Collects the records of one file, and sends them in batches. `Break` means that the import has ended.
+struct Batcher {
+    sender: mpsc::Sender<Result<Message, String>>,
+    /// See [`RecordPosition::file`].
+    file: Option<Arc<Path>>,
+    input_position: input::Position,
+    /// The length of the files before this one.
+    bytes_before: u64,
+    batch: Batch,
+    batch_bytes: usize,
+    /// The records of this file so far.
+    lines: u64,
+}
+
+impl Batcher {
+    fn position(&self, line: u64) -> RecordPosition {
+        RecordPosition { file: self.file.clone(), line, item: None, table: None, has_other_tables: false }
+    }
+
+    fn add_line(&mut self, line: u64, text: Text) -> ControlFlow<()> {
+        self.add(self.position(line), text)
+    }
+
+    /// Adds the items that the JSON at `document` lists.
+    fn add_items(&mut self, document: &RecordPosition, items: Vec<Text>) -> ControlFlow<()> {
+        for (number, text) in (1..).zip(items) {
+            self.add(RecordPosition { item: Some(number), ..document.clone() }, text)?;
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn add(&mut self, position: RecordPosition, text: Text) -> ControlFlow<()> {
+        self.batch_bytes += text.as_ref().map_or(0, |text| text.len());
+        self.lines += 1;
+        self.batch.push((position, text));
+
+        // The first line goes alone, so that a slow stream is refused at once if its header is.
+        if self.lines == 1 || self.batch.len() >= BATCH_LINES || self.batch_bytes >= BATCH_BYTES {
+            return self.send();
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn send(&mut self) -> ControlFlow<()> {
+        self.batch_bytes = 0;
+        let position = self.bytes_before + self.input_position.get();
+        match self.sender.blocking_send(Ok(Message::Lines { batch: mem::take(&mut self.batch), position })) {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(_) => ControlFlow::Break(()),
+        }
+    }
+}
+
 /// Fails at a long run without a quote. A small gzip file can hold a string of gigabytes.
-struct Strings<R> {
+struct StringLimit<R> {
     from: R,
     length: usize,
     longest: usize,
 }
 
-impl<R: Read> Read for Strings<R> {
+impl<R: Read> Read for StringLimit<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let read = self.from.read(into)?;
         self.length = if into[..read].contains(&b'"') { 0 } else { self.length + read };
@@ -307,12 +380,12 @@ impl<R: Read> Read for Strings<R> {
     }
 }
 
-/// Tells gzip by the first bytes, because browsers decompress files without renaming them.
+/// Recognizes gzip by the first bytes, because browsers decompress files without renaming them.
 fn decompressed(mut from: impl Read + 'static) -> io::Result<Box<dyn Read>> {
     let mut head = vec![0; 1024];
     let read = from.read(&mut head)?;
     head.truncate(read);
-    let is_gzip = head.first() == Some(&0x1f);
+    let is_gzip = head.first() == Some(&input::GZIP_FIRST_BYTE);
     let whole = io::Cursor::new(head).chain(from);
     Ok(if is_gzip { Box::new(MultiGzDecoder::new(whole)) } else { Box::new(whole) })
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     Import,
-    csv_rows::Declared,
+    declared::Declared,
     refusal,
     source::{RecordPosition, Source},
 };
@@ -16,6 +16,7 @@ use crate::{Name, check_prefix, header, input::Text, item_format, line::Line, st
 const HOW_TO_CREATE: &str = "The input does not say which attributes are the key. Name them, as in --partition-key \
     id:S --sort-key time:N, or first run `dynamo table create`";
 
+/// The bucket or table of an import. It may not exist yet.
 pub struct Target {
     pub name: Name,
     pub dataset: Dataset,
@@ -29,6 +30,7 @@ pub struct Target {
 }
 
 impl Target {
+    /// Chooses the target, and checks that it fits the input. `first` is the first line. It creates nothing.
     pub fn choose(
         import: &Import,
         source: &Source,
@@ -37,28 +39,33 @@ impl Target {
         progress: &Progress,
     ) -> Result<Self, Failure> {
         let (name, settings) = name_and_settings(import, source, first)?;
-        let wanted = wanted(&name, settings.as_ref(), &import.keys).map_err(refusal)?;
+        let to_create = to_create(&name, settings.as_ref(), &import.keys).map_err(refusal)?;
         if name.find(&cluster.closed).is_some() {
             let why = format!("this region has closed the {name}. Nothing was written. See `dynamo region status`");
             return Err(Failure::usage(why));
         }
+
         name.check_filled(cluster)?;
         let existing = name.find(&cluster.datasets);
-        let Some(mut dataset) = existing.or(wanted.as_ref()).cloned() else {
+        let Some(mut dataset) = existing.or(to_create.as_ref()).cloned() else {
             return Err(name.missing(&cluster.datasets, &how_to_create(&name, settings.as_ref())));
         };
+
         let format = item_format(&dataset)?;
         check_prefix(&import.prefix, format.as_ref())?;
-        if let Some(wanted) = wanted.filter(|wanted| !has_same_settings(wanted, &dataset)) {
-            if let (Some(own), Some(other)) = (&format, item_format(&wanted)?)
-                && !own.is_compatible(&other)
+        if let Some(to_create) = to_create.filter(|to_create| !has_same_settings(to_create, &dataset)) {
+            if let (Some(existing_format), Some(input_format)) = (&format, item_format(&to_create)?)
+                && !existing_format.is_compatible(&input_format)
             {
-                let own = own.show_schema();
-                let other = other.show_schema();
-                return Err(refusal(format!("the {name} has the key {own}, not {other}: name another with --table")));
+                let existing_key = existing_format.show_schema();
+                let input_key = input_format.show_schema();
+                return Err(refusal(format!(
+                    "the {name} has the key {existing_key}, not {input_key}: name another with --table"
+                )));
             }
             progress.note(format_args!("note: the {name} exists with other settings, and keeps them"));
         }
+
         let dropped_ttl = if existing.is_none() { drop_ttl(&mut dataset).map_err(refusal)? } else { None };
         Ok(Self {
             name,
@@ -71,14 +78,16 @@ impl Target {
         })
     }
 
-    /// Creates it unless it exists. Returns whether it is new.
+    /// Creates the target unless it exists. Returns whether it is new.
     pub async fn create(&mut self, store: &dyn Store, progress: &Progress) -> Result<bool, Failure> {
         if self.exists {
             return Ok(false);
         }
         let response = store.create(self.dataset.clone()).await?;
         self.dataset = response.dataset.unwrap_or_default();
-        if let Some(attribute) = self.dropped_ttl.as_ref().filter(|_| response.created) {
+        if response.created
+            && let Some(attribute) = &self.dropped_ttl
+        {
             progress.note(format_args!(
                 "note: the new table has TTL off, so that it keeps all items. To let them expire, run `dynamo table \
                  update {} --ttl {}`",
@@ -108,9 +117,9 @@ pub fn name_and_settings(
     source: &Source,
     first: Option<&(RecordPosition, Text)>,
 ) -> Result<(Name, Option<Dataset>), Failure> {
-    let (own_name, settings) = origin(source, first).map_err(refusal)?;
+    let (input_name, settings) = named_by_input(source, first).map_err(refusal)?;
     let unnamed = || refusal(format!("{} has items, but not their table's name: add --table NAME", source.name));
-    Ok((import.name.clone().or(own_name).ok_or_else(unnamed)?, settings))
+    Ok((import.name.clone().or(input_name).ok_or_else(unnamed)?, settings))
 }
 
 /// The types that CSV needs before its first row is read. `None` unless the flags name a table that exists, or its key.
@@ -120,7 +129,7 @@ pub fn declared(import: &Import, cluster: &DescribeDatasetsResponse) -> Option<D
         Some(table) => Declared::of_definition(&table.definition),
         None => Declared::of_keys(&import.keys),
     };
-    Some(Declared { given: import.types.clone(), strips_apostrophes: import.strips_apostrophes, ..declared? })
+    Some(Declared { given_types: import.types.clone(), strips_apostrophes: import.strips_apostrophes, ..declared? })
 }
 
 /// Whether the first line of an input says where its records belong.
@@ -129,7 +138,10 @@ pub fn is_named((position, text): &(RecordPosition, Text)) -> bool {
 }
 
 /// The name and the settings that the input brings.
-fn origin(source: &Source, first: Option<&(RecordPosition, Text)>) -> Result<(Option<Name>, Option<Dataset>), String> {
+fn named_by_input(
+    source: &Source,
+    first: Option<&(RecordPosition, Text)>,
+) -> Result<(Option<Name>, Option<Dataset>), String> {
     if let Some(manifest) = &source.manifest {
         let name = manifest.settings.as_ref().map_or(Name::Table(manifest.table.clone()), Name::of);
         return Ok((Some(name), manifest.settings.clone()));
@@ -148,7 +160,7 @@ fn origin(source: &Source, first: Option<&(RecordPosition, Text)>) -> Result<(Op
 }
 
 /// What to create, if the flags or the input say enough.
-fn wanted(name: &Name, settings: Option<&Dataset>, keys: &[(String, String)]) -> Result<Option<Dataset>, String> {
+fn to_create(name: &Name, settings: Option<&Dataset>, keys: &[(String, String)]) -> Result<Option<Dataset>, String> {
     match name.clone() {
         Name::Bucket(_) if !keys.is_empty() => Err("--partition-key is for DynamoDB tables: add --table".to_owned()),
         Name::Bucket(name) => {
@@ -176,7 +188,9 @@ fn drop_ttl(dataset: &mut Dataset) -> Result<Option<String>, String> {
 
 fn how_to_create(name: &Name, settings: Option<&Dataset>) -> String {
     match (name, settings.map(Name::of)) {
-        (_, Some(own)) => format!("The input is an export of the {own}, so name its copy with --{}", own.parts().0),
+        (_, Some(exported)) => {
+            format!("The input is an export of the {exported}, so name its copy with --{}", exported.parts().0)
+        }
         (Name::Bucket(name), None) => format!("Create it with `dynamo bucket create {}`", hints::word(name)),
         (Name::Table(_), None) => HOW_TO_CREATE.to_owned(),
     }

@@ -44,6 +44,7 @@ pub struct Writer<'a> {
     target: &'a Target,
     resume: Option<Resume>,
     progress: &'a Progress,
+    /// The lines that were added since the last send.
     next: Batch,
     /// In the order of the input. When it is full, the import waits for the oldest.
     in_flight: VecDeque<(Batch, JoinHandle<StoreResults>)>,
@@ -60,8 +61,18 @@ impl<'a> Writer<'a> {
         progress: &'a Progress,
     ) -> Self {
         let counts = resume.as_ref().map(|resume| resume.state.counts).unwrap_or_default();
-        let (next, in_flight) = Default::default();
-        Self { import, store, target, resume, progress, next, in_flight, refused_in_a_row: 0, counts }
+
+        Self {
+            import,
+            store,
+            target,
+            resume,
+            progress,
+            next: Batch::default(),
+            in_flight: VecDeque::new(),
+            refused_in_a_row: 0,
+            counts,
+        }
     }
 
     /// Takes the next line. Fails at a bad one, unless the user wants those skipped.
@@ -69,6 +80,7 @@ impl<'a> Writer<'a> {
         let batch = &mut self.next;
         match line {
             Err(problem) if !self.import.skip_bad_lines => return Err(format!("{position}: {problem}")),
+            // An earlier run has stored this line.
             _ if self.resume.as_ref().is_some_and(|resume| batch.lines < resume.state.lines) => {}
             Ok(None) => {}
             Ok(Some(entry)) => {
@@ -93,11 +105,14 @@ impl<'a> Writer<'a> {
         }
         let batch = mem::take(&mut self.next);
         self.next.lines = batch.lines;
+
         let overlaps = |earlier: &Batch| batch.keys.keys().any(|key| earlier.keys.contains_key(key));
-        while self.in_flight.len() >= self.import.concurrency || self.in_flight.iter().any(|(batch, _)| overlaps(batch))
+        while self.in_flight.len() >= self.import.concurrency
+            || self.in_flight.iter().any(|(earlier, _)| overlaps(earlier))
         {
-            self.settle_oldest().await?;
+            self.await_oldest().await?;
         }
+
         let rounds = batch.rounds.iter().map(|round| round.iter().map(|(_, entry)| entry.record.clone()).collect());
         let keep_existing = self.import.winner != Some(Winner::File);
         let stored = store_rounds(self.store.clone(), self.target.dataset.clone(), rounds.collect(), keep_existing);
@@ -108,7 +123,7 @@ impl<'a> Writer<'a> {
     /// Waits for all batches.
     pub async fn drain(&mut self) -> Result<(), Failure> {
         while !self.in_flight.is_empty() {
-            self.settle_oldest().await?;
+            self.await_oldest().await?;
         }
         self.store
             .confirm(&self.target.dataset)
@@ -121,7 +136,7 @@ impl<'a> Writer<'a> {
         self.resume.take().map_or(Ok(()), |resume| resume.finish(digest))
     }
 
-    async fn settle_oldest(&mut self) -> Result<(), Failure> {
+    async fn await_oldest(&mut self) -> Result<(), Failure> {
         let Some((batch, task)) = self.in_flight.pop_front() else { return Ok(()) };
         let results = task.await.expect("storing does not panic").map_err(|error| self.interrupted(error))?;
         let before = self.counts;

@@ -45,20 +45,24 @@ pub fn key_of(record: &[u8], path: &str) -> Result<Bytes, Problem> {
         return Err(Problem::Other("it is not UTF-8. Save the file as UTF-8, or convert it with `iconv`".into()));
     };
     if !record.trim_start_matches(BLANK).starts_with('{') {
-        return Err(Problem::NotAnObject(begin(record)));
+        return Err(Problem::NotAnObject(excerpt(record)));
     }
     let mut object = record;
     let mut rest = path;
     loop {
         match find(&fields(object)?, rest) {
             Found::Field(value) => return key(value, path),
-            Found::Within(value, more) if value.starts_with('{') => (object, rest) = (value, more),
+            Found::Within(value, more) if value.starts_with('{') => {
+                object = value;
+                rest = more;
+            }
             Found::Within(..) | Found::Nothing => return Err(no_field(record, path)),
         }
     }
 }
 
-fn begin(text: &str) -> String {
+/// The beginning of a text, for a message.
+fn excerpt(text: &str) -> String {
     let text = text.trim();
     let mut shown: String = text.chars().take(CHARACTERS_SHOWN).collect();
     if shown.len() < text.len() {
@@ -129,9 +133,10 @@ fn fields(text: &str) -> Result<Vec<Field<'_>>, Problem> {
             if !rest.starts_with('"') {
                 return Err(broken(rest, "expected a field's name in quotes"));
             }
-            let (name, after) = value(rest).map_err(|(rest, why)| broken(rest, &why))?;
+            let (name, after) = split_value(rest).map_err(|(rest, why)| broken(rest, &why))?;
             let after = after.strip_prefix(':').ok_or_else(|| broken(after, "expected `:`"))?;
-            let (value, after) = value(after.trim_start_matches(BLANK)).map_err(|(rest, why)| broken(rest, &why))?;
+            let (value, after) =
+                split_value(after.trim_start_matches(BLANK)).map_err(|(rest, why)| broken(rest, &why))?;
             fields.push((unquoted(name), value));
             let Some(more) = after.strip_prefix(',') else {
                 rest = after;
@@ -145,7 +150,8 @@ fn fields(text: &str) -> Result<Vec<Field<'_>>, Problem> {
 }
 
 /// The JSON value at the beginning of the text, and the rest after blanks. Only its grammar is checked.
-fn value(text: &str) -> Result<(&str, &str), (&str, String)> {
+/// An error has the text from where it fails, and the reason.
+fn split_value(text: &str) -> Result<(&str, &str), (&str, String)> {
     let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
     match values.next() {
         Some(Ok(IgnoredAny)) => {
@@ -162,9 +168,10 @@ fn value(text: &str) -> Result<(&str, &str), (&str, String)> {
 
 /// Decodes the name of a field. A name with a part of a character stays as it is written.
 fn unquoted(name: &str) -> Cow<'_, str> {
-    match name.contains('\\') {
-        true => serde_json::from_str(name).map_or(Cow::Borrowed(name), Cow::Owned),
-        false => Cow::Borrowed(name.trim_matches('"')),
+    if name.contains('\\') {
+        serde_json::from_str(name).map_or(Cow::Borrowed(name), Cow::Owned)
+    } else {
+        Cow::Borrowed(name.trim_matches('"'))
     }
 }
 

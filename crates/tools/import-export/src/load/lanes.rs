@@ -18,7 +18,7 @@ use crate::input::Input;
 /// If there are this many bad records and no good one, the rest of the input is not read.
 const BAD_MAX: usize = 10_000;
 /// The number of records that wait for one worker. When the queue is full, reading pauses.
-const WAITING: usize = 16;
+const QUEUE_LENGTH: usize = 16;
 
 /// The lane of a key.
 pub fn lane_of(key: &[u8], lanes: usize) -> usize {
@@ -41,7 +41,7 @@ pub(super) async fn run<W: Future<Output = ()> + Send + 'static>(
     let mut workers = JoinSet::new();
     let mut senders = Vec::with_capacity(lanes);
     for _ in 0..lanes {
-        let (sender, receiver) = mpsc::channel(WAITING);
+        let (sender, receiver) = mpsc::channel(QUEUE_LENGTH);
         senders.push(sender);
         workers.spawn(worker(receiver));
     }
@@ -62,7 +62,7 @@ pub(super) async fn run<W: Future<Output = ()> + Send + 'static>(
                 }
                 Item::Record(record) => {
                     records += 1;
-                    // The worker has stopped because it was told to.
+                    // Sending fails if the worker has ended.
                     if wanted(&record) && senders[lane_of(&record.key, senders.len())].blocking_send(record).is_err() {
                         return ControlFlow::Break(());
                     }

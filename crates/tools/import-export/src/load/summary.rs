@@ -20,9 +20,9 @@ use tokio::sync::watch;
 use super::key::Problem;
 
 /// At most this many failures are held back to be listed. Further ones are only counted.
-const HELD: usize = 1000;
+const HELD_MAX: usize = 1000;
 /// Fewer failures than this are always listed.
-const FEW: u64 = 10;
+const ALWAYS_LISTED: u64 = 10;
 /// After this many refused requests in a row, the command gives up.
 const REFUSED_MAX: u64 = 50;
 
@@ -191,7 +191,7 @@ impl Progress {
         };
         match self.held().take() {
             Some(held) if held.count == 0 => {}
-            Some(held) if held.count <= FEW && held.differ => self.list(&held),
+            Some(held) if held.count <= ALWAYS_LISTED && held.differ => self.list(&held),
             Some(held) => dynamo_output::errln!("error: {}", held.sentence(file, summary.complete)),
             None if summary.complete => {}
             None => dynamo_output::errln!(
@@ -211,7 +211,7 @@ impl Held {
             (one, other) => mem::discriminant(one) == mem::discriminant(other),
         };
         self.differ |= self.first.first().is_some_and(|(_, first)| !alike(first));
-        if self.first.len() < HELD {
+        if self.first.len() < HELD_MAX {
             self.first.push((line, problem));
         }
     }
@@ -258,7 +258,7 @@ impl Summary {
         })
     }
 
-    /// The summary for people. `verb` says what was done with the records.
+    /// The summary for users. `verb` says what was done with the records.
     pub fn text(&self, verb: &str) -> String {
         let rate = self.records as f64 / self.seconds.max(1e-9);
         let siblings = match self.siblings {

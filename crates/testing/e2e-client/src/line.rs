@@ -31,7 +31,7 @@ pub enum Line {
     },
     /// A write was answered. `failed` has the error, if there was one.
     Written { id: WriteId, at: u64, failed: Option<Failed> },
-    /// A read was answered.
+    /// A read was answered. `found` has the writes whose values it returned, and `strange` all other values.
     Read { at: u64, began: u64, client: u8, key: u16, found: Vec<WriteId>, strange: Vec<String> },
     /// A read failed.
     Unread { at: u64, began: u64, client: u8, key: u16, failed: Failed },

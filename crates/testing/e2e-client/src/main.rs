@@ -16,7 +16,7 @@ use anyhow::Context;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use dynamo_client::{CallerFiles, Config};
 
-use crate::{record::Past, report::Report};
+use crate::{record::Recording, report::Report};
 
 /// A client that writes and reads while things break, and tells what the cluster made of it
 #[derive(Debug, Parser)]
@@ -112,7 +112,7 @@ enum Format {
 /// Exit codes: 0 if nothing is wrong, 1 if something is, and 2 if the test client itself failed.
 #[tokio::main]
 async fn main() -> ExitCode {
-    let code = match carry_out(Cli::parse().command).await {
+    let code = match execute(Cli::parse().command).await {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -123,20 +123,22 @@ async fn main() -> ExitCode {
     dynamo_output::finish(code)
 }
 
-async fn carry_out(command: Command) -> anyhow::Result<bool> {
+/// Returns false if the history shows that something is wrong.
+async fn execute(command: Command) -> anyhow::Result<bool> {
     match command {
         Command::Run { endpoint, load, history } => {
             // Logging must not block if no program reads the output.
             dynamo_output::in_background();
-            work::run(endpoint.config()?, &load, &history).await.map(|()| true)
+            work::run(endpoint.config()?, &load, &history).await?;
+            Ok(true)
         }
         Command::Finish { endpoint, output, settle_within, history } => {
             record::stop(&history).await?;
-            let past = Past::load(&history)?;
-            settle::settle(&endpoint.config()?, &past, &history, Duration::from_secs(settle_within)).await?;
-            judged(&Past::load(&history)?, output.output)
+            let recording = Recording::load(&history)?;
+            settle::settle(&endpoint.config()?, &recording, &history, Duration::from_secs(settle_within)).await?;
+            print_report(&Recording::load(&history)?, output.output)
         }
-        Command::Check { output, history } => judged(&Past::load(&history)?, output.output),
+        Command::Check { output, history } => print_report(&Recording::load(&history)?, output.output),
         Command::Print { history } => {
             let mut file = std::fs::File::open(&history).with_context(|| history.display().to_string())?;
             match std::io::copy(&mut file, &mut std::io::stdout().lock()) {
@@ -150,8 +152,8 @@ async fn carry_out(command: Command) -> anyhow::Result<bool> {
     }
 }
 
-fn judged(past: &Past, format: Format) -> anyhow::Result<bool> {
-    let report = Report::of(past);
+fn print_report(recording: &Recording, format: Format) -> anyhow::Result<bool> {
+    let report = Report::of(recording);
     match format {
         Format::Text => dynamo_output::out!("{report}"),
         Format::Json => dynamo_output::outln!("{}", serde_json::to_string_pretty(&report)?),

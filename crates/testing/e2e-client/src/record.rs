@@ -3,6 +3,7 @@
 use std::{
     fs::{File, OpenOptions},
     io::{self, Read, Seek, SeekFrom, Write},
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -16,13 +17,15 @@ use crate::line::{Failed, Line, now_us};
 
 /// The size of a value. It contains the number of its write.
 pub const VALUE_BYTES: u32 = 64;
+/// The last line of a history lies within so many bytes.
+const TAIL_BYTES: u64 = 64 << 10;
 /// The most siblings of a key, by the nodes' defaults.
 const SIBLINGS_MAX: u16 = 100;
 /// How long a test client may take to stop: the time limit of its requests, and some more.
-const STOPS_WITHIN: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The name of a key in the cluster.
-pub fn name(run: &str, key: u16) -> Bytes {
+pub fn key_name(run: &str, key: u16) -> Bytes {
     format!("e2e/{run}/{key}").into()
 }
 
@@ -31,60 +34,62 @@ pub struct Recorder(Mutex<Inner>);
 
 struct Inner {
     file: File,
-    next: WriteId,
-    hot: Vec<Hot>,
+    next_write: WriteId,
+    hot: Vec<HotKey>,
     next_key: u16,
-    full: u16,
+    writes_per_key: u16,
 }
 
 /// A key that is in use.
 #[derive(Clone, Copy)]
-struct Hot {
+struct HotKey {
     key: u16,
     writes: u16,
 }
 
 impl Recorder {
-    /// Begins a history, or continues an existing one. `hot` keys are in use at once, and each gets `full` writes.
-    pub fn open(at: &Path, hot: u16, full: u16) -> anyhow::Result<Self> {
-        let (next, next_key) = if at.metadata().is_ok_and(|file| file.len() > 0) {
-            let past = Past::load(at)?;
-            (past.history.writes.len() as WriteId, past.terms.keys)
+    /// Begins a history, or continues an existing one with new keys. `hot` keys are in use at once.
+    pub fn open(path: &Path, hot: u16, writes_per_key: u16) -> anyhow::Result<Self> {
+        let (next_write, next_key) = if path.metadata().is_ok_and(|file| file.len() > 0) {
+            let recording = Recording::load(path)?;
+            (recording.history.writes.len() as WriteId, recording.terms.keys)
         } else {
             (0, 0)
         };
-        let file = OpenOptions::new().create(true).append(true).open(at).with_context(|| at.display().to_string())?;
-        file.set_len(whole_lines(&std::fs::read(at)?).len() as u64)?;
+        let file =
+            OpenOptions::new().create(true).append(true).open(path).with_context(|| path.display().to_string())?;
+        // A test client that was killed may have left half a line.
+        file.set_len(whole_lines(&std::fs::read(path)?).len() as u64)?;
         let after = next_key.checked_add(hot).ok_or_else(|| anyhow!("this history is full: begin another"))?;
-        let hot = (next_key..after).map(|key| Hot { key, writes: 0 }).collect();
-        Ok(Self(Mutex::new(Inner { file, next, hot, next_key: after, full })))
+        let hot = (next_key..after).map(|key| HotKey { key, writes: 0 }).collect();
+        Ok(Self(Mutex::new(Inner { file, next_write, hot, next_key: after, writes_per_key })))
     }
 
     /// Appends a line to the file.
-    pub fn say(&self, line: &Line) -> io::Result<()> {
-        self.0.lock().say(line)
+    pub fn append(&self, line: &Line) -> io::Result<()> {
+        self.0.lock().append(line)
     }
 
-    /// The key that is in use at this place.
-    pub fn key(&self, place: usize) -> u16 {
+    /// The key that is in use at this index.
+    pub fn key(&self, index: usize) -> u16 {
         let inner = self.0.lock();
-        inner.hot[place % inner.hot.len()].key
+        inner.hot[index % inner.hot.len()].key
     }
 
     /// Records a write before it is sent, and returns its number. After a key's last write, another key takes its
     /// place.
-    pub fn begins(&self, client: u8, key: u16, delete: bool, seen: &[WriteId]) -> io::Result<WriteId> {
+    pub fn begin_write(&self, client: u8, key: u16, delete: bool, seen: &[WriteId]) -> io::Result<WriteId> {
         let mut inner = self.0.lock();
-        let id = inner.next;
-        inner.say(&Line::Write { id, at: now_us(), client, key, delete, seen: seen.to_vec() })?;
-        inner.next += 1;
-        let full = inner.full;
+        let id = inner.next_write;
+        inner.append(&Line::Write { id, at: now_us(), client, key, delete, seen: seen.to_vec() })?;
+        inner.next_write += 1;
+        let writes_per_key = inner.writes_per_key;
         let next_key = inner.next_key;
         if let Some(hot) = inner.hot.iter_mut().find(|hot| hot.key == key) {
             hot.writes += 1;
             // Keys have numbers of 16 bits. When these run out, the last keys stay in use.
-            if hot.writes >= full && next_key < u16::MAX {
-                *hot = Hot { key: next_key, writes: 0 };
+            if hot.writes >= writes_per_key && next_key < u16::MAX {
+                *hot = HotKey { key: next_key, writes: 0 };
                 inner.next_key += 1;
             }
         }
@@ -93,7 +98,7 @@ impl Recorder {
 }
 
 impl Inner {
-    fn say(&mut self, line: &Line) -> io::Result<()> {
+    fn append(&mut self, line: &Line) -> io::Result<()> {
         let mut text = serde_json::to_vec(line)?;
         text.push(b'\n');
         // Write the line in one piece. So if a test client is killed, only its last line can be incomplete.
@@ -101,19 +106,29 @@ impl Inner {
     }
 }
 
-/// Turns values into the numbers of their writes. Values that no test client wrote are returned separately.
-pub fn told(values: &[Bytes]) -> (Vec<WriteId>, Vec<String>) {
+/// The values that a read has returned.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Values {
+    /// The writes that these values belong to, sorted.
+    pub found: Vec<WriteId>,
+    /// The values that no test client wrote.
+    pub strange: Vec<String>,
+}
+
+/// Turns values into the numbers of their writes.
+pub fn classify_values(values: &[Bytes]) -> Values {
     let mut found = Vec::new();
     let mut strange = Vec::new();
     for value in values {
+        // `value_of` puts the number of the write into these bytes.
         let number = value.get(4..8).and_then(|number| Some(WriteId::from_be_bytes(number.try_into().ok()?)));
-        match number.filter(|number| value_of(*number, VALUE_BYTES) == value) {
-            Some(number) => found.push(number),
-            None => strange.push(value.escape_ascii().to_string()),
+        match number {
+            Some(number) if value_of(number, VALUE_BYTES) == value => found.push(number),
+            _ => strange.push(value.escape_ascii().to_string()),
         }
     }
     found.sort_unstable();
-    (found, strange)
+    Values { found, strange }
 }
 
 /// The file by which a running test client is told to stop.
@@ -126,9 +141,9 @@ pub fn stop_file(history: &Path) -> PathBuf {
 /// Tells the test client of this history to stop, and waits until it has.
 pub async fn stop(history: &Path) -> anyhow::Result<()> {
     File::create(stop_file(history)).with_context(|| stop_file(history).display().to_string())?;
-    let until = tokio::time::Instant::now() + STOPS_WITHIN;
+    let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;
     while !matches!(last_line(history)?, Some(Line::Ends { .. } | Line::Stands { .. })) {
-        if tokio::time::Instant::now() > until {
+        if tokio::time::Instant::now() > deadline {
             bail!("the test client of {} does not stop: does it run?", history.display());
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -136,10 +151,10 @@ pub async fn stop(history: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn last_line(at: &Path) -> anyhow::Result<Option<Line>> {
-    let mut file = File::open(at).with_context(|| at.display().to_string())?;
+fn last_line(path: &Path) -> anyhow::Result<Option<Line>> {
+    let mut file = File::open(path).with_context(|| path.display().to_string())?;
     let bytes = file.metadata()?.len();
-    file.seek(SeekFrom::Start(bytes.saturating_sub(64 << 10)))?;
+    file.seek(SeekFrom::Start(bytes.saturating_sub(TAIL_BYTES)))?;
     let mut tail = Vec::new();
     file.read_to_end(&mut tail)?;
     let tail = String::from_utf8_lossy(&tail);
@@ -154,13 +169,13 @@ pub struct Failure {
 }
 
 /// A history that was read back.
-pub struct Past {
+pub struct Recording {
     pub run: String,
     pub buckets: Vec<(String, Bucket)>,
     pub history: History,
     pub terms: Terms,
-    /// When each test client started, and its last recorded moment, in microseconds.
-    pub lives: Vec<(u64, u64)>,
+    /// From the start of each test client to its last recorded moment, in microseconds.
+    pub runs: Vec<RangeInclusive<u64>>,
     pub failures: Vec<Failure>,
     /// The final values of each key, if it was read back.
     pub endings: Vec<Option<Ending>>,
@@ -168,12 +183,12 @@ pub struct Past {
     pub differing: Vec<(u16, String)>,
 }
 
-impl Past {
+impl Recording {
     /// Reads a history file.
-    pub fn load(at: &Path) -> anyhow::Result<Self> {
-        let bytes = std::fs::read(at).with_context(|| at.display().to_string())?;
-        let text = std::str::from_utf8(whole_lines(&bytes)).with_context(|| at.display().to_string())?;
-        let mut past = Self {
+    pub fn load(path: &Path) -> anyhow::Result<Self> {
+        let bytes = std::fs::read(path).with_context(|| path.display().to_string())?;
+        let text = std::str::from_utf8(whole_lines(&bytes)).with_context(|| path.display().to_string())?;
+        let mut recording = Self {
             run: String::new(),
             buckets: Vec::new(),
             history: History::default(),
@@ -186,29 +201,29 @@ impl Past {
                 apart: 1,
                 may_lose: false,
             },
-            lives: Vec::new(),
+            runs: Vec::new(),
             failures: Vec::new(),
             endings: Vec::new(),
             differing: Vec::new(),
         };
         for (number, line) in text.lines().enumerate() {
             let line = serde_json::from_str(line).map_err(anyhow::Error::from);
-            let taken = line.and_then(|line| past.take(line));
-            taken.with_context(|| format!("{}:{}", at.display(), number + 1))?;
+            let taken = line.and_then(|line| recording.add_line(line));
+            taken.with_context(|| format!("{}:{}", path.display(), number + 1))?;
         }
-        if past.lives.is_empty() {
-            bail!("{}: no test client has begun here", at.display());
+        if recording.runs.is_empty() {
+            bail!("{}: no test client has begun here", path.display());
         }
-        past.history.infer_versions(past.endings.iter().flatten());
-        Ok(past)
+        recording.history.infer_versions(recording.endings.iter().flatten());
+        Ok(recording)
     }
 
-    fn take(&mut self, line: Line) -> anyhow::Result<()> {
+    fn add_line(&mut self, line: Line) -> anyhow::Result<()> {
         if let Line::Begins { at, .. } = line {
-            self.lives.push((at, at));
+            self.runs.push(at..=at);
         }
-        if let (Some(at), Some(life)) = (time_of(&line), self.lives.last_mut()) {
-            life.1 = life.1.max(at);
+        if let (Some(at), Some(run)) = (time_of(&line), self.runs.last_mut()) {
+            *run = *run.start()..=at.max(*run.end());
         }
         match line {
             Line::Begins { run, buckets, .. } => {
@@ -230,7 +245,7 @@ impl Past {
             Line::Read { at, began, client, key, found, strange } => {
                 // This includes keys that were read, but never written.
                 self.terms.keys = self.terms.keys.max(key + 1);
-                let (found, strange) = self.of_key(key, found, strange);
+                let (found, strange) = self.separate_own_values(key, found, strange);
                 let found = found.into();
                 let strange = strange.into_iter().map(Bytes::from).collect();
                 let read = ReadRecord { client, key, began_us: began, ended_us: at, found, strange };
@@ -242,15 +257,18 @@ impl Past {
             }
             Line::Ends { .. } => {}
             Line::Stands { key, nodes, found, strange, differs } => {
-                let (standing, strange) = self.of_key(key, found, strange);
+                let (standing, strange) = self.separate_own_values(key, found, strange);
                 self.terms.nodes = self.terms.nodes.max(u8::try_from(nodes).unwrap_or(u8::MAX));
-                self.terms.apart = self.terms.nodes; // a history does not tell which nodes were cut off
+                // A history does not record which nodes were cut off, so any of them may have been.
+                self.terms.apart = self.terms.nodes;
                 let siblings = standing.len() + strange.len();
-                let at = usize::from(key);
-                self.endings.resize(self.endings.len().max(at + 1), None);
-                self.endings[at] = Some(Ending { standing, strange, siblings, actors: 0 });
+                let index = usize::from(key);
+                self.endings.resize(self.endings.len().max(index + 1), None);
+                self.endings[index] = Some(Ending { standing, strange, siblings, actors: 0 });
                 self.differing.retain(|(known, _)| *known != key);
-                self.differing.extend(differs.map(|differs| (key, differs)));
+                if let Some(differs) = differs {
+                    self.differing.push((key, differs));
+                }
             }
         }
         Ok(())
@@ -280,7 +298,12 @@ impl Past {
     }
 
     /// Separates the values that belong to a key from those of other keys' writes, or of none.
-    fn of_key(&self, key: u16, found: Vec<WriteId>, mut strange: Vec<String>) -> (Vec<WriteId>, Vec<String>) {
+    fn separate_own_values(
+        &self,
+        key: u16,
+        found: Vec<WriteId>,
+        mut strange: Vec<String>,
+    ) -> (Vec<WriteId>, Vec<String>) {
         let writes = &self.history.writes;
         let is_own = |id: &WriteId| writes.get(*id as usize).is_some_and(|write| write.key == key && !write.delete);
         let (found, others): (Vec<WriteId>, Vec<WriteId>) = found.into_iter().partition(is_own);

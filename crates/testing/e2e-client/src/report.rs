@@ -1,14 +1,14 @@
 //! The report on a history: what is wrong, which writes were lost, which requests failed and why, and how long
 //! writers had to wait.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, ops::RangeInclusive};
 
 use dynamo_history::{Ending, Evidence, Violation, WriteOutcome, lost, violations};
 use serde::Serialize;
 
 use crate::{
     line::Failed,
-    record::{Failure, Past},
+    record::{Failure, Recording},
 };
 
 /// The figures of a history.
@@ -46,38 +46,47 @@ pub struct Writes {
 }
 
 impl Report {
-    pub fn of(past: &Past) -> Self {
-        let unread = (0..past.terms.keys).filter(|key| past.endings.get(usize::from(*key)).is_none_or(Option::is_none));
+    pub fn of(recording: &Recording) -> Self {
+        let unread = (0..recording.terms.keys)
+            .filter(|key| recording.endings.get(usize::from(*key)).is_none_or(Option::is_none));
         let unread: Vec<u16> = unread.collect();
-        let endings: Vec<Ending> = (0..past.terms.keys)
-            .map(|key| past.endings.get(usize::from(key)).cloned().flatten().unwrap_or_default())
+        let endings: Vec<Ending> = (0..recording.terms.keys)
+            .map(|key| recording.endings.get(usize::from(key)).cloned().flatten().unwrap_or_default())
             .collect();
-        let evidence = Evidence::new(&past.terms, &past.history, &endings);
+        let evidence = Evidence::new(&recording.terms, &recording.history, &endings);
+
         let mut found = Vec::new();
-        let mut gone = Vec::new();
+        let mut lost_writes = Vec::new();
         if let Some(key) = unread.first() {
             // If a key was never read back, nothing can be said about its writes.
             let what = format!("{} keys were never read back, the first is {key}: run finish", unread.len());
             found.push(Violation::new("settle", None, what));
         } else {
-            gone = lost(&evidence).map(|(_, write)| write).collect();
+            lost_writes = lost(&evidence).map(|(_, write)| write).collect();
             found.extend(violations(&evidence));
         }
-        found.extend(past.differing.iter().map(|(key, what)| Violation::new("agreement", Some(*key), what.clone())));
+        found.extend(
+            recording.differing.iter().map(|(key, what)| Violation::new("agreement", Some(*key), what.clone())),
+        );
+
         let mut reads_failed = BTreeMap::new();
         let mut errors = BTreeMap::new();
-        for failure in past.failures.iter().filter(|failure| !failure.write) {
-            count(failure, &mut reads_failed, &mut errors);
+        for failure in recording.failures.iter().filter(|failure| !failure.write) {
+            count_failure(failure, &mut reads_failed, &mut errors);
         }
-        let buckets = past.buckets.iter().enumerate().map(|(at, (name, _))| (name.clone(), writes(past, at)));
+        let buckets = recording
+            .buckets
+            .iter()
+            .enumerate()
+            .map(|(index, (name, _))| (name.clone(), summarize_writes(recording, index)));
         Self {
-            run: past.run.clone(),
-            seconds: past.lives.iter().map(|(began, ended)| (ended - began) as f64 / 1e6).sum(),
-            keys: past.terms.keys.into(),
-            reads: past.history.reads.len(),
+            run: recording.run.clone(),
+            seconds: recording.runs.iter().map(|run| (run.end() - run.start()) as f64 / 1e6).sum(),
+            keys: recording.terms.keys.into(),
+            reads: recording.history.reads.len(),
             reads_failed,
             buckets: buckets.collect(),
-            lost: gone,
+            lost: lost_writes,
             violations: found.iter().map(ToString::to_string).collect(),
             errors,
         }
@@ -90,48 +99,59 @@ impl Report {
     }
 }
 
-fn count(failure: &Failure, failed: &mut BTreeMap<String, usize>, errors: &mut BTreeMap<String, String>) {
+fn count_failure(failure: &Failure, failed: &mut BTreeMap<String, usize>, errors: &mut BTreeMap<String, String>) {
     let Failed { kind, message, .. } = &failure.failed;
     *failed.entry(kind.clone()).or_default() += 1;
     errors.entry(kind.clone()).or_insert_with(|| message.clone());
 }
 
-fn writes(past: &Past, bucket: usize) -> Writes {
-    let mut of_bucket = Writes::default();
-    for failure in past.failures.iter().filter(|failure| failure.write && failure.bucket == bucket) {
-        count(failure, &mut of_bucket.failed, &mut of_bucket.errors);
+fn summarize_writes(recording: &Recording, bucket: usize) -> Writes {
+    let mut summary = Writes::default();
+    for failure in recording.failures.iter().filter(|failure| failure.write && failure.bucket == bucket) {
+        count_failure(failure, &mut summary.failed, &mut summary.errors);
     }
-    let own = past.history.writes.iter().filter(|write| past.bucket_of(write.key) == bucket);
+
+    let own = recording.history.writes.iter().filter(|write| recording.bucket_of(write.key) == bucket);
     let acknowledged = own.filter(|write| write.outcome == WriteOutcome::Acknowledged);
     let times = acknowledged.filter_map(|write| Some((write.ended_us?, write.ended_us? - write.began_us)));
-    let (mut ended, mut took): (Vec<u64>, Vec<u64>) = times.unzip();
+    let (mut ended, mut latencies_us): (Vec<u64>, Vec<u64>) = times.unzip();
     ended.sort_unstable();
-    took.sort_unstable();
-    let (at, pause) = longest_pause(&ended, &past.lives);
+    latencies_us.sort_unstable();
+    let pause = longest_pause(&ended, &recording.runs);
+
     let ms = |us: u64| us as f64 / 1000.0;
-    let rank = |percent: usize| took.get((took.len() * percent / 100).min(took.len().saturating_sub(1)));
-    of_bucket.acknowledged = took.len();
-    of_bucket.p50_ms = ms(*rank(50).unwrap_or(&0));
-    of_bucket.p99_ms = ms(*rank(99).unwrap_or(&0));
-    of_bucket.slowest_ms = ms(took.last().copied().unwrap_or(0));
-    of_bucket.longest_pause_ms = ms(pause);
-    of_bucket.longest_pause_at_s = past.lives.first().map_or(0.0, |(began, _)| ms(at.saturating_sub(*began)) / 1000.0);
-    of_bucket
+    let rank = |percent: usize| {
+        latencies_us.get((latencies_us.len() * percent / 100).min(latencies_us.len().saturating_sub(1)))
+    };
+    summary.acknowledged = latencies_us.len();
+    summary.p50_ms = ms(*rank(50).unwrap_or(&0));
+    summary.p99_ms = ms(*rank(99).unwrap_or(&0));
+    summary.slowest_ms = ms(latencies_us.last().copied().unwrap_or(0));
+    summary.longest_pause_ms = ms(pause.length_us);
+    summary.longest_pause_at_s =
+        recording.runs.first().map_or(0.0, |run| ms(pause.began_us.saturating_sub(*run.start())) / 1000.0);
+    summary
+}
+
+#[derive(Debug, PartialEq)]
+struct Pause {
+    began_us: u64,
+    length_us: u64,
 }
 
 /// The longest time without an acknowledgement while a test client was running, and when it began. It counts only from
 /// the first acknowledgement on, because there may be no cluster before that.
-fn longest_pause(acknowledged: &[u64], lives: &[(u64, u64)]) -> (u64, u64) {
-    let mut longest = (0, 0);
-    for (began, ended) in lives {
-        let of_life = acknowledged.iter().copied().filter(|at| (began..=ended).contains(&at));
-        let mut before = None;
-        for at in of_life.chain([*ended]) {
-            if let Some(before) = before.filter(|before| at - before > longest.1) {
-                longest = (before, at - before);
+fn longest_pause(acknowledged: &[u64], runs: &[RangeInclusive<u64>]) -> Pause {
+    let mut longest = Pause { began_us: 0, length_us: 0 };
+    for run in runs {
+        let mut times: Vec<u64> = acknowledged.iter().copied().filter(|time| run.contains(time)).collect();
+        // The end of a run ends a pause too, if something was acknowledged before.
+        times.push(*run.end());
+        for pair in times.windows(2) {
+            let length_us = pair[1] - pair[0];
+            if length_us > longest.length_us {
+                longest = Pause { began_us: pair[0], length_us };
             }
-            // The end of a run ends a pause only if something was acknowledged before.
-            before = Some(at);
         }
     }
     longest
@@ -160,15 +180,15 @@ impl fmt::Display for Report {
                 writes.longest_pause_at_s,
                 counts(&writes.failed)
             )?;
-            first(f, &writes.errors)?;
+            write_first_errors(f, &writes.errors)?;
         }
         writeln!(f, "  reads failed: {}", counts(&self.reads_failed))?;
-        first(f, &self.errors)?;
+        write_first_errors(f, &self.errors)?;
         self.violations.iter().try_for_each(|violation| writeln!(f, "VIOLATION {violation}"))
     }
 }
 
-fn first(f: &mut fmt::Formatter<'_>, errors: &BTreeMap<String, String>) -> fmt::Result {
+fn write_first_errors(f: &mut fmt::Formatter<'_>, errors: &BTreeMap<String, String>) -> fmt::Result {
     errors.iter().try_for_each(|(kind, message)| writeln!(f, "    the first {kind}: {message}"))
 }
 
@@ -210,8 +230,8 @@ mod tests {
 
     fn said(at: &Path, bucket: Bucket, lines: &[Line]) {
         let recorder = Recorder::open(at, 1, 1).unwrap();
-        recorder.say(&Line::Begins { at: 0, run: "r".into(), buckets: vec![("b".into(), bucket)] }).unwrap();
-        lines.iter().for_each(|line| recorder.say(line).unwrap());
+        recorder.append(&Line::Begins { at: 0, run: "r".into(), buckets: vec![("b".into(), bucket)] }).unwrap();
+        lines.iter().for_each(|line| recorder.append(line).unwrap());
     }
 
     /// The report on a history of one key in a strict bucket.
@@ -219,7 +239,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let at = folder.path().join("history");
         said(&at, Bucket::STRICT, lines);
-        Report::of(&Past::load(&at).unwrap())
+        Report::of(&Recording::load(&at).unwrap())
     }
 
     fn has(report: &Report, what: &str) -> bool {
@@ -231,8 +251,11 @@ mod tests {
         let lines = [write(0, &[], false), written(0, None), write(1, &[0], false), written(1, None)];
         assert!(report(&[&lines[..], &[stands(&[1])]].concat()).is_good());
         assert_eq!(report(&[&lines[..], &[stands(&[0])]].concat()).lost, [1]);
-        let gone = report(&[&lines[..], &[stands(&[])]].concat());
-        assert!(gone.lost == [0, 1] && has(&gone, "write 0 of client-0 was acknowledged"), "{gone}");
+        let lost_writes = report(&[&lines[..], &[stands(&[])]].concat());
+        assert!(
+            lost_writes.lost == [0, 1] && has(&lost_writes, "write 0 of client-0 was acknowledged"),
+            "{lost_writes}"
+        );
     }
 
     #[test]
@@ -291,16 +314,17 @@ mod tests {
         text += r#"{"is":"write","id":1,"at":"#;
         std::fs::write(&at, text).unwrap();
         said(&at, Bucket::STRICT, &[write(1, &[], false), written(1, None), stands(&[0, 1])]);
-        let past = Past::load(&at).unwrap();
-        assert_eq!((past.history.writes.len(), past.lives.len()), (2, 2));
-        assert!(Report::of(&past).is_good());
+        let recording = Recording::load(&at).unwrap();
+        assert_eq!((recording.history.writes.len(), recording.runs.len()), (2, 2));
+        assert!(Report::of(&recording).is_good());
     }
 
     #[test]
-    fn a_pause_is_what_lies_between_acknowledgements_of_one_life() {
-        assert_eq!(longest_pause(&[10, 30, 35], &[(0, 40)]), (10, 20));
-        assert_eq!(longest_pause(&[10, 30, 100, 110], &[(0, 40), (90, 110)]), (10, 20), "nobody wrote in between");
-        assert_eq!(longest_pause(&[10], &[(0, 90)]), (10, 80), "it never went on");
-        assert_eq!(longest_pause(&[], &[(0, 90)]), (0, 0));
+    fn a_pause_is_what_lies_between_acknowledgements_of_one_run() {
+        let pause = |began_us, length_us| Pause { began_us, length_us };
+        assert_eq!(longest_pause(&[10, 30, 35], &[0..=40]), pause(10, 20));
+        assert_eq!(longest_pause(&[10, 30, 100, 110], &[0..=40, 90..=110]), pause(10, 20), "no client ran in between");
+        assert_eq!(longest_pause(&[10], &[0..=90]), pause(10, 80), "it never went on");
+        assert_eq!(longest_pause(&[], &[0..=90]), pause(0, 0));
     }
 }

@@ -4,66 +4,69 @@
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
 use anyhow::Context as _;
-use bytes::Bytes;
 use dynamo_client::{Client, Config, Routing};
-use dynamo_history::WriteId;
 use futures_util::{StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use crate::{
     line::Line,
-    record::{Past, Recorder, name, told},
+    record::{Recorder, Recording, Values, classify_values, key_name},
 };
 
 /// How many reads are under way at once.
-const AT_ONCE: usize = 64;
+const CONCURRENT_READS: usize = 64;
 /// The pause between two rounds over the keys that are not settled.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// One node's response for a key, or its error.
-type Told = Result<(Vec<WriteId>, Vec<String>), String>;
+/// The values of a key, or the error of its read.
+type ReadResult = Result<Values, String>;
 
-/// Reads all keys, and records the final values of each in the history.
-pub async fn settle(config: &Config, past: &Past, at: &Path, within: Duration) -> anyhow::Result<()> {
-    let until = Instant::now() + within;
-    let recorder = Recorder::open(at, 1, 1)?;
-    let mut open: Vec<u16> = (0..past.terms.keys).collect();
-    let mut told = None;
-    while !open.is_empty() {
-        let last = Instant::now() > until;
-        let nodes = match nodes_of(config).await {
+/// What one node has returned for one key.
+struct NodeRead<'a> {
+    node: &'a str,
+    result: ReadResult,
+}
+
+/// Reads all keys, and records the final values of each in the history at `path`. After `timeout`, one last round
+/// records the keys on which the nodes still differ.
+pub async fn settle(config: &Config, recording: &Recording, path: &Path, timeout: Duration) -> anyhow::Result<()> {
+    let deadline = Instant::now() + timeout;
+    let recorder = Recorder::open(path, 1, 1)?;
+    let mut keys: Vec<u16> = (0..recording.terms.keys).collect();
+    let mut reported = None;
+    while !keys.is_empty() {
+        let is_last_round = Instant::now() > deadline;
+        let nodes = match connect_to_each(config).await {
             Ok(nodes) => nodes,
-            Err(_) if !last => {
+            Err(error) if is_last_round => return Err(error.context("nothing was read back")),
+            Err(_) => {
                 sleep(PAUSE).await;
                 continue;
             }
-            Err(error) => return Err(error.context("nothing was read back")),
         };
+
         let mut unsettled = Vec::new();
-        let round: Vec<Vec<(u16, Told)>> =
-            stream::iter(nodes.iter().map(|node| node.read(past, &open))).buffered(1).collect().await;
-        for (place, key) in open.iter().enumerate() {
-            let tellings: Vec<(&str, &Told)> =
-                nodes.iter().zip(&round).map(|(node, told)| (node.name.as_str(), &told[place].1)).collect();
-            let differs = differs(&tellings);
-            if differs.is_some() && !last {
-                unsettled.push(*key);
+        for (&key, reads) in keys.iter().zip(read_through_each(&nodes, recording, &keys).await) {
+            let differs = difference(&reads);
+            if differs.is_some() && !is_last_round {
+                unsettled.push(key);
                 continue;
             }
-            let (found, strange) = joined(&tellings);
-            recorder.say(&Line::Stands { key: *key, nodes: nodes.len(), found, strange, differs })?;
+            let Values { found, strange } = union(&reads);
+            recorder.append(&Line::Stands { key, nodes: nodes.len(), found, strange, differs })?;
         }
-        if !unsettled.is_empty() && told != Some(unsettled.len()) {
-            dynamo_output::errln!(
-                "{} of {} keys are not told the same by {} nodes yet",
-                unsettled.len(),
-                past.terms.keys,
-                nodes.len()
-            );
-            told = Some(unsettled.len());
-        }
-        open = unsettled;
-        if !open.is_empty() {
+
+        keys = unsettled;
+        if !keys.is_empty() {
+            if reported != Some(keys.len()) {
+                dynamo_output::errln!(
+                    "{} of {} keys are not told the same by {} nodes yet",
+                    keys.len(),
+                    recording.terms.keys,
+                    nodes.len()
+                );
+                reported = Some(keys.len());
+            }
             sleep(PAUSE).await;
         }
     }
@@ -77,75 +80,95 @@ struct Node {
     replicas: u32,
 }
 
-/// All members of the ring.
-async fn nodes_of(config: &Config) -> anyhow::Result<Vec<Node>> {
+/// Connects to each member of the ring.
+async fn connect_to_each(config: &Config) -> anyhow::Result<Vec<Node>> {
     let ring = Client::connect(config.clone()).await?.describe_ring().await?;
-    let members = ring.members.iter();
     let replicas = ring.replicas.min(ring.members.len() as u32);
     let mut nodes = Vec::new();
-    for member in members {
-        let only =
+    for member in &ring.members {
+        let config =
             Config { endpoints: vec![member.client_address.clone()], routing: Routing::Server, ..config.clone() };
-        let client = Client::connect(only).await.with_context(|| member.name.clone())?;
+        let client = Client::connect(config).await.with_context(|| member.name.clone())?;
         nodes.push(Node { name: member.name.clone(), client, replicas });
     }
     Ok(nodes)
 }
 
+/// Reads the keys through one node after the other. Returns the reads of each key.
+async fn read_through_each<'a>(nodes: &'a [Node], recording: &Recording, keys: &[u16]) -> Vec<Vec<NodeRead<'a>>> {
+    let mut reads_by_key: Vec<Vec<NodeRead>> = keys.iter().map(|_| Vec::new()).collect();
+    for node in nodes {
+        let reads = stream::iter(keys).map(|key| node.read(recording, *key));
+        let results: Vec<ReadResult> = reads.buffered(CONCURRENT_READS).collect().await;
+        for (reads, result) in reads_by_key.iter_mut().zip(results) {
+            reads.push(NodeRead { node: &node.name, result });
+        }
+    }
+    reads_by_key
+}
+
 impl Node {
-    /// Reads these keys with all of their replicas, in this order.
-    async fn read(&self, past: &Past, keys: &[u16]) -> Vec<(u16, Told)> {
-        let read = |key: u16| {
-            let (bucket, name): (&str, Bytes) = (&past.buckets[past.bucket_of(key)].0, name(&past.run, key));
-            async move {
-                let found = self.client.get(bucket, name, Some(self.replicas)).await;
-                (key, found.map(|found| told(&found.values)).map_err(|error| error.message))
-            }
-        };
-        stream::iter(keys.iter().map(|key| read(*key))).buffered(AT_ONCE).collect().await
+    /// Reads a key from all of its replicas.
+    async fn read(&self, recording: &Recording, key: u16) -> ReadResult {
+        let (bucket, _) = &recording.buckets[recording.bucket_of(key)];
+        match self.client.get(bucket, key_name(&recording.run, key), Some(self.replicas)).await {
+            Ok(found) => Ok(classify_values(&found.values)),
+            Err(error) => Err(error.message),
+        }
     }
 }
 
-/// How the nodes' responses differ, if they do.
-fn differs(tellings: &[(&str, &Told)]) -> Option<String> {
-    let (first, rest) = tellings.split_first()?;
-    let is_other = |(_, told): &&(&str, &Told)| told.is_err() || *told != first.1;
-    let other = std::iter::once(first).filter(|(_, told)| told.is_err()).chain(rest.iter().filter(is_other)).next()?;
-    Some(match (first.1, other.1) {
-        (_, Err(error)) => format!("{} can't read it with all of its homes: {error}", other.0),
-        (Ok(one), Ok((found, strange))) => {
-            format!("{} tells {:?}{:?}, and {} {found:?}{strange:?}", first.0, one.0, one.1, other.0)
+/// Describes the first read that has failed, or that differs from the first node's.
+fn difference(reads: &[NodeRead]) -> Option<String> {
+    let first = reads.first()?;
+    for NodeRead { node, result } in reads {
+        match (&first.result, result) {
+            (_, Err(error)) => return Some(format!("{node} can't read it with all of its homes: {error}")),
+            (Ok(expected), Ok(values)) if values != expected => {
+                return Some(format!(
+                    "{} tells {:?}{:?}, and {node} {:?}{:?}",
+                    first.node, expected.found, expected.strange, values.found, values.strange
+                ));
+            }
+            _ => {}
         }
-        (Err(error), Ok(_)) => format!("{} can't read it with all of its homes: {error}", first.0),
-    })
+    }
+    None
 }
 
 /// All values that any node returned.
-fn joined(tellings: &[(&str, &Told)]) -> (Vec<WriteId>, Vec<String>) {
-    let told = || tellings.iter().filter_map(|(_, told)| told.as_ref().ok());
-    let found: BTreeSet<WriteId> = told().flat_map(|(found, _)| found.iter().copied()).collect();
-    let strange: BTreeSet<String> = told().flat_map(|(_, strange)| strange.iter().cloned()).collect();
-    (found.into_iter().collect(), strange.into_iter().collect())
+fn union(reads: &[NodeRead]) -> Values {
+    let mut found = BTreeSet::new();
+    let mut strange = BTreeSet::new();
+    for values in reads.iter().filter_map(|read| read.result.as_ref().ok()) {
+        found.extend(values.found.iter().copied());
+        strange.extend(values.strange.iter().cloned());
+    }
+    Values { found: found.into_iter().collect(), strange: strange.into_iter().collect() }
 }
 
 #[cfg(test)]
 mod tests {
+    use dynamo_history::WriteId;
+
     use super::*;
 
-    fn found(found: &[WriteId]) -> Told {
-        Ok((found.to_vec(), Vec::new()))
+    fn found(node: &'static str, found: &[WriteId]) -> NodeRead<'static> {
+        NodeRead { node, result: Ok(Values { found: found.to_vec(), strange: Vec::new() }) }
+    }
+
+    fn failed(node: &'static str) -> NodeRead<'static> {
+        NodeRead { node, result: Err("down".to_owned()) }
     }
 
     #[test]
-    fn nodes_differ_if_one_tells_another_thing_or_nothing() {
-        let one = found(&[1, 2]);
-        let same = found(&[1, 2]);
-        let other = found(&[2]);
-        let none = Err("down".to_owned());
-        assert_eq!(differs(&[("a", &one), ("b", &same)]), None);
-        assert_eq!(differs(&[("a", &one), ("b", &same), ("c", &other)]).unwrap(), "a tells [1, 2][], and c [2][]");
-        assert!(differs(&[("a", &one), ("b", &none)]).unwrap().contains("b can't read it"));
-        assert!(differs(&[("a", &none), ("b", &none)]).unwrap().contains("a can't read it"));
-        assert_eq!(joined(&[("a", &other), ("b", &none), ("c", &found(&[7]))]), (vec![2, 7], vec![]));
+    fn nodes_differ_if_one_returns_other_values_or_fails() {
+        assert_eq!(difference(&[found("a", &[1, 2]), found("b", &[1, 2])]), None);
+        let reads = [found("a", &[1, 2]), found("b", &[1, 2]), found("c", &[2])];
+        assert_eq!(difference(&reads).unwrap(), "a tells [1, 2][], and c [2][]");
+        assert!(difference(&[found("a", &[1, 2]), failed("b")]).unwrap().contains("b can't read it"));
+        assert!(difference(&[failed("a"), failed("b")]).unwrap().contains("a can't read it"));
+        let all = union(&[found("a", &[2]), failed("b"), found("c", &[7])]);
+        assert_eq!(all, Values { found: vec![2, 7], strange: vec![] });
     }
 }

@@ -27,7 +27,7 @@ use tokio::{
 
 use crate::{
     line::{Failed, Line, now_us},
-    record::{Past, Recorder, VALUE_BYTES, name, stop_file, told},
+    record::{Recorder, Recording, VALUE_BYTES, Values, classify_values, key_name, stop_file},
 };
 
 /// The buckets. Keys are distributed over them in turn.
@@ -56,35 +56,40 @@ pub struct Load {
 }
 
 /// Writes and reads until the test client is told to stop.
-pub async fn run(mut config: Config, load: &Load, at: &Path) -> anyhow::Result<()> {
+pub async fn run(mut config: Config, load: &Load, path: &Path) -> anyhow::Result<()> {
     config.timeout = Duration::from_millis(load.timeout_ms);
-    let run = match at.metadata().is_ok_and(|file| file.len() > 0) {
-        true => Past::load(at)?.run,
-        false => format!("{:08x}", rand::random::<u32>()),
-    };
-    let recorder = Arc::new(Recorder::open(at, load.keys, load.writes)?);
-    let mut stop = told_to_stop(stop_file(at))?;
-    recorder.say(&Line::Begins { at: now_us(), run: run.clone(), buckets: buckets() })?;
-    if let Some(client) = connected(&config, &mut stop).await {
-        let done = Arc::new(Done::default());
-        let tell = tokio::spawn(tell(done.clone()));
-        let writers = (0..load.writers).map(|number| {
-            let pace = Duration::from_secs(1) * u32::from(load.writers) / load.rate;
-            let client = client.clone();
-            let recorder = recorder.clone();
-            let writer =
-                Writer { number, client, recorder, run: run.clone(), done: done.clone(), held: HashMap::new() };
-            tokio::spawn(writer.work(pace, stop.clone()))
-        });
-        for writer in writers.collect::<Vec<_>>() {
+    let is_restart = path.metadata().is_ok_and(|file| file.len() > 0);
+    let run = if is_restart { Recording::load(path)?.run } else { format!("{:08x}", rand::random::<u32>()) };
+    let recorder = Arc::new(Recorder::open(path, load.keys, load.writes)?);
+    let mut stop = watch_for_stop(stop_file(path))?;
+    recorder.append(&Line::Begins { at: now_us(), run: run.clone(), buckets: buckets() })?;
+
+    if let Some(client) = wait_for_cluster(&config, &mut stop).await {
+        let counters = Arc::new(Counters::default());
+        let logger = tokio::spawn(log_progress(counters.clone()));
+        let mean_interval = Duration::from_secs(1) * u32::from(load.writers) / load.rate;
+        let mut writers = Vec::new();
+        for number in 0..load.writers {
+            let writer = Writer {
+                number,
+                client: client.clone(),
+                recorder: recorder.clone(),
+                run: run.clone(),
+                counters: counters.clone(),
+                contexts: HashMap::new(),
+            };
+            writers.push(tokio::spawn(writer.work(mean_interval, stop.clone())));
+        }
+        for writer in writers {
             writer.await.context("a writer failed")??;
         }
-        tell.abort();
+        logger.abort();
     }
-    recorder.say(&Line::Ends { at: now_us() })?;
+
+    recorder.append(&Line::Ends { at: now_us() })?;
     dynamo_output::errln!("stopped");
     // After a stop by file the process keeps running, because its machine may be needed to read the history.
-    while *stop.borrow() == Stop::Stay {
+    while *stop.borrow() == Stop::AndWait {
         stop.changed().await?;
     }
     Ok(())
@@ -93,40 +98,43 @@ pub async fn run(mut config: Config, load: &Load, at: &Path) -> anyhow::Result<(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stop {
     No,
-    Stay,
-    Leave,
+    /// The stop file exists: stop the load, and wait for a signal.
+    AndWait,
+    /// A signal has come.
+    AndExit,
 }
 
-fn told_to_stop(file: PathBuf) -> anyhow::Result<watch::Receiver<Stop>> {
+/// Watches for signals, and for the stop file.
+fn watch_for_stop(file: PathBuf) -> anyhow::Result<watch::Receiver<Stop>> {
     let mut signals = signals::Stop::listen()?;
-    let (told, stop) = watch::channel(Stop::No);
+    let (sender, receiver) = watch::channel(Stop::No);
     tokio::spawn(async move {
-        let mut look = interval(Duration::from_millis(100));
+        let mut poll = interval(Duration::from_millis(100));
         loop {
             tokio::select! {
-                _ = signals.told() => return told.send_replace(Stop::Leave),
-                _ = look.tick() => told.send_if_modified(|told| {
-                    let stays = *told == Stop::No && file.exists();
-                    if stays { *told = Stop::Stay }
-                    stays
-                }),
-            };
+                _ = signals.told() => break,
+                _ = poll.tick() => {}
+            }
+            if *sender.borrow() == Stop::No && file.exists() {
+                sender.send_replace(Stop::AndWait);
+            }
         }
+        sender.send_replace(Stop::AndExit);
     });
-    Ok(stop)
+    Ok(receiver)
 }
 
 /// Connects, and creates the buckets. Waits as long as there is no cluster.
-async fn connected(config: &Config, stop: &mut watch::Receiver<Stop>) -> Option<Client> {
-    let mut told = None;
+async fn wait_for_cluster(config: &Config, stop: &mut watch::Receiver<Stop>) -> Option<Client> {
+    let mut last_logged = None;
     loop {
-        let error = match prepared(config).await {
+        let error = match connect_and_create_buckets(config).await {
             Ok(client) => return Some(client),
             Err(error) => error.message,
         };
-        if told.as_ref() != Some(&error) {
+        if last_logged.as_ref() != Some(&error) {
             dynamo_output::errln!("waiting for the cluster: {error}");
-            told = Some(error);
+            last_logged = Some(error);
         }
         tokio::select! {
             _ = stop.wait_for(|stop| *stop != Stop::No) => return None,
@@ -135,12 +143,12 @@ async fn connected(config: &Config, stop: &mut watch::Receiver<Stop>) -> Option<
     }
 }
 
-async fn prepared(config: &Config) -> Result<Client, Error> {
+async fn connect_and_create_buckets(config: &Config) -> Result<Client, Error> {
     let client = Client::connect(config.clone()).await?;
     // The caller may have no right to create buckets. Existing ones need no such right.
-    let there = client.list_buckets().await?;
+    let existing = client.list_buckets().await?;
     for (name, Bucket { strict, .. }) in buckets() {
-        if there.iter().any(|bucket| bucket.name == name && bucket.strict == strict) {
+        if existing.iter().any(|bucket| bucket.name == name && bucket.strict == strict) {
             continue;
         }
         let mode = v1::BucketMode::Siblings.into();
@@ -150,25 +158,30 @@ async fn prepared(config: &Config) -> Result<Client, Error> {
 }
 
 #[derive(Default)]
-struct Done {
+struct Counters {
     writes: AtomicU64,
     reads: AtomicU64,
     failed: AtomicU64,
 }
 
 /// Logs progress every two seconds.
-async fn tell(done: Arc<Done>) {
+async fn log_progress(counters: Arc<Counters>) {
     let mut every = interval(Duration::from_secs(2));
     loop {
         every.tick().await;
-        let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        dynamo_output::errln!("{} writes, {} reads, {} failed", of(&done.writes), of(&done.reads), of(&done.failed));
+        let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
+        dynamo_output::errln!(
+            "{} writes, {} reads, {} failed",
+            load(&counters.writes),
+            load(&counters.reads),
+            load(&counters.failed)
+        );
     }
 }
 
 /// What a writer has of a key: a context, and the writes that it had really seen when it got that.
 #[derive(Clone, Default)]
-struct Held {
+struct KeyContext {
     context: Bytes,
     seen: Vec<WriteId>,
 }
@@ -178,38 +191,47 @@ struct Writer {
     client: Client,
     recorder: Arc<Recorder>,
     run: String,
-    done: Arc<Done>,
-    held: HashMap<u16, Held>,
+    counters: Arc<Counters>,
+    contexts: HashMap<u16, KeyContext>,
 }
 
 impl Writer {
-    async fn work(mut self, pace: Duration, mut stop: watch::Receiver<Stop>) -> anyhow::Result<()> {
+    async fn work(mut self, mean_interval: Duration, mut stop: watch::Receiver<Stop>) -> anyhow::Result<()> {
         let mut random = StdRng::seed_from_u64(rand::random());
         loop {
-            let next = Instant::now() + pace.mul_f64(random.random_range(0.5..1.5));
+            let next = Instant::now() + mean_interval.mul_f64(random.random_range(0.5..1.5));
             let key = self.recorder.key(random.random_range(0..usize::from(u16::MAX)));
-            match random.random_range(0..100) {
-                0..25 => self.read(key).await.map(drop)?,
-                25..50 => {
-                    let held = self.held.get(&key).cloned().unwrap_or_default();
-                    self.write(key, held, false).await?;
-                }
-                50..60 => self.write(key, Held::default(), false).await?,
-                roll => {
-                    if let Some(values) = self.read(key).await? {
-                        let held = self.held[&key].clone();
-                        let delete = roll >= 95;
-                        if values > 0 || !delete {
-                            self.write(key, held, delete).await?;
-                        }
-                    }
-                }
-            }
+            self.operate(key, random.random_range(0..100)).await?;
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop != Stop::No) => return Ok(()),
                 () = sleep_until(next) => {}
             }
         }
+    }
+
+    /// Makes one operation. `percentile` is a random number below 100, which chooses its kind.
+    async fn operate(&mut self, key: u16, percentile: u32) -> anyhow::Result<()> {
+        match percentile {
+            0..25 => {
+                self.read(key).await?;
+            }
+            // A write with the context of this writer's last request, which may be outdated.
+            25..50 => {
+                let context = self.contexts.get(&key).cloned().unwrap_or_default();
+                self.write(key, context, false).await?;
+            }
+            // A write without a context, which becomes a sibling.
+            50..60 => self.write(key, KeyContext::default(), false).await?,
+            // A read, and then a write or a delete that replaces all siblings.
+            _ => {
+                let Some(values) = self.read(key).await? else { return Ok(()) };
+                let delete = percentile >= 95;
+                if values > 0 || !delete {
+                    self.write(key, self.contexts[&key].clone(), delete).await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     fn bucket(&self, key: u16) -> String {
@@ -221,47 +243,47 @@ impl Writer {
     async fn read(&mut self, key: u16) -> anyhow::Result<Option<usize>> {
         let client = self.number;
         let began = now_us();
-        let outcome = self.client.get(&self.bucket(key), name(&self.run, key), None).await;
+        let outcome = self.client.get(&self.bucket(key), key_name(&self.run, key), None).await;
         let at = now_us();
         match outcome {
             Ok(read) => {
-                let (found, strange) = told(&read.values);
-                self.done.reads.fetch_add(1, Ordering::Relaxed);
-                self.held.insert(key, Held { context: read.context, seen: found.clone() });
-                self.recorder.say(&Line::Read { at, began, client, key, found, strange })?;
+                let Values { found, strange } = classify_values(&read.values);
+                self.counters.reads.fetch_add(1, Ordering::Relaxed);
+                self.contexts.insert(key, KeyContext { context: read.context, seen: found.clone() });
+                self.recorder.append(&Line::Read { at, began, client, key, found, strange })?;
                 Ok(Some(read.values.len()))
             }
             Err(error) => {
-                self.done.failed.fetch_add(1, Ordering::Relaxed);
-                self.recorder.say(&Line::Unread { at, began, client, key, failed: Failed::from(&error) })?;
+                self.counters.failed.fetch_add(1, Ordering::Relaxed);
+                self.recorder.append(&Line::Unread { at, began, client, key, failed: Failed::from(&error) })?;
                 Ok(None)
             }
         }
     }
 
-    async fn write(&mut self, key: u16, held: Held, delete: bool) -> anyhow::Result<()> {
+    async fn write(&mut self, key: u16, key_context: KeyContext, delete: bool) -> anyhow::Result<()> {
         let bucket = self.bucket(key);
-        let of = name(&self.run, key);
-        let context = held.context;
-        let id = self.recorder.begins(self.number, key, delete, &held.seen)?;
-        let outcome = match delete {
-            true => self.client.delete(Delete { bucket, key: of, context, w: None }).await,
-            false => {
-                let value = value_of(id, VALUE_BYTES);
-                self.client.put(Put { bucket, key: of, value, context, w: None }).await
-            }
+        let name = key_name(&self.run, key);
+        let KeyContext { context, seen } = key_context;
+        let id = self.recorder.begin_write(self.number, key, delete, &seen)?;
+        let outcome = if delete {
+            self.client.delete(Delete { bucket, key: name, context, w: None }).await
+        } else {
+            let value = value_of(id, VALUE_BYTES);
+            self.client.put(Put { bucket, key: name, value, context, w: None }).await
         };
+
         let at = now_us();
         match outcome {
             Ok(written) => {
-                self.done.writes.fetch_add(1, Ordering::Relaxed);
-                self.held.insert(key, Held { context: written.context, seen: vec![id] });
-                self.recorder.say(&Line::Written { id, at, failed: None })?;
+                self.counters.writes.fetch_add(1, Ordering::Relaxed);
+                self.contexts.insert(key, KeyContext { context: written.context, seen: vec![id] });
+                self.recorder.append(&Line::Written { id, at, failed: None })?;
             }
             Err(error) => {
-                self.done.failed.fetch_add(1, Ordering::Relaxed);
+                self.counters.failed.fetch_add(1, Ordering::Relaxed);
                 dynamo_output::errln!("client-{}: write {id} failed: {error}", self.number);
-                self.recorder.say(&Line::Written { id, at, failed: Some(Failed::from(&error)) })?;
+                self.recorder.append(&Line::Written { id, at, failed: Some(Failed::from(&error)) })?;
             }
         }
         Ok(())

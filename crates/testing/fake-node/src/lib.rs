@@ -18,9 +18,9 @@ pub use self::{
 pub const LONG: Duration = Duration::from_secs(30);
 
 /// Waits until the condition holds.
-pub async fn until(what: &str, is_so: impl Fn() -> bool) {
+pub async fn until(what: &str, holds: impl Fn() -> bool) {
     let waiting = async {
-        while !is_so() {
+        while !holds() {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };

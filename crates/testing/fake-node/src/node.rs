@@ -51,6 +51,7 @@ pub struct State {
     pub no_session: Mutex<Option<Status>>,
     /// Whether the node reads from its sessions.
     pub reads: watch::Sender<bool>,
+    /// How often the ring was asked for.
     pub described: AtomicUsize,
     pub sessions: AtomicUsize,
     /// The number of sessions that the client has aborted.
@@ -61,6 +62,7 @@ pub struct State {
 }
 
 impl State {
+    /// Ends all connections at once.
     pub fn cut(&self) {
         for connection in self.connections.lock().unwrap().drain(..) {
             let _ = connection.shutdown(Shutdown::Both);
@@ -74,12 +76,14 @@ impl State {
         until("the client has closed it", || matches!(last.peek(&mut [0]), Ok(0))).await;
     }
 
+    /// Sends bytes that belong to no protocol over all connections.
     pub fn babble(&self) {
         for mut connection in self.connections.lock().unwrap().iter() {
             let _ = connection.write_all(&[0xee; 64]);
         }
     }
 
+    /// Keeps a second handle of a new connection, for the three methods above.
     fn accept(&self, stream: TcpStream) -> std::io::Result<TcpStream> {
         let stream = stream.into_std()?;
         self.accepted.fetch_add(1, Ordering::Relaxed);
@@ -100,12 +104,16 @@ fn bound(address: &str) -> TcpSocket {
 /// Connections for a gRPC server.
 type Calls = mpsc::UnboundedSender<std::io::Result<TcpStream>>;
 
-/// Serves sessions here, and gives other connections to a gRPC server. HTTP/2 begins with another letter.
+/// Serves sessions here, and gives other connections to a gRPC server. The first byte tells them apart.
 async fn serve_one(stream: TcpStream, service: Service, message_bytes: usize, calls: Calls) {
     let mut first = [0];
     match stream.peek(&mut first).await {
-        Ok(1) if first == *b"D" => drop(service.serve_session(stream, message_bytes).await),
-        Ok(1) => drop(calls.send(Ok(stream))),
+        Ok(1) if first == *b"D" => {
+            let _ = service.serve_session(stream, message_bytes).await;
+        }
+        Ok(1) => {
+            let _ = calls.send(Ok(stream));
+        }
         _ => {}
     }
 }
@@ -179,6 +187,7 @@ impl Node {
             .add_service(kv)
             .add_service(RingAdminServer::new(service.clone()))
             .add_service(AdminServer::new(service.clone()));
+
         let message_bytes = self.message_bytes;
         let accepting = async move {
             loop {

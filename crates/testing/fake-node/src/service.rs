@@ -23,6 +23,7 @@ pub struct Service {
 }
 
 impl Service {
+    /// Records a request, and asks the script for the reaction. `alone`: it came as a call of its own.
     pub fn reply_to(&self, request: &session_request::Request, alone: bool) -> Reply {
         self.state.seen.lock().unwrap().push((request.clone(), alone));
         let script = self.state.script.lock().unwrap().clone();
@@ -101,6 +102,7 @@ impl Kv for Service {
 }
 
 impl Service {
+    /// The response to an admin call, unless the test has set an error for these.
     fn admin<T>(&self, response: T) -> Result<Response<T>, Status> {
         match self.state.admin.lock().unwrap().clone() {
             Some(status) => Err(status),

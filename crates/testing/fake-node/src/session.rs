@@ -33,28 +33,31 @@ struct Requests {
 impl Service {
     /// Serves a session over a new connection, until the client ends it.
     pub async fn serve_session(self, mut stream: TcpStream, message_bytes: usize) -> Result<(), Status> {
-        let (ours, read) = is_ours(&mut stream).await?;
-        assert!(ours, "{read:?} is neither gRPC nor frames");
+        let (is_frames, read) = is_ours(&mut stream).await?;
+        assert!(is_frames, "{read:?} is neither gRPC nor frames");
         let (call, pending) = Pending::read(stream).await?;
         assert_eq!(call.path, SESSION_PATH);
         self.state.sessions.fetch_add(1, Ordering::Relaxed);
+
         let refusal = self.state.no_session.lock().unwrap().clone();
         if let Some(refusal) = refusal {
             return pending.refuse(&refusal).await;
         }
         let ours = self.cluster();
-        if let (Some(ours), Some(wanted)) = (&ours, call.headers.get(CLUSTER_METADATA))
-            && ours != wanted
+        if let (Some(ours), Some(expected)) = (&ours, call.headers.get(CLUSTER_METADATA))
+            && ours != expected
         {
-            return pending.refuse(&other_cluster(ours, wanted)).await;
+            return pending.refuse(&other_cluster(ours, expected)).await;
         }
-        let said = ours.map(|ours| (HeaderName::from_static(CLUSTER_METADATA), ours));
-        let opened = pending.consent(&said.into_iter().collect()).await?;
+        let cluster_header = ours.map(|ours| (HeaderName::from_static(CLUSTER_METADATA), ours));
+        let opened = pending.consent(&cluster_header.into_iter().collect()).await?;
+
         let (responses, mut queue) = mpsc::unbounded_channel();
         let queue = poll_fn(move |cx| queue.poll_recv(cx).map(Option::flatten));
         let limits = Limits { message_bytes, silence: Duration::from_secs(3600) };
         let mut reads = self.state.reads.subscribe();
         let mut exchange = pin!(Exchange::new(opened, limits, Requests { service: self, responses }, queue));
+        // The exchange is polled only while the test lets the node read.
         loop {
             let _ = reads.wait_for(|reads| *reads).await;
             tokio::select! {
@@ -64,9 +67,7 @@ impl Service {
             }
         }
     }
-}
 
-impl Service {
     /// The header with the node's cluster, if it sends one.
     fn cluster(&self) -> Option<HeaderValue> {
         let description = self.state.description.lock().unwrap().clone();
@@ -74,8 +75,8 @@ impl Service {
     }
 }
 
-fn other_cluster(ours: &HeaderValue, wanted: &HeaderValue) -> Status {
-    let message = format!("this is {ours:?}, not {wanted:?}: nothing was read or written; restart the client");
+fn other_cluster(ours: &HeaderValue, expected: &HeaderValue) -> Status {
+    let message = format!("this is {ours:?}, not {expected:?}: nothing was read or written; restart the client");
     let mut status = Status::failed_precondition(message);
     status.metadata_mut().insert(CODE_METADATA, ErrorCode::OtherCluster.as_str_name().parse().unwrap());
     status
@@ -90,7 +91,7 @@ impl Incoming for Requests {
 
     fn take(&mut self, SessionRequest { id, request }: SessionRequest) {
         let reply = self.service.reply_to(&request.expect("a client asks something"), false);
-        self.carry_out(id, reply);
+        self.send_reply(id, reply);
     }
 
     fn ended(&mut self) -> Result<(), Status> {
@@ -100,7 +101,7 @@ impl Incoming for Requests {
 }
 
 impl Requests {
-    fn carry_out(&self, id: u64, reply: Reply) {
+    fn send_reply(&self, id: u64, reply: Reply) {
         match reply {
             Reply::Say(response) => send(&self.responses, id, Some(response)),
             Reply::Empty => send(&self.responses, id, None),
@@ -121,7 +122,9 @@ impl Requests {
                 send(&self.responses, id, Some(fail(ErrorCode::Internal)));
             }
             Reply::End => send(&self.responses, 0, Some(Response::End(SessionEnd {}))),
-            Reply::HangUp => drop(self.responses.send(None)),
+            Reply::HangUp => {
+                let _ = self.responses.send(None);
+            }
             Reply::Cut => self.service.state.cut(),
             Reply::Babble => self.service.state.babble(),
         }

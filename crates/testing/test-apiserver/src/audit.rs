@@ -1,4 +1,4 @@
-//! Reads from the API server's audit log who wrote what.
+//! Reads from the API server's audit log which user wrote what.
 
 use std::{
     collections::BTreeMap,
@@ -78,6 +78,8 @@ impl fmt::Display for Writes {
     }
 }
 
+/// No line of the log is as long as this.
+const LINE_BYTES_MAX: u64 = 1 << 16;
 const READS: [&str; 3] = ["get", "list", "watch"];
 
 /// The audit policy: log all writes without their contents, and the reads of these users. Reviews of rights and
@@ -133,8 +135,7 @@ struct Response {
 
 /// The end of the log. If its last line is only half written, that line counts as later.
 pub fn mark(log: &Path) -> Mark {
-    // No line is as long as this.
-    let tail = fs::metadata(log).expect("the audit log").len().saturating_sub(1 << 16);
+    let tail = fs::metadata(log).expect("the audit log").len().saturating_sub(LINE_BYTES_MAX);
     Mark(tail + whole_lines(&read(log, tail)).len() as u64)
 }
 
@@ -176,13 +177,13 @@ fn whole_lines(text: &str) -> &str {
 /// Turns log events into requests. A request is logged when it arrives, and again when it is answered.
 fn requests(events: impl Iterator<Item = Event>) -> Writes {
     let mut found: Vec<Write> = vec![];
-    let mut places = BTreeMap::new();
+    let mut index_by_id = BTreeMap::new();
     for event in events.filter(|event| !event.uri.contains("dryRun=All")) {
         if event.stage == "RequestReceived" {
-            places.insert(event.id.clone(), found.len());
+            index_by_id.insert(event.id.clone(), found.len());
             found.push(request(event));
-        } else if let Some(place) = places.get(&event.id) {
-            found[*place].code = event.response_status.and_then(|status| status.code);
+        } else if let Some(index) = index_by_id.get(&event.id) {
+            found[*index].code = event.response_status.and_then(|status| status.code);
         }
     }
     Writes(found)

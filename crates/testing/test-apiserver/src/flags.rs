@@ -41,7 +41,7 @@ pub fn etcd(dir: &Path, port: u16, peer_port: u16) -> Vec<OsString> {
     flags
 }
 
-/// The flags of kube-apiserver.
+/// The flags of kube-apiserver. `accounts`: whether a pod needs its ServiceAccount to exist.
 pub fn server(dir: &Path, etcd_port: u16, port: u16, accounts: bool) -> Vec<OsString> {
     let mut flags = vec![
         format!("--etcd-servers=http://127.0.0.1:{etcd_port}").into(),

@@ -3,7 +3,7 @@
 //! Kubernetes itself. There is no kubelet, so the test itself decides what happens to pods.
 //!
 //! Everything listens on loopback, keeps its files in a temporary folder, and is killed when the last test that uses
-//! it ends. [`ControlPlane::writes_since`] tells who wrote what, from the API server's audit log.
+//! it ends. [`ControlPlane::writes_since`] lists the writes of each user, from the API server's audit log.
 //!
 //! `e2e/kind/build control-plane` installs the programs. A test fails if one is missing or does not start.
 
@@ -186,6 +186,7 @@ impl ControlPlane {
         audit::reads_since(&flags::audit_log(self.servers.dir.path()), mark, self.agent())
     }
 
+    /// The user agent of this test's clients. `None` if the test has the control plane for itself.
     fn agent(&self) -> Option<&str> {
         Some(self.namespace()).filter(|namespace| *namespace != "default")
     }

@@ -14,8 +14,8 @@ use tokio::sync::Mutex;
 use crate::{Controllers, audit, flags, process::Process};
 
 /// How often a program is asked whether it is ready, and how many times.
-const ASK_EVERY: Duration = Duration::from_millis(100);
-const ASK_TIMES: u32 = 1800;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLLS_MAX: u32 = 1800;
 
 /// The programs are killed when this is dropped, and then their folder is deleted.
 pub struct Servers {
@@ -35,13 +35,16 @@ impl Servers {
             url: format!("https://127.0.0.1:{port}"),
             dir: tempfile::tempdir().expect("a folder for the control plane"),
         };
-        let ((certificate, key), accounts) = (servers.authority.sign_server(), KeyPair::generate().expect("a key"));
+
+        let (certificate, key) = servers.authority.sign_server();
+        let accounts = KeyPair::generate().expect("a key");
         servers.write("ca.crt", &servers.authority.pem);
         servers.write("server.crt", &certificate);
         servers.write("server.key", &key);
         servers.write("accounts.key", &accounts.serialize_pem());
         servers.write("accounts.pub", &accounts.public_key_pem());
         servers.write("audit-policy.json", &audit::policy(readers).to_string());
+
         let dir = servers.dir.path();
         servers.run("etcd", &flags::etcd(dir, etcd_port, peer_port)).await;
         servers.run("kube-apiserver", &flags::server(dir, etcd_port, port, controllers != Controllers::None)).await;
@@ -56,18 +59,25 @@ impl Servers {
 
     pub async fn restart(&self) {
         let mut processes = self.processes.lock().await;
-        processes.iter_mut().rev().for_each(Process::stop);
-        processes.iter_mut().for_each(Process::start_again);
+        // Each program needs those that were started before it.
+        for process in processes.iter_mut().rev() {
+            process.stop();
+        }
+        for process in processes.iter_mut() {
+            process.start_again();
+        }
     }
 
     /// Waits until the API server has this path. Panics if a program ends.
     pub async fn wait_for(&self, admin: &Client, path: &str) {
-        for _ in 0..ASK_TIMES {
-            self.processes.lock().await.iter_mut().for_each(Process::expect_running);
+        for _ in 0..POLLS_MAX {
+            for process in self.processes.lock().await.iter_mut() {
+                process.expect_running();
+            }
             if admin.request_text(http::Request::get(path).body(vec![]).expect("a request")).await.is_ok() {
                 return;
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         panic!("there is no {path}:\n{}", self.processes.lock().await.last().expect("a program").end_of_log());
     }

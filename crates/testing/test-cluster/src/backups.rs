@@ -31,11 +31,13 @@ pub fn values(cluster: &Cluster, bucket: &str, key: &str) -> Vec<String> {
     assert!(read.status.success(), "{read:?}");
     let read: serde_json::Value = serde_json::from_slice(&read.stdout).unwrap();
     let values = read["values"].as_array().unwrap().iter();
-    let mut values: Vec<_> = values.map(|one| one.as_str().map_or_else(|| one.to_string(), str::to_owned)).collect();
+    let mut values: Vec<_> =
+        values.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned)).collect();
     values.sort();
     values
 }
 
+/// Waits until a condition holds.
 #[track_caller]
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();

@@ -19,6 +19,8 @@ use serde_json::Value;
 /// How long a cluster may take to be ready, or to deliver hints. It is not an expectation of speed.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
+const START_ATTEMPTS: u32 = 20;
+
 /// The path of the `dynamo` that cargo has built with this test.
 pub fn dynamo() -> &'static str {
     static PATH: LazyLock<PathBuf> =
@@ -48,7 +50,7 @@ impl Cluster {
     /// As [`Cluster::start_prepared`]. `launcher` also gets the first node's port.
     pub fn start_at(nodes: usize, extra: &[&str], launcher: impl Fn(&Path, u16) -> Command) -> Self {
         // Other processes use ports, too. If a port is taken, the node says so, and the next one is tried.
-        for _ in 0..20u16 {
+        for _ in 0..START_ATTEMPTS {
             let port = ten_ports();
             let dir = tempfile::tempdir().unwrap();
             if let Some(cluster) = Self::try_start(dir, port, nodes, extra, &launcher) {
@@ -58,6 +60,7 @@ impl Cluster {
         panic!("no cluster could be started");
     }
 
+    /// `None` if the supervisor ends before the cluster is ready.
     fn try_start(
         dir: tempfile::TempDir,
         port: u16,
@@ -76,13 +79,13 @@ impl Cluster {
             .stderr(log)
             .spawn()
             .unwrap();
-        let until = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         while !dir.path().join("c/cluster.json").exists() {
             if supervisor.try_wait().unwrap().is_some() {
                 eprintln!("{}", std::fs::read_to_string(dir.path().join("supervisor.log")).unwrap());
                 return None;
             }
-            assert!(Instant::now() < until, "the cluster was not ready in time");
+            assert!(Instant::now() < deadline, "the cluster was not ready in time");
             std::thread::sleep(Duration::from_millis(50));
         }
         Some(Self { dir, supervisor, endpoint: format!("127.0.0.1:{port}") })
@@ -139,10 +142,12 @@ impl Cluster {
         let pids = before.iter().map(|node| node["pid"].as_u64().unwrap() as u32);
         kill_all(&pids.chain([self.supervisor.id()]).collect::<Vec<_>>());
         self.supervisor.wait().unwrap();
+
         let log = File::options().append(true).open(self.dir.path().join("supervisor.log")).unwrap();
         command.arg("local").arg("--dir").arg(self.dir()).args(extra).stdin(Stdio::null());
         self.supervisor = command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
-        let until = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
+
         let file = self.dir().join("cluster.json");
         let has_started = || {
             let described = std::fs::read_to_string(&file).ok();
@@ -150,9 +155,13 @@ impl Cluster {
             described.is_some_and(|described| described["nodes"][0]["pid"] != before[0]["pid"])
         };
         while !has_started() {
-            let said = || std::fs::read_to_string(self.dir.path().join("supervisor.log")).unwrap();
-            assert!(self.supervisor.try_wait().unwrap().is_none(), "the cluster does not start again: {}", said());
-            assert!(Instant::now() < until, "the cluster was not ready in time: {}", said());
+            let supervisor_log = || std::fs::read_to_string(self.dir.path().join("supervisor.log")).unwrap();
+            assert!(
+                self.supervisor.try_wait().unwrap().is_none(),
+                "the cluster does not start again: {}",
+                supervisor_log()
+            );
+            assert!(Instant::now() < deadline, "the cluster was not ready in time: {}", supervisor_log());
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -229,23 +238,32 @@ impl Cluster {
 
     /// Waits until something is true.
     pub fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let until = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         while !holds() {
-            assert!(Instant::now() < until, "{what}: not in time");
+            assert!(Instant::now() < deadline, "{what}: not in time");
             std::thread::sleep(Duration::from_millis(200));
         }
     }
 }
 
+/// The end of a log. Empty if it can't be read.
+pub(crate) fn last_lines(log: &Path, count: usize) -> String {
+    let text = std::fs::read_to_string(log).unwrap_or_default();
+    let lines: Vec<&str> = text.lines().collect();
+    lines[lines.len().saturating_sub(count)..].join("\n")
+}
+
 /// Kills processes at once with `kill -9`, and waits until they are gone.
 fn kill_all(pids: &[u32]) {
-    pids.iter().for_each(|pid| signal(*pid, Signal::KILL));
-    let until = Instant::now() + TIMEOUT;
+    for pid in pids {
+        signal(*pid, Signal::KILL);
+    }
+    let deadline = Instant::now() + TIMEOUT;
     for pid in pids {
         let status = || std::fs::read_to_string(format!("/proc/{pid}/status")).ok();
         // The main thread may be a zombie while other threads still hold the ports and files.
         while status().is_some_and(|status| !(status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n"))) {
-            assert!(Instant::now() < until, "process {pid} does not die");
+            assert!(Instant::now() < deadline, "process {pid} does not die");
             std::thread::sleep(Duration::from_millis(2));
         }
     }
@@ -256,9 +274,7 @@ impl Drop for Cluster {
         if std::thread::panicking() {
             for node in self.described()["nodes"].as_array().into_iter().flatten() {
                 let log = Path::new(node["dir"].as_str().unwrap()).join("log");
-                let text = std::fs::read_to_string(&log).unwrap_or_default();
-                let tail: Vec<_> = text.lines().rev().take(15).collect();
-                eprintln!("--- {}\n{}", log.display(), tail.into_iter().rev().collect::<Vec<_>>().join("\n"));
+                eprintln!("--- {}\n{}", log.display(), last_lines(&log, 15));
             }
         }
         if self.supervisor.try_wait().unwrap().is_none() {

@@ -7,7 +7,7 @@ use reqwest::{Client, RequestBuilder, header::CONTENT_TYPE};
 use crate::cluster::TIMEOUT;
 
 /// Tests poll with GETs, also at nodes that stand still.
-const GET_WITHIN: Duration = Duration::from_secs(10);
+const GET_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub struct Response {
@@ -18,7 +18,7 @@ pub struct Response {
 }
 
 pub fn get(address: &str, path: &str) -> reqwest::Result<Response> {
-    send(client().get(format!("http://{address}{path}")).timeout(GET_WITHIN))
+    send(client().get(format!("http://{address}{path}")).timeout(GET_TIMEOUT))
 }
 
 /// Posts to the path `/`.

@@ -54,7 +54,10 @@ impl Group {
     pub fn transact(&mut self, api: &Api) -> bool {
         let response = api.try_call(self.ended, "TransactWriteItems", &self.request());
         // A resolver cancels a transaction whose coordinator has stopped.
-        let committed = response.inspect_err(|body| assert!(body.contains("TransactionConflict"), "{body}")).is_ok();
+        if let Err(body) = &response {
+            assert!(body.contains("TransactionConflict"), "{body}");
+        }
+        let committed = response.is_ok();
         self.ended += 1;
         self.commits += u64::from(committed);
         committed
@@ -115,11 +118,12 @@ pub fn check_with_clock(nodes: &Nodes, api: &Api, caller: &Caller, groups: &[Gro
     let scan = |request: Value| -> BTreeMap<_, _> {
         api.call(0, "Scan", &request)["Items"].as_array().unwrap().iter().map(key_and_count).collect()
     };
-    let has_all = |table: &str| {
+    let check_table = |table: &str| {
         assert_eq!(scan(json!({ "TableName": table, "ConsistentRead": true })), expected, "{table}");
         nodes.until("the index has all", || scan(json!({ "TableName": table, "IndexName": "keys" })) == expected);
     };
-    has_all(TABLE);
+    check_table(TABLE);
+
     let end = now() + Duration::from_secs(1);
     nodes.until("the stream has all", || {
         let mut streamed = BTreeMap::new();
@@ -129,10 +133,11 @@ pub fn check_with_clock(nodes: &Nodes, api: &Api, caller: &Caller, groups: &[Gro
         }
         streamed == expected
     });
+
     let restore = format!("backup restore --from archived --table Ledger --at {end:.0} --as Restored");
     nodes.until("the archive has all", || caller.run(&format!("{restore} --dry-run")).status.success());
     caller.ok(&restore);
-    has_all("Restored");
+    check_table("Restored");
     // One base and no gap: the restore has replayed the changes of the whole test.
     let listed = caller.ok("backup list archived");
     assert_eq!(listed.lines().filter(|line| line.starts_with(TABLE)).count(), 1, "{listed}");

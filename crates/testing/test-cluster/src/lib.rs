@@ -1,4 +1,4 @@
-//! Starts clusters of real processes for the suites in `tests/`, and uses them as people do.
+//! Starts clusters of real processes for the suites in `tests/`, and uses them as users do.
 //!
 //! Each cluster has its own folder and ports. It is stopped with its test, even if the test fails.
 

@@ -22,14 +22,14 @@ use serde_json::{Value, json};
 
 use crate::{
     block_on,
-    cluster::{TIMEOUT, dynamo},
+    cluster::{TIMEOUT, dynamo, last_lines},
 };
 
 /// The most nodes in one block of ports.
-const AT_MOST: usize = 10;
+const NODES_MAX: usize = 10;
 
 /// The name of the first cluster.
-const FIRST: &str = "ours";
+const FIRST_CLUSTER: &str = "ours";
 
 struct Node {
     plan: NodePlan,
@@ -52,13 +52,14 @@ impl Node {
 pub struct Nodes {
     dir: tempfile::TempDir,
     /// The name of the test's own cluster.
-    ours: String,
+    own_cluster: String,
     founders: Vec<NodePlan>,
     /// Settings that replace the usual ones for tests.
     settings: Value,
     /// The files with which clients connect. None without TLS.
     caller: Option<CallerFiles>,
     nodes: Mutex<BTreeMap<String, Node>>,
+    /// The client ports that no node has.
     ports: Mutex<Vec<u16>>,
 }
 
@@ -76,15 +77,17 @@ impl Nodes {
 
     /// As [`Nodes::start_with`], with the files that clients use for TLS.
     pub fn start_for(founders: usize, settings: &Value, caller: Option<CallerFiles>) -> Self {
-        let nodes = Self::put_down_for(founders, settings, caller);
+        let nodes = Self::prepare_founders(founders, settings, caller);
         nodes.start_all();
         nodes
     }
 
     /// As [`Nodes::start_for`], with another program for each node.
     pub fn start_as(program: &Path, founders: usize, settings: &Value, caller: Option<CallerFiles>) -> Self {
-        let nodes = Self::put_down_for(founders, settings, caller);
-        nodes.names().iter().for_each(|name| nodes.set_program(name, program));
+        let nodes = Self::prepare_founders(founders, settings, caller);
+        for name in &nodes.names() {
+            nodes.set_program(name, program);
+        }
         nodes.start_all();
         nodes
     }
@@ -97,8 +100,12 @@ impl Nodes {
     /// Starts all nodes. None may run. Waits until they serve and have compared their disks.
     pub fn start_all(&self) {
         let names = self.names();
-        names.iter().for_each(|name| self.launch(name));
-        names.iter().for_each(|name| self.until_ready(name));
+        for name in &names {
+            self.launch(name);
+        }
+        for name in &names {
+            self.until_ready(name);
+        }
         // Only after the replicas have compared their empty disks do they know that nothing is missing.
         self.until_settled();
     }
@@ -124,12 +131,12 @@ impl Nodes {
     /// Ends all nodes, and prepares nodes of another cluster in their place. They have the same names and addresses,
     /// but their own disks. None is started.
     pub fn replace_with(&mut self, cluster: &str) {
-        let first = cluster == FIRST;
-        cluster.clone_into(&mut self.ours);
+        let is_first = cluster == FIRST_CLUSTER;
+        cluster.clone_into(&mut self.own_cluster);
         for name in self.names() {
             self.kill(&name);
             self.with(&name, |node| {
-                node.plan.dir = self.dir.path().join(if first { "" } else { cluster }).join(&name);
+                node.plan.dir = self.dir.path().join(if is_first { "" } else { cluster }).join(&name);
                 fs::create_dir_all(&node.plan.dir).unwrap();
                 cluster.clone_into(&mut node.cluster);
             });
@@ -143,13 +150,13 @@ impl Nodes {
 
     /// As [`Nodes::put_down_only`], with other settings.
     pub fn put_down_with(founders: usize, settings: &Value) -> Self {
-        Self::put_down_for(founders, settings, None)
+        Self::prepare_founders(founders, settings, None)
     }
 
-    fn put_down_for(founders: usize, settings: &Value, caller: Option<CallerFiles>) -> Self {
+    fn prepare_founders(founders: usize, settings: &Value, caller: Option<CallerFiles>) -> Self {
         let mut nodes = Self {
             dir: tempfile::tempdir().unwrap(),
-            ours: FIRST.to_owned(),
+            own_cluster: FIRST_CLUSTER.to_owned(),
             founders: Vec::new(),
             settings: settings.clone(),
             caller,
@@ -157,7 +164,7 @@ impl Nodes {
             ports: Mutex::new(free_ports()),
         };
         for number in 1..=founders {
-            let plan = nodes.put_down(&format!("node-{number}"), &zone(number), FIRST);
+            let plan = nodes.prepare_node(&format!("node-{number}"), &zone(number), FIRST_CLUSTER);
             nodes.founders.push(plan);
         }
         nodes
@@ -170,27 +177,27 @@ impl Nodes {
 
     /// As [`Nodes::add`], with additional flags.
     pub fn add_with(&self, name: &str, zone: &str, flags: &[&str]) {
-        self.put_down(name, zone, &self.ours);
+        self.prepare_node(name, zone, &self.own_cluster);
         self.restart_with(name, flags);
     }
 
     /// As [`Nodes::add`], with another program. It does not wait for the node.
     pub fn add_as(&self, program: &Path, name: &str, zone: &str) {
-        self.put_down(name, zone, &self.ours);
+        self.prepare_node(name, zone, &self.own_cluster);
         self.set_program(name, program);
         self.launch(name);
     }
 
     /// As [`Nodes::add`], for the cluster with this name. It does not wait for the node.
     pub fn add_of(&self, name: &str, zone: &str, cluster: &str) {
-        self.put_down(name, zone, cluster);
+        self.prepare_node(name, zone, cluster);
         self.launch(name);
     }
 
     /// Prepares a node with a copy of another node's disk, and does not start it. The other node must not run.
     pub fn add_clone(&self, name: &str, of: &str) {
         let zone = self.with(of, |node| node.plan.zone.clone());
-        self.put_down(name, &zone, &self.ours);
+        self.prepare_node(name, &zone, &self.own_cluster);
         self.with(name, |node| self.copy_disk(of, &node.plan.dir));
     }
 
@@ -199,7 +206,7 @@ impl Nodes {
     pub fn run_namesake(&self, name: &str, cloned: bool) -> String {
         let zone = self.with(name, |node| node.plan.zone.clone());
         let dir = self.dir.path().join(format!("namesake-of-{name}"));
-        let node = Node::new(NodePlan { dir, ..self.new_plan(name, &zone) }, &self.ours);
+        let node = Node::new(NodePlan { dir, ..self.new_plan(name, &zone) }, &self.own_cluster);
         if cloned {
             self.kill(name);
             self.copy_disk(name, &node.plan.dir);
@@ -227,7 +234,7 @@ impl Nodes {
     /// As [`Nodes::restart`]. If the node has left meanwhile, it comes back with an empty disk.
     pub fn restart_or_begin_anew(&self, name: &str) {
         self.launch(name);
-        if let Err(log) = self.is_ready_or_ends(name) {
+        if let Err(log) = self.until_ready_or_ended(name) {
             assert!(
                 log.lines().last().is_some_and(|line| line.contains("left its cluster")),
                 "{name} has ended: {log}"
@@ -263,14 +270,20 @@ impl Nodes {
         for process in &processes {
             end_of(process);
         }
+
         *self.ports.lock().unwrap() = free_ports();
         for node in nodes.values_mut() {
             node.plan.port = self.ports.lock().unwrap().remove(0);
         }
         let names: Vec<String> = nodes.keys().cloned().collect();
         drop(nodes);
-        names.iter().for_each(|name| self.launch(name));
-        names.iter().for_each(|name| self.until_ready(name));
+
+        for name in &names {
+            self.launch(name);
+        }
+        for name in &names {
+            self.until_ready(name);
+        }
     }
 
     /// Deletes a node's disk. The node must not run.
@@ -284,14 +297,14 @@ impl Nodes {
     /// The names of the running nodes of our cluster.
     pub fn running(&self) -> Vec<String> {
         let nodes = self.nodes.lock().unwrap();
-        let ours = nodes.iter().filter(|(_, node)| node.process.is_some() && node.cluster == self.ours);
-        ours.map(|(name, _)| name.clone()).collect()
+        let running = nodes.iter().filter(|(_, node)| node.process.is_some() && node.cluster == self.own_cluster);
+        running.map(|(name, _)| name.clone()).collect()
     }
 
     /// The client endpoints of our cluster's nodes, including those that are down.
     pub fn endpoints(&self) -> Vec<String> {
         let nodes = self.nodes.lock().unwrap();
-        nodes.values().filter(|node| node.cluster == self.ours).map(|node| node.plan.client()).collect()
+        nodes.values().filter(|node| node.cluster == self.own_cluster).map(|node| node.plan.client()).collect()
     }
 
     /// The client endpoint of a node.
@@ -402,9 +415,9 @@ impl Nodes {
         self.with(name, |node| fs::read_to_string(node.plan.log()).unwrap_or_default())
     }
 
-    fn with<T>(&self, name: &str, act: impl FnOnce(&mut Node) -> T) -> T {
+    fn with<T>(&self, name: &str, action: impl FnOnce(&mut Node) -> T) -> T {
         let mut nodes = self.nodes.lock().unwrap();
-        act(nodes.get_mut(name).unwrap_or_else(|| panic!("no {name}")))
+        action(nodes.get_mut(name).unwrap_or_else(|| panic!("no {name}")))
     }
 
     fn copy_disk(&self, of: &str, into: &Path) {
@@ -424,16 +437,17 @@ impl Nodes {
         }
     }
 
-    fn put_down(&self, name: &str, zone: &str, cluster: &str) -> NodePlan {
+    /// Gives a node its folder and ports, and does not start it.
+    fn prepare_node(&self, name: &str, zone: &str, cluster: &str) -> NodePlan {
         let plan = self.new_plan(name, zone);
         self.nodes.lock().unwrap().insert(name.to_owned(), Node::new(plan.clone(), cluster));
         plan
     }
 
     /// The peer addresses of all other nodes of our cluster.
-    fn seeds(&self, but: &str) -> Vec<String> {
+    fn seeds(&self, except: &str) -> Vec<String> {
         let nodes = self.nodes.lock().unwrap();
-        let others = nodes.iter().filter(|(name, node)| *name != but && node.cluster == self.ours);
+        let others = nodes.iter().filter(|(name, node)| *name != except && node.cluster == self.own_cluster);
         others.map(|(_, node)| node.plan.peer()).collect()
     }
 
@@ -483,11 +497,11 @@ impl Nodes {
     }
 
     fn until_ready(&self, name: &str) {
-        self.is_ready_or_ends(name).unwrap_or_else(|log| panic!("{name} has ended: {log}"));
+        self.until_ready_or_ended(name).unwrap_or_else(|log| panic!("{name} has ended: {log}"));
     }
 
     /// Waits until a node serves. Returns its log if it ends before that.
-    fn is_ready_or_ends(&self, name: &str) -> Result<(), String> {
+    fn until_ready_or_ended(&self, name: &str) -> Result<(), String> {
         let process = self.with(name, |node| node.process.clone()).expect("it was started");
         match block_on(process.ready(TIMEOUT)) {
             Ok(()) => Ok(()),
@@ -510,15 +524,13 @@ impl Drop for Nodes {
             // This kills the process, before its folder is deleted.
             node.process = None;
             if std::thread::panicking() {
-                let text = fs::read_to_string(node.plan.log()).unwrap_or_default();
-                let tail: Vec<_> = text.lines().rev().take(25).collect();
-                eprintln!("--- {name}\n{}", tail.into_iter().rev().collect::<Vec<_>>().join("\n"));
+                eprintln!("--- {name}\n{}", last_lines(&node.plan.log(), 25));
             }
         }
     }
 }
 
-/// The zone of a node. Zones take turns.
+/// The zone of a node. Node 1 is in the first zone, and the next ones follow round-robin.
 pub fn zone(number: usize) -> String {
     ["zone-a", "zone-b", "zone-c"][(number + 2) % 3].to_owned()
 }
@@ -530,7 +542,7 @@ fn dynamodb_address(port: u16) -> String {
 
 /// Free client ports, whose peer and HTTP ports are free, too.
 fn free_ports() -> Vec<u16> {
-    (ten_ports()..).take(AT_MOST).collect()
+    (ten_ports()..).take(NODES_MAX).collect()
 }
 
 #[track_caller]

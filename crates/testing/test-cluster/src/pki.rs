@@ -58,17 +58,17 @@ impl Pki {
     }
 
     /// Writes a certificate and its key to their files, one after the other.
-    pub fn give(&self, who: &str, (certificate, key): (String, String)) {
-        let dir = self.path(who);
+    pub fn give(&self, holder: &str, (certificate, key): (String, String)) {
+        let dir = self.path(holder);
         fs::create_dir_all(&dir).unwrap();
-        put(&dir.join("certificate"), &certificate);
-        put(&dir.join("key"), &key);
+        replace_file(&dir.join("certificate"), &certificate);
+        replace_file(&dir.join("key"), &key);
     }
 
     /// Sets the authorities that all trust. The first one signs.
     pub fn trust(&self, authorities: &[&Authority]) {
         let bundle: String = authorities.iter().map(|authority| authority.pem.as_str()).collect();
-        put(&self.path("trust"), &bundle);
+        replace_file(&self.path("trust"), &bundle);
     }
 
     /// Creates a folder as kubelet mounts a Secret: links lead to the files of a version, and one link changes all of
@@ -80,22 +80,31 @@ impl Pki {
         let old: Vec<String> = entries().filter(|entry| entry.starts_with("..version")).collect();
         let version = format!("..version{}", if old.contains(&"..version0".to_owned()) { 1 } else { 0 });
         fs::create_dir(dir.join(&version)).unwrap();
-        files.iter().for_each(|(file, text)| fs::write(dir.join(&version).join(file), text).unwrap());
+        for (file, text) in files {
+            fs::write(dir.join(&version).join(file), text).unwrap();
+        }
+
+        // This rename changes all files at once.
         symlink(&version, dir.join("..data_tmp")).unwrap();
         fs::rename(dir.join("..data_tmp"), dir.join("..data")).unwrap();
         for (file, _) in files.iter().filter(|(file, _)| dir.join(file).symlink_metadata().is_err()) {
             symlink(Path::new("..data").join(file), dir.join(file)).unwrap();
         }
-        let gone = entries().filter(|entry| !entry.starts_with('.') && !files.iter().any(|(file, _)| file == entry));
-        gone.for_each(|file| fs::remove_file(dir.join(file)).unwrap());
-        old.iter().for_each(|version| fs::remove_dir_all(dir.join(version)).unwrap());
+
+        let removed = entries().filter(|entry| !entry.starts_with('.') && !files.iter().any(|(file, _)| file == entry));
+        for file in removed {
+            fs::remove_file(dir.join(file)).unwrap();
+        }
+        for version in &old {
+            fs::remove_dir_all(dir.join(version)).unwrap();
+        }
         dir
     }
 
     /// Writes a single file.
     pub fn write(&self, name: &str, text: &str) -> PathBuf {
         let path = self.path(name);
-        put(&path, text);
+        replace_file(&path, text);
         path
     }
 
@@ -121,8 +130,8 @@ impl Pki {
     }
 
     /// The files of a client with this certificate.
-    pub fn caller(&self, who: &str) -> CallerFiles {
-        let dir = self.path(who);
+    pub fn caller(&self, holder: &str) -> CallerFiles {
+        let dir = self.path(holder);
         let certificate = Some((dir.join("certificate"), dir.join("key")));
         CallerFiles { trust: self.path("trust"), certificate, token: None, server_name: None }
     }
@@ -135,7 +144,7 @@ impl Pki {
 }
 
 /// Replaces a file atomically, as kubelet does.
-fn put(path: &Path, text: &str) {
+fn replace_file(path: &Path, text: &str) {
     let new = path.with_file_name(format!(".{}.new", path.file_name().unwrap().display()));
     fs::write(&new, text).unwrap();
     fs::rename(new, path).unwrap();

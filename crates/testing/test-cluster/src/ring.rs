@@ -1,4 +1,4 @@
-//! Reads and changes the ring as a person would.
+//! Reads and changes the ring as a user would.
 
 use std::time::{Duration, Instant};
 
@@ -25,10 +25,10 @@ impl Nodes {
 
     /// Waits until something is true.
     pub fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let until = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         while !holds() {
             let status = String::from_utf8(self.run(&["ring", "status"]).stdout).unwrap();
-            assert!(Instant::now() < until, "{what}: not in time; {status}");
+            assert!(Instant::now() < deadline, "{what}: not in time; {status}");
             std::thread::sleep(Duration::from_millis(200));
         }
     }
@@ -36,14 +36,14 @@ impl Nodes {
     /// Waits until the ring is settled, and every node reports that it has nothing left to do.
     pub fn until_settled(&self) {
         self.until("the ring is settled", || {
-            let says = |name: &String| {
+            let is_settled_at = |name: &String| {
                 let endpoint = self.endpoint(name);
                 let Some(status) = self.json(&["ring", "status", "--endpoint", &endpoint]) else { return false };
-                let nothing = |key: &str| status[key].as_u64() == Some(0);
+                let is_zero = |key: &str| status[key].as_u64() == Some(0);
                 let behind = status["behind"].as_array().unwrap();
-                status["settled"] == true && behind.is_empty() && nothing("leftovers") && nothing("refilling")
+                status["settled"] == true && behind.is_empty() && is_zero("leftovers") && is_zero("refilling")
             };
-            self.running().iter().all(says)
+            self.running().iter().all(is_settled_at)
         });
     }
 
@@ -64,21 +64,26 @@ impl Nodes {
     pub fn change_to(&self, wanted: &[&str]) {
         let mut wanted: Vec<String> = wanted.iter().map(|&name| name.to_owned()).collect();
         wanted.sort();
-        let mut refused = String::new();
+        let mut last_refusal = String::new();
         // A change has up to a dozen steps, and each waits for all nodes.
-        let until = Instant::now() + 5 * TIMEOUT;
-        while !self.is_settled_with(&wanted, &mut refused) {
-            assert!(Instant::now() < until, "the members are not {wanted:?} in time: {refused}");
+        let deadline = Instant::now() + 5 * TIMEOUT;
+        while !self.is_settled_with(&wanted, &mut last_refusal) {
+            assert!(Instant::now() < deadline, "the members are not {wanted:?} in time: {last_refusal}");
             std::thread::sleep(Duration::from_millis(200));
         }
     }
 
-    fn is_settled_with(&self, wanted: &[String], refused: &mut String) -> bool {
+    /// One step of [`Nodes::change_to`]. If the ring is settled with other members, it asks for the change.
+    fn is_settled_with(&self, wanted: &[String], last_refusal: &mut String) -> bool {
         let Some(status) = self.json(&["ring", "status"]) else { return false };
-        let Some(members) = self.members().filter(|_| status["settled"] == true) else { return false };
+        let Some(members) = self.members() else { return false };
+        if status["settled"] != true {
+            return false;
+        }
         if members == wanted {
             return true;
         }
+
         let joins = wanted.iter().filter(|name| !members.contains(name)).map(|name| format!("--join={name}"));
         let leaves = members.iter().filter(|name| !wanted.contains(name)).map(|name| format!("--leave={name}"));
         let edits: Vec<String> = joins.chain(leaves).collect();
@@ -86,20 +91,20 @@ impl Nodes {
             ["ring", "apply", "--yes", "--no-wait"].into_iter().chain(edits.iter().map(String::as_str)).collect();
         let output = self.run(&args);
         if !output.status.success() {
-            *refused = String::from_utf8(output.stderr).unwrap();
+            *last_refusal = String::from_utf8(output.stderr).unwrap();
         }
         false
     }
 
     /// Waits until a node that has left may be switched off for good.
     pub fn until_may_be_switched_off(&self, name: &str) {
-        let until = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let receipt = self.run(&["node", "receipt", name]);
             if receipt.status.success() {
                 return;
             }
-            assert!(Instant::now() < until, "{}", String::from_utf8(receipt.stdout).unwrap());
+            assert!(Instant::now() < deadline, "{}", String::from_utf8(receipt.stdout).unwrap());
             std::thread::sleep(Duration::from_millis(200));
         }
     }

@@ -71,6 +71,8 @@ pub fn installed(name: &str, recipe: &str, install: impl FnOnce(&Path) -> Result
     fs::create_dir_all(cache(CACHE)).unwrap();
     let lock = File::create(cache(CACHE).join(format!("{name}.lock"))).unwrap();
     lock.lock().unwrap();
+
+    // Tests in several processes share the cache. The mark is written last, so a broken installation is repeated.
     let mark = folder.join(".installed");
     if !mark.exists() {
         let _ = fs::remove_dir_all(&folder);
@@ -95,7 +97,8 @@ pub fn python_with(requirements: &str) -> PathBuf {
         run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
         fs::write(folder.join("requirements.txt"), requirements).unwrap();
         let install = ["install", "--quiet", "--no-compile", "--disable-pip-version-check", "-r", "requirements.txt"];
-        run(Command::new(folder.join("bin/pip")).args(install).current_dir(folder)).map(drop)
+        run(Command::new(folder.join("bin/pip")).args(install).current_dir(folder))?;
+        Ok(())
     });
     folder.join("bin/python")
 }
@@ -106,7 +109,8 @@ pub fn javascript() -> PathBuf {
     installed("javascript", package, |folder| {
         fs::write(folder.join("package.json"), package).unwrap();
         let install = ["install", "--ignore-scripts", "--no-audit", "--no-fund"];
-        run(Command::new("npm").args(install).current_dir(folder)).map(drop)
+        run(Command::new("npm").args(install).current_dir(folder))?;
+        Ok(())
     })
 }
 
@@ -124,6 +128,7 @@ pub fn check(function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&P
     files(dir.path());
     let flags: Vec<_> = flags.iter().map(|flag| flag.replace("$FILES", dir.path().to_str().unwrap())).collect();
     let cluster = cluster(nodes, &flags.iter().map(String::as_str).collect::<Vec<_>>());
+
     let (module, _) = function.split_once('.').unwrap();
     let mut command = client(python, &endpoints(&cluster)[0]);
     let generated_key = cluster.dir().join("access-keys/owner");

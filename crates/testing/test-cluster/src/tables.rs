@@ -16,7 +16,7 @@ pub fn create(nodes: &Nodes) {
 
 /// Waits until each partition has a leader, and each running replica has all its items.
 pub fn until_caught_up(nodes: &Nodes) {
-    nodes.until("all homes have caught up", || {
+    nodes.until("all replicas have caught up", || {
         nodes.running().iter().all(|name| {
             let gauge = |which| http::gauge(&nodes.http_address(name), &format!("dynamo_table_partitions_{which}"));
             gauge("led") > 0 && gauge("behind") == 0 && gauge("leaderless") == 0

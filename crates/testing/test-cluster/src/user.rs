@@ -1,5 +1,5 @@
-//! Runs `dynamo` as a user would, but with an empty replica and none of this machine's AWS settings, certificates or
-//! proxies.
+//! Runs `dynamo` as a user would, but with an empty home folder and none of this machine's AWS settings, certificates
+//! or proxies.
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +23,7 @@ use crate::{
 pub const KEY: &str = "dummy-key";
 pub const SECRET: &str = "dummy-secret/+1";
 
-/// A replica, which is also the working directory, and an environment. Clones share the replica.
+/// A home folder, which is also the working directory, and an environment. Clones share the folder.
 #[derive(Clone)]
 pub struct User {
     home: Arc<TempDir>,
@@ -41,12 +41,14 @@ impl User {
         Self { home: Arc::new(TempDir::new().unwrap()), variables: variables.into() }
     }
 
+    /// A clone with one more environment variable.
     pub fn with(&self, variable: &'static str, value: &str) -> Self {
         let mut user = self.clone();
         user.variables.insert(variable, value.to_owned());
         user
     }
 
+    /// A clone whose commands go to this cluster.
     pub fn at(&self, cluster: &Cluster) -> Self {
         self.with("DYNAMO_ENDPOINT", &cluster.endpoints().join(","))
     }
@@ -79,6 +81,7 @@ impl User {
         command
     }
 
+    /// Starts `dynamo` with the words of this line.
     pub fn start(&self, line: &str) -> Running {
         self.start_as(dynamo(), line)
     }
@@ -107,7 +110,7 @@ impl User {
     /// The backups of a location, as "ID STATE".
     pub fn backups(&self, url: &str) -> Vec<String> {
         let listed = self.json(&format!("backup list {url}"));
-        let line = |one: &Value| format!("{} {}", one["backup"], one["state"]).replace('"', "");
+        let line = |backup: &Value| format!("{} {}", backup["backup"], backup["state"]).replace('"', "");
         listed["backups"].as_array().unwrap().iter().map(line).collect()
     }
 }
@@ -121,8 +124,10 @@ pub struct Running {
 
 impl Running {
     pub fn start(command: &mut Command) -> Self {
-        let [out, err] = [(); 2].map(|()| NamedTempFile::new().unwrap());
-        Self { child: command.stdout(out.reopen().unwrap()).stderr(err.reopen().unwrap()).spawn().unwrap(), out, err }
+        let out = NamedTempFile::new().unwrap();
+        let err = NamedTempFile::new().unwrap();
+        let child = command.stdout(out.reopen().unwrap()).stderr(err.reopen().unwrap()).spawn().unwrap();
+        Self { child, out, err }
     }
 
     pub fn signal(&self, signal: Signal) {

@@ -1,8 +1,8 @@
 //! A network of gossiping nodes in virtual time, driven by a seed. Each run of a seed loses, doubles, delays and cuts
 //! the same messages.
 //!
-//! The world plays the driver. If a message arrives, its sender gets a receipt, as from a remote call. If not, the
-//! sender gets an error.
+//! The world plays the driver. If a message arrives, its sender gets an acknowledgement, as from a remote call. If
+//! not, the sender gets an error.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use dynamo_test_support::chance::Chance;
 
 /// Microseconds between a node's rounds.
 pub const ROUND: u64 = 1_000_000;
-/// Microseconds after which a sender stops waiting for a receipt.
+/// Microseconds after which a sender stops waiting for an acknowledgement.
 pub const TIMEOUT: u64 = ROUND / 2;
 /// Microseconds of suspicion after which a peer counts as down.
 pub const DOWN_AFTER: u64 = 5 * ROUND;
@@ -38,35 +38,41 @@ struct Node {
 
 enum Event {
     Tick { node: usize },
-    Arrive { from: usize, to: Target, address: String, message: Message, receipt: bool },
-    Receipt { node: usize, peer: NodeId },
+    Arrive { from: usize, to: Target, address: String, message: Message, acknowledge: bool },
+    Acknowledge { node: usize, peer: NodeId },
     Fail { node: usize, peer: Target, failure: Failure },
 }
 
+struct Scheduled {
+    event: Event,
+    /// The incarnation of the node that waits for the event. After a stop or a restart, only messages still arrive.
+    incarnation: u64,
+}
+
+/// All nodes, and the network between them. A node is named by its index.
 pub struct World {
     pub now: u64,
     pub chance: Chance,
-    /// Percent of messages, and of receipts, that vanish.
+    /// Percent of messages, and of acknowledgements, that vanish.
     pub loss: u64,
     /// Percent of messages that come twice.
     pub doubled: u64,
     /// The longest time that a message takes, in microseconds.
     pub delay: u64,
-    /// What was sent, and by which node, since the test last looked.
+    /// What was sent, and by which node, since the test last cleared this.
     pub sent: Vec<(NodeId, Target, Message)>,
-    /// Which nodes changed their opinion of a peer since the test last looked.
+    /// Each node that has changed its opinion of a peer, with the peer and its new state. Tests clear this.
     pub turns: Vec<(NodeId, NodeId, PeerState)>,
     nodes: Vec<Node>,
     cuts: BTreeSet<(usize, usize)>,
     /// Nodes whose own machine refuses everything that they send.
-    netless: BTreeSet<usize>,
-    /// By time, then by the order in which they were planned. The last number is the start of the node to which they
-    /// belong.
-    events: BTreeMap<(u64, u64), (Event, u64)>,
-    planned: u64,
+    without_network: BTreeSet<usize>,
+    /// By time, and then in the order in which they were scheduled.
+    events: BTreeMap<(u64, u64), Scheduled>,
+    events_scheduled: u64,
 }
 
-/// The id of a node by its place in the world.
+/// The id of a node by its index.
 pub fn id(node: usize) -> NodeId {
     NodeId(node as u128 + 1)
 }
@@ -121,12 +127,12 @@ impl World {
             turns: Vec::new(),
             nodes: machines.enumerate().map(node).collect(),
             cuts: BTreeSet::new(),
-            netless: BTreeSet::new(),
+            without_network: BTreeSet::new(),
             events: BTreeMap::new(),
-            planned: 0,
+            events_scheduled: 0,
         };
         for node in 0..world.nodes.len() {
-            world.plan_first_tick(node);
+            world.schedule_first_tick(node);
         }
         world
     }
@@ -164,7 +170,7 @@ impl World {
 
     /// A node's machine has no network. Everything that the node asks for is refused, and no node reaches it.
     pub fn take_network(&mut self, node: usize) {
-        self.netless.insert(node);
+        self.without_network.insert(node);
         for other in (0..self.nodes.len()).filter(|other| *other != node) {
             self.cut(other, node);
         }
@@ -172,7 +178,7 @@ impl World {
 
     pub fn heal(&mut self) {
         self.cuts.clear();
-        self.netless.clear();
+        self.without_network.clear();
     }
 
     pub fn stop(&mut self, node: usize, health: Health) {
@@ -192,7 +198,7 @@ impl World {
         self.nodes[node].gossip = gossip;
         self.nodes[node].health = Health::Running;
         self.nodes[node].incarnation += 1;
-        self.plan_first_tick(node);
+        self.schedule_first_tick(node);
     }
 
     /// From now on a running node has another address. It announces the address itself.
@@ -205,9 +211,9 @@ impl World {
     pub fn run(&mut self, rounds: u64) {
         let end = self.now + rounds * ROUND;
         while let Some(entry) = self.events.first_entry().filter(|entry| entry.key().0 <= end) {
-            let ((time, _), (event, incarnation)) = entry.remove_entry();
+            let ((time, _), Scheduled { event, incarnation }) = entry.remove_entry();
             self.now = time;
-            self.happen(event, incarnation);
+            self.handle(event, incarnation);
         }
         self.now = end;
     }
@@ -226,7 +232,7 @@ impl World {
     /// Whether each running node knows of every running node what it says of itself.
     pub fn all_know_all(&self) -> bool {
         let running = || self.nodes.iter().filter(|node| node.health == Health::Running);
-        running().all(|knows| running().all(|of| knows.gossip.info(of.id) == of.gossip.info(of.id)))
+        running().all(|observer| running().all(|of| observer.gossip.info(of.id) == of.gossip.info(of.id)))
     }
 
     /// Whether all nodes have the same table of buckets.
@@ -234,25 +240,30 @@ impl World {
         (1..self.len()).all(|node| self.gossip(node).buckets() == self.gossip(0).buckets())
     }
 
-    fn plan_first_tick(&mut self, node: usize) {
+    fn schedule_first_tick(&mut self, node: usize) {
         let offset = self.chance.below(ROUND);
-        self.plan(offset, node, Event::Tick { node });
+        self.schedule(offset, node, Event::Tick { node });
     }
 
-    fn plan(&mut self, after: u64, owner: usize, event: Event) {
-        self.planned += 1;
-        self.events.insert((self.now + after, self.planned), (event, self.nodes[owner].incarnation));
+    fn schedule(&mut self, after: u64, owner: usize, event: Event) {
+        self.events_scheduled += 1;
+        self.events.insert(
+            (self.now + after, self.events_scheduled),
+            Scheduled { event, incarnation: self.nodes[owner].incarnation },
+        );
     }
 
-    fn happen(&mut self, event: Event, incarnation: u64) {
+    fn handle(&mut self, event: Event, incarnation: u64) {
         match event {
-            Event::Arrive { from, to, address, message, receipt } => self.arrive(from, to, &address, message, receipt),
+            Event::Arrive { from, to, address, message, acknowledge } => {
+                self.arrive(from, to, &address, message, acknowledge)
+            }
             Event::Tick { node } if self.nodes[node].incarnation == incarnation => {
-                self.plan(ROUND, node, Event::Tick { node });
+                self.schedule(ROUND, node, Event::Tick { node });
                 let random = self.chance.draw();
                 self.at(node, |gossip, now, effects| gossip.on_tick(now, random, effects));
             }
-            Event::Receipt { node, peer } if self.nodes[node].incarnation == incarnation => {
+            Event::Acknowledge { node, peer } if self.nodes[node].incarnation == incarnation => {
                 self.at(node, |gossip, now, effects| gossip.heard_from(peer, now, effects));
             }
             Event::Fail { node, peer: Target::Node(peer), failure } if self.nodes[node].incarnation == incarnation => {
@@ -278,57 +289,67 @@ impl World {
     fn send(&mut self, from: usize, to: Target, message: Message) {
         let address = match &to {
             Target::Address(address) => address.clone(),
-            Target::Node(peer) => self.gossip(from).info(*peer).expect("nobody knows where that is").peer_addr.clone(),
+            Target::Node(peer) => {
+                self.gossip(from).info(*peer).expect("a node sends only to peers that it knows").peer_addr.clone()
+            }
         };
+        // The sender does not know of the duplicate, so it hears nothing about it.
         if self.chance.percent(self.doubled) {
             let to = to.clone();
             let address = address.clone();
             let message = message.clone();
-            self.plan_arrival(from, Event::Arrive { from, to, address, message, receipt: false });
+            self.schedule_arrival(from, Event::Arrive { from, to, address, message, acknowledge: false });
         }
-        self.plan_arrival(from, Event::Arrive { from, to, address, message, receipt: true });
+        self.schedule_arrival(from, Event::Arrive { from, to, address, message, acknowledge: true });
     }
 
-    fn plan_arrival(&mut self, from: usize, event: Event) {
+    fn schedule_arrival(&mut self, from: usize, event: Event) {
         let delay = self.chance.below(self.delay);
-        self.plan(delay, from, event);
+        self.schedule(delay, from, event);
     }
 
-    fn arrive(&mut self, from: usize, to: Target, address: &str, message: Message, receipt: bool) {
-        let at = self.nodes.iter().position(|node| node.address == address);
-        let health = at.map_or(Health::Crashed, |at| self.nodes[at].health);
-        let failure = match at {
-            _ if self.netless.contains(&from) => Some(Failure::Refused),
-            Some(at) if self.cuts.contains(&(from, at)) || self.chance.percent(self.loss) => Some(Failure::Timeout),
-            _ if health == Health::Crashed => Some(Failure::Refused),
-            _ if health == Health::Gone => Some(Failure::Timeout),
-            _ => None,
-        };
-        match (at, failure) {
-            (Some(at), None) => {
+    fn arrive(&mut self, from: usize, to: Target, address: &str, message: Message, acknowledge: bool) {
+        match self.receiver(from, address) {
+            Ok(receiver) => {
                 let sender = self.nodes[from].id;
-                self.at(at, |gossip, now, effects| gossip.on_message(sender, message, now, effects));
-                if receipt {
-                    self.give_receipt(at, from, to);
+                self.at(receiver, |gossip, now, effects| gossip.on_message(sender, message, now, effects));
+                if acknowledge {
+                    self.acknowledge_to_sender(receiver, from, to);
                 }
             }
-            (_, Some(failure)) if receipt => self.plan_failure(from, to, failure),
-            _ => {}
+            Err(failure) if acknowledge => self.schedule_failure(from, to, failure),
+            Err(_) => {}
         }
     }
 
-    fn give_receipt(&mut self, from: usize, to: usize, asked: Target) {
+    /// The node that gets a message to this address, or how its sender sees the message fail.
+    fn receiver(&mut self, from: usize, address: &str) -> Result<usize, Failure> {
+        if self.without_network.contains(&from) {
+            return Err(Failure::Refused);
+        }
+        let receiver = self.nodes.iter().position(|node| node.address == address).ok_or(Failure::Refused)?;
+        if self.cuts.contains(&(from, receiver)) || self.chance.percent(self.loss) {
+            return Err(Failure::Timeout);
+        }
+        match self.nodes[receiver].health {
+            Health::Running => Ok(receiver),
+            Health::Crashed => Err(Failure::Refused),
+            Health::Gone => Err(Failure::Timeout),
+        }
+    }
+
+    fn acknowledge_to_sender(&mut self, from: usize, to: usize, target: Target) {
         if self.cuts.contains(&(from, to)) || self.chance.percent(self.loss) {
-            self.plan_failure(to, asked, Failure::Timeout);
+            self.schedule_failure(to, target, Failure::Timeout);
         } else {
             let delay = self.chance.below(self.delay);
-            self.plan(delay, to, Event::Receipt { node: to, peer: self.nodes[from].id });
+            self.schedule(delay, to, Event::Acknowledge { node: to, peer: self.nodes[from].id });
         }
     }
 
-    fn plan_failure(&mut self, node: usize, peer: Target, failure: Failure) {
+    fn schedule_failure(&mut self, node: usize, peer: Target, failure: Failure) {
         let after = if failure == Failure::Timeout { TIMEOUT } else { 0 };
-        self.plan(after, node, Event::Fail { node, peer, failure });
+        self.schedule(after, node, Event::Fail { node, peer, failure });
     }
 }
 

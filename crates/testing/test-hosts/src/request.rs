@@ -32,10 +32,10 @@ pub struct Cluster {
     pub cached: bool,
     /// What has yet to happen, and on which node.
     pub queue: VecDeque<(usize, Work)>,
-    /// The requests in flight, and their coordinators.
+    /// The requests in flight, each with its id and its coordinator's index.
     pub requests: Vec<(RequestId, usize, Box<Request<Caller>>)>,
     pub responses: Vec<ClientResult>,
-    /// That of the last request that has asked for one.
+    /// The timeline of the last request that has asked for one.
     pub timeline: Vec<TimelineEvent>,
     /// The replicas that slow requests have waited for.
     pub late: Vec<NodeId>,
@@ -65,8 +65,9 @@ pub enum Work {
 
 pub enum Caller {
     Client,
-    #[allow(dead_code, reason = "other crates include this file")]
+    /// A client that has asked for a timeline.
     Explained,
+    /// The node that has forwarded the request, and its id for it.
     Peer(usize, u64),
 }
 
@@ -112,6 +113,7 @@ impl Cluster {
         self.ring().members().iter().position(|member| member.id == id).unwrap()
     }
 
+    /// The memory of the leases that requests still hold.
     pub fn reserved_bytes(&mut self) -> usize {
         self.reserved.retain(|lease| Arc::strong_count(lease) > 1);
         self.reserved.iter().map(|lease| **lease).sum()
@@ -156,45 +158,59 @@ impl Surroundings for Cluster {
     fn me(&self) -> NodeId {
         self.id(self.at)
     }
+
     fn settings(&self) -> &Settings {
         &self.settings
     }
+
     fn contexts(&self) -> &ContextCodec {
         &self.contexts
     }
+
     fn phase(&self) -> Phase {
         self.nodes[self.at].phase
     }
+
     fn in_flight(&self) -> usize {
         self.requests.len()
     }
+
     fn now_us(&self) -> u64 {
         self.now_us
     }
+
     fn wall_ms(&self) -> u64 {
         self.now_us / 1000
     }
+
     fn ring_config(&self) -> &RingConfig {
         &self.ring_config
     }
+
     fn member(&self, index: usize) -> PeerStatus {
         PeerStatus { standing: self.nodes[index].standing, latency_us: 100 }
     }
+
     fn is_connected(&self, peer: NodeId, _: Class) -> bool {
         self.nodes[self.index(peer)].connected
     }
+
     fn last_break_us(&self) -> Option<u64> {
         None
     }
+
     fn get_p95_us(&self) -> Option<u64> {
         None
     }
+
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
         self.buckets.get(name, true)
     }
+
     fn is_complete(&self, _: Partition) -> bool {
         true
     }
+
     fn is_quarantined(&self) -> bool {
         false
     }
@@ -212,6 +228,7 @@ impl Host for Cluster {
             self.requests.push((id, self.at, request));
         }
     }
+
     fn step(&mut self, id: RequestId, news: News<'_>) {
         let Some(index) = self.requests.iter().position(|(known, ..)| *known == id) else { return };
         let (_, node, mut request) = self.requests.swap_remove(index);
@@ -220,19 +237,23 @@ impl Host for Cluster {
             self.requests.push((id, node, request));
         }
     }
+
     fn answer(&mut self, caller: Caller, response: ClientResult) {
         match caller {
             Caller::Client | Caller::Explained => self.responses.push(response),
             Caller::Peer(peer, id) => self.reply(peer, forwarded_reply(id, response)),
         }
     }
+
     fn wants_timeline(caller: &Caller) -> bool {
         matches!(caller, Caller::Explained)
     }
+
     fn explain(&mut self, caller: Caller, response: ClientResult, timeline: Vec<TimelineEvent>) {
         self.timeline = timeline;
         self.answer(caller, response);
     }
+
     fn send(&mut self, to: NodeId, _: Class, request: ReplicaRequest) -> Result<(), Unsent> {
         let to = self.index(to);
         if !self.nodes[to].connected {
@@ -241,34 +262,46 @@ impl Host for Cluster {
         self.queue.push_back((to, Work::Request { from: self.at, encoded: request.encode_to_vec().into() }));
         Ok(())
     }
+
     fn reply(&mut self, peer: usize, reply: ReplicaReply) {
         self.queue.push_back((peer, Work::Reply { from: self.at, encoded: reply.encode_to_vec().into() }));
     }
+
     fn forwarded_by(peer: usize, id: u64) -> Caller {
         Caller::Peer(peer, id)
     }
+
     fn submit(&mut self, op: Op, waiter: Waiter<usize>) {
         self.queue.push_back((self.at, Work::Op(vec![op], waiter)));
     }
+
     fn read(&mut self, read: Read, waiter: Waiter<usize>) {
         self.queue.push_back((self.at, Work::Read(Box::new(read), waiter)));
     }
+
     fn read_cached(&mut self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
         self.cached.then(|| self.nodes[self.at].store.read(read))
     }
+
     fn reserve(&mut self, bytes: usize) -> Option<Lease> {
-        let lease = (self.reserved_bytes() + bytes <= self.memory_bytes).then(|| Arc::new(bytes))?;
+        if self.reserved_bytes() + bytes > self.memory_bytes {
+            return None;
+        }
+        let lease = Arc::new(bytes);
         self.reserved.push(lease.clone());
         Some(lease)
     }
+
     fn random(&mut self) -> u64 {
         self.now_us
     }
+
     fn notify(&mut self, notice: Notice) {
         if !matches!(notice, Notice::Latency(..)) {
             self.notices.push((self.at, notice));
         }
     }
+
     fn observe(&mut self, observation: Observation<'_>) {
         if let Observation::Slow { late, .. } = observation {
             self.late.extend(late);

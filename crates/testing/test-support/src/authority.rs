@@ -48,6 +48,7 @@ impl Authority {
             params.subject_alt_names.push(SanType::URI(uri.to_string().try_into().unwrap()));
             let now = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap();
             (params.not_before, params.not_after) = match validity {
+                // These are the defaults.
                 Validity::Now => return,
                 Validity::Past => (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1)),
                 Validity::Seconds(seconds) => (now - Duration::from_secs(3600), now + Duration::from_secs(seconds)),

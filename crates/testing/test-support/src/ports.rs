@@ -29,12 +29,20 @@ pub fn reserve() -> SocketAddr {
 ///
 /// No other test on this machine gets them until this process ends. They lie below those that the kernel gives out.
 pub fn ten_ports() -> u16 {
-    let claim = |first: &u16| {
-        let name = unix::SocketAddr::from_abstract_name(format!("dynamo-test-ports-{first}")).expect("a short name");
-        let mut ports = (*first..first + 10).flat_map(|port| [port, port + 1000, port + 2000]);
-        UnixDatagram::bind_addr(&name).map(std::mem::forget).is_ok() && ports.all(|port| bound(port).is_ok())
-    };
-    (0..700).map(|block| 10_000 + block / 100 * 3000 + block % 100 * 10).find(claim).expect("a free block of ports")
+    // A hundred blocks fill 1,000 ports. The next 2,000 belong to the same blocks.
+    let mut first_ports = (0..700).map(|block| 10_000 + block / 100 * 3000 + block % 100 * 10);
+    first_ports.find(|first| claim_block(*first)).expect("a free block of ports")
+}
+
+/// Claims a block for this process. Returns false if another test has it, or if one of its ports is in use.
+fn claim_block(first: u16) -> bool {
+    // An abstract socket is a lock between processes, which the kernel frees when its owner ends.
+    let name = unix::SocketAddr::from_abstract_name(format!("dynamo-test-ports-{first}")).expect("a short name");
+    let Ok(lock) = UnixDatagram::bind_addr(&name) else { return false };
+    std::mem::forget(lock);
+
+    let mut ports = (first..first + 10).flat_map(|port| [port, port + 1000, port + 2000]);
+    ports.all(|port| bound(port).is_ok())
 }
 
 /// The socket does not listen. So a child process that inherits it for a moment keeps no server from the port.

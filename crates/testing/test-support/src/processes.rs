@@ -14,6 +14,7 @@ use rustix::process::{Pid, kill_process};
 
 /// It only turns a hang into a failure. `DYNAMO_TEST_SECONDS` adds to it.
 const DEADLINE: Duration = Duration::from_secs(300);
+/// The variable by which [`this_test`] passes its text to the child.
 const ORDER: &str = "DYNAMO_TEST_ORDER";
 
 /// A command for a process that the test will send signals to. Otherwise the process would ignore those that the test
@@ -34,15 +35,17 @@ pub fn signal(pid: u32, signal: Signal) {
 /// process is killed, and the test fails.
 #[track_caller]
 pub fn in_time<T>(pid: u32, wait: impl FnOnce() -> T) -> T {
-    within(DEADLINE, pid, wait)
+    with_watchdog(DEADLINE, pid, wait)
 }
 
 #[track_caller]
-fn within<T>(deadline: Duration, pid: u32, wait: impl FnOnce() -> T) -> T {
-    let more = std::env::var("DYNAMO_TEST_SECONDS").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(0);
-    let (waiting, over) = channel::<()>();
+fn with_watchdog<T>(deadline: Duration, pid: u32, wait: impl FnOnce() -> T) -> T {
+    let extra_seconds = std::env::var("DYNAMO_TEST_SECONDS").ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(0);
+    // Dropping the sender wakes the watchdog before its deadline.
+    let (waiting, finished) = channel::<()>();
     let watchdog = thread::spawn(move || {
-        let is_late = over.recv_timeout(deadline + Duration::from_secs(more)) == Err(RecvTimeoutError::Timeout);
+        let is_late =
+            finished.recv_timeout(deadline + Duration::from_secs(extra_seconds)) == Err(RecvTimeoutError::Timeout);
         if is_late {
             let _ = kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), Signal::KILL);
         }
@@ -76,7 +79,7 @@ pub fn run_to_end(command: &mut Command) -> Output {
 #[track_caller]
 pub fn run_tool(command: &mut Command) -> io::Result<Output> {
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    within(4 * DEADLINE, child.id(), || child.wait_with_output())
+    with_watchdog(4 * DEADLINE, child.id(), || child.wait_with_output())
 }
 
 /// A command that runs the calling test again in a child process. There, [`order`] returns `order`.

@@ -11,12 +11,12 @@ const HEAD: &str =
 /// and never upgrades it. A template is upgraded, but also deleted with the release, together with all resources. So
 /// it is marked to be kept.
 pub fn definition_template(definitions: &[&Value]) -> String {
-    let kept = |definition: &&Value| {
+    let to_kept_yaml = |definition: &&Value| {
         let mut definition = Value::clone(definition);
         definition["metadata"]["annotations"]["helm.sh/resource-policy"] = json!("keep");
         serde_yaml::to_string(&definition).expect("plain data can be written")
     };
-    let text = definitions.iter().map(kept).collect::<Vec<_>>().join("---\n");
+    let text = definitions.iter().map(to_kept_yaml).collect::<Vec<_>>().join("---\n");
     // Two braces would begin an expression of the template.
     let text = text.replace("{{", "{{ \"{{\" }}");
     format!("{HEAD}{{{{- if .Values.crds.install }}}}\n{text}{{{{- end }}}}\n")
@@ -25,17 +25,17 @@ pub fn definition_template(definitions: &[&Value]) -> String {
 /// The `values.schema.json` of `charts/dynamo-cluster`: the keys of the resource's spec, and those of the chart.
 pub fn cluster_values(definition: &Value) -> String {
     let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-    let mut values = plain(&schema["properties"]["spec"]);
-    let texts = json!({"type": "object", "additionalProperties": {"type": "string"}});
-    let own = [
+    let mut values = to_json_schema(&schema["properties"]["spec"]);
+    let string_map = json!({"type": "object", "additionalProperties": {"type": "string"}});
+    let chart_keys = [
         ("global", json!({"type": "object"})),
         ("nameOverride", json!({"type": "string", "maxLength": 28, "pattern": "^([a-z]([-a-z0-9]*[a-z0-9])?)?$"})),
-        ("labels", texts.clone()),
-        ("annotations", texts),
+        ("labels", string_map.clone()),
+        ("annotations", string_map),
     ];
-    for (key, schema) in own {
-        let taken = values["properties"].as_object_mut().expect("properties").insert(key.to_owned(), schema);
-        assert!(taken.is_none(), "{key} is a key of the chart and of the spec");
+    for (key, schema) in chart_keys {
+        let replaced = values["properties"].as_object_mut().expect("properties").insert(key.to_owned(), schema);
+        assert!(replaced.is_none(), "{key} is a key of the chart and of the spec");
     }
     values["$schema"] = json!("https://json-schema.org/draft-07/schema#");
     values["title"] = json!("Values of dynamo-cluster");
@@ -45,8 +45,8 @@ pub fn cluster_values(definition: &Value) -> String {
 
 /// Turns a Kubernetes schema into plain JSON Schema. It refuses unknown keys, which the API server would silently
 /// drop.
-fn plain(schema: &Value) -> Value {
-    let mut kept = Map::new();
+fn to_json_schema(schema: &Value) -> Value {
+    let mut converted = Map::new();
     for key in [
         "type",
         "description",
@@ -60,29 +60,30 @@ fn plain(schema: &Value) -> Value {
         "maxItems",
     ] {
         if let Some(value) = schema.get(key) {
-            kept.insert(key.to_owned(), value.clone());
+            converted.insert(key.to_owned(), value.clone());
         }
     }
     if schema["x-kubernetes-int-or-string"] == true {
-        kept.remove("type");
-        kept.insert("type".to_owned(), json!(["integer", "string"]));
+        converted.remove("type");
+        converted.insert("type".to_owned(), json!(["integer", "string"]));
     }
     if let Some(properties) = schema["properties"].as_object() {
-        let properties: Map<_, _> = properties.iter().map(|(key, value)| (key.clone(), plain(value))).collect();
-        kept.insert("properties".to_owned(), Value::Object(properties));
-        kept.insert("additionalProperties".to_owned(), json!(false));
+        let properties: Map<_, _> =
+            properties.iter().map(|(key, value)| (key.clone(), to_json_schema(value))).collect();
+        converted.insert("properties".to_owned(), Value::Object(properties));
+        converted.insert("additionalProperties".to_owned(), json!(false));
     } else if schema["additionalProperties"].is_object() {
-        kept.insert("additionalProperties".to_owned(), plain(&schema["additionalProperties"]));
+        converted.insert("additionalProperties".to_owned(), to_json_schema(&schema["additionalProperties"]));
     }
     for key in ["required", "maxProperties"] {
         if let Some(value) = schema.get(key) {
-            kept.insert(key.to_owned(), value.clone());
+            converted.insert(key.to_owned(), value.clone());
         }
     }
     if schema["items"].is_object() {
-        kept.insert("items".to_owned(), plain(&schema["items"]));
+        converted.insert("items".to_owned(), to_json_schema(&schema["items"]));
     }
-    Value::Object(kept)
+    Value::Object(converted)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod charts;
-mod made;
+mod generated;
 mod manifests;
 mod reference;
 mod wire;
@@ -17,7 +17,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
-use made::Made;
+use generated::GeneratedFile;
 
 /// Makes the files of the repository that are made from its code.
 #[derive(Parser)]
@@ -42,22 +42,22 @@ enum Command {
 
 fn main() -> Result<ExitCode> {
     let cli = Cli::parse();
-    let mut made = made::all();
-    made.extend(wire::made().context("compiling crates/wire/proto")?);
+    let mut files = generated::all();
+    files.extend(wire::generate().context("compiling crates/wire/proto")?);
     match cli.command {
         Command::Generate => {
-            write_all(&cli.root, &made)?;
+            write_all(&cli.root, &files)?;
             // The manifests come from the charts, which were just written.
             if !cli.without_helm {
-                write_all(&cli.root, &manifests::made(&cli.root)?)?;
+                write_all(&cli.root, &manifests::generate(&cli.root)?)?;
             }
             Ok(ExitCode::SUCCESS)
         }
         Command::Check => {
             if !cli.without_helm {
-                made.extend(manifests::made(&cli.root)?);
+                files.extend(manifests::generate(&cli.root)?);
             }
-            let stale: Vec<_> = made.iter().filter(|file| !file.is_as_made(&cli.root)).collect();
+            let stale: Vec<_> = files.iter().filter(|file| !file.is_up_to_date(&cli.root)).collect();
             for file in &stale {
                 dynamo_output::errln!("{} is not as it is made: run `cargo run -p xtask -- generate`", file.path);
             }
@@ -66,13 +66,17 @@ fn main() -> Result<ExitCode> {
     }
 }
 
-fn write_all(root: &Path, made: &[Made]) -> Result<()> {
-    made.iter().try_for_each(|file| write(root, file))
+fn write_all(root: &Path, files: &[GeneratedFile]) -> Result<()> {
+    for file in files {
+        write(root, file)?;
+    }
+    Ok(())
 }
 
-fn write(root: &Path, file: &Made) -> Result<()> {
+/// Writes a file if it differs, and prints its path.
+fn write(root: &Path, file: &GeneratedFile) -> Result<()> {
     let path = root.join(file.path);
-    if file.is_as_made(root) {
+    if file.is_up_to_date(root) {
         return Ok(());
     }
     let folder = path.parent().context("a file stands in a folder")?;

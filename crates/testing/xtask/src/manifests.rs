@@ -6,7 +6,7 @@ use std::{path::Path, process::Command};
 use anyhow::{Context, Result, ensure};
 use dynamo_test_support::tools;
 
-use crate::made::Made;
+use crate::generated::GeneratedFile;
 
 /// The namespace and the release's name in the manifests.
 const NAMESPACE: &str = "dynamo-system";
@@ -17,7 +17,7 @@ const HEAD: &str = "# Made by `cargo run -p xtask -- generate` from charts/dynam
 ///
 /// # Errors
 /// Helm is missing, or fails.
-pub fn made(root: &Path) -> Result<Vec<Made>> {
+pub fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
     let helm = tools::kubernetes_folders().into_iter().map(|folder| folder.join("helm")).find(|file| file.is_file());
     let helm = helm.context("manifests/operator needs helm: run `e2e/kind/build helm`, or pass --without-helm")?;
     let output = Command::new(&helm)
@@ -29,22 +29,22 @@ pub fn made(root: &Path) -> Result<Vec<Made>> {
     ensure!(output.status.success(), "helm template failed: {}", String::from_utf8_lossy(&output.stderr));
     let rendered = String::from_utf8(output.stdout).context("helm prints text")?;
     Ok(vec![
-        Made::new("manifests/operator/operator.yaml", format!("{HEAD}{}", plain(&rendered))),
-        Made::new("manifests/operator/namespace.yaml", namespace()),
-        Made::new("manifests/operator/kustomization.yaml", kustomization()),
+        GeneratedFile::new("manifests/operator/operator.yaml", format!("{HEAD}{}", without_helm_marks(&rendered))),
+        GeneratedFile::new("manifests/operator/namespace.yaml", namespace()),
+        GeneratedFile::new("manifests/operator/kustomization.yaml", kustomization()),
     ])
 }
 
 /// Removes lines that only say that helm rendered the text, and the empty lines that some versions of helm put between
 /// objects.
-fn plain(rendered: &str) -> String {
-    let told = |line: &&str| {
+fn without_helm_marks(rendered: &str) -> String {
+    let is_kept = |line: &&str| {
         let line = line.trim();
         !line.starts_with("# Source:") && !line.starts_with("helm.sh/chart:")
     };
-    let managed =
+    let relabel =
         |line: &str| line.replace("app.kubernetes.io/managed-by: Helm", "app.kubernetes.io/managed-by: kustomize");
-    let lines: Vec<String> = rendered.lines().filter(told).map(managed).collect();
+    let lines: Vec<String> = rendered.lines().filter(is_kept).map(relabel).collect();
     let text = lines.join("\n").replace("\n\n---\n", "\n---\n");
     format!("{}\n", text.trim_start_matches("---\n").trim_end())
 }

@@ -32,7 +32,7 @@ const DECLARED_HEAD: &str = "\
 show how to use them. Attributes, keys, indexes and tags have the members of `CreateTable`, with a small first letter.
 ";
 
-const ELSEWHERE: &str = "
+const SEE_ALSO: &str = "
 `kubectl explain KIND` has the types and the status, and [Conditions](CONDITIONS.md) the reasons. The API server refuses
 a value out of bounds, and keys that do not fit together. It then changes nothing, and says why.
 ";
@@ -89,7 +89,7 @@ pub fn declared_page(definitions: &[&Value]) -> String {
 }
 
 fn page_of_kinds(head: &str, definitions: &[&Value]) -> String {
-    let mut page = format!("{head}{ELSEWHERE}");
+    let mut page = format!("{head}{SEE_ALSO}");
     for definition in definitions {
         let kind = definition["spec"]["names"]["kind"].as_str().expect("a kind");
         let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
@@ -109,7 +109,7 @@ fn rows(path: &str, schema: &Value, linked: &[(&str, &str)], page: &mut String) 
         let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
         let meaning = cell(property["description"].as_str().unwrap_or_default());
         write!(page, "| `{path}` | {meaning}{}{}", choices(property, &meaning), default(property, &meaning)).unwrap();
-        if let Some((_, key)) = linked.iter().find(|(own, _)| *own == path) {
+        if let Some((_, key)) = linked.iter().find(|(linked_path, _)| *linked_path == path) {
             writeln!(page, " It has the keys of [a backup's `{key}`](DYNAMOBACKUP.md#dynamobackup-spec). |").unwrap();
         } else {
             *page += " |\n";
@@ -169,8 +169,8 @@ mod tests {
             table
         };
         for (path, key) in AS_IN_BACKUP {
-            let own = below(if path == key { &schedule } else { &cluster }, path, key);
-            assert!(!own.is_empty() && own == below(&backup, key, key), "{path}");
+            let linked_path = below(if path == key { &schedule } else { &cluster }, path, key);
+            assert!(!linked_path.is_empty() && linked_path == below(&backup, key, key), "{path}");
         }
     }
 }

@@ -63,7 +63,8 @@ impl Api {
         for (name, value) in crate::api::headers(operation) {
             post = post.header(name, value);
         }
-        // As an SDK's first attempt does.
+
+        // An SDK's first attempt has these headers, with an id that no other call has.
         let id = format!("{:?}", (thread::current().id(), std::time::Instant::now()));
         let id = format!("{:032x}", xxhash_rust::xxh3::xxh3_128(id.as_bytes()));
         post = post.header("amz-sdk-invocation-id", id).header("amz-sdk-request", "attempt=1");

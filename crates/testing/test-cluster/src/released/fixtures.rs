@@ -4,6 +4,7 @@ use std::{
     env,
     fs::{self, File},
     io::Read,
+    ops::Range,
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
@@ -18,6 +19,21 @@ use crate::{ledger::Group, nodes::Nodes};
 
 /// The size of a block of a tar archive.
 const BLOCK: usize = 512;
+// The fields of a header of GNU tar. Numbers are octal text.
+const NAME: Range<usize> = 0..100;
+const MODE: Range<usize> = 100..108;
+const SIZE: Range<usize> = 124..136;
+const TYPE: usize = 156;
+/// The parts of a sparse file that hold data. Each entry has an offset and a length of [`NUMBER_BYTES`].
+const SPARSE_MAP: Range<usize> = 386..482;
+/// Not 0 if the sparse map goes on in further blocks.
+const IS_EXTENDED: usize = 482;
+/// The length of a sparse file with its holes.
+const SPARSE_SIZE: Range<usize> = 483..495;
+const NUMBER_BYTES: usize = 12;
+const TYPE_FILE: u8 = b'0';
+const TYPE_FOLDER: u8 = b'5';
+const TYPE_SPARSE: u8 = b'S';
 
 pub fn path(release: &str, name: &str) -> PathBuf {
     repository("tests/released/fixtures").join(release).join(name)
@@ -80,27 +96,31 @@ pub fn unpack(archive: &Path, into: &Path) {
     fs::create_dir_all(into).unwrap();
     let mut bytes = Vec::new();
     GzDecoder::new(File::open(archive).unwrap()).read_to_end(&mut bytes).unwrap();
+
     let mut rest = &bytes[..];
     let mut take = |length: usize| &rest.split_off(..length.next_multiple_of(BLOCK)).unwrap()[..length];
+    // A block of zeros ends the archive.
     while let header @ [1..=u8::MAX, ..] = take(BLOCK) {
-        let path = into.join(field(&header[..100]));
-        let size = octal(&header[124..136]);
-        let (length, pieces) = match header[156] {
-            b'5' => {
+        let path = into.join(field(&header[NAME]));
+        let size = octal(&header[SIZE]);
+        let (length, extents) = match header[TYPE] {
+            TYPE_FOLDER => {
                 fs::create_dir_all(path).unwrap();
                 continue;
             }
-            b'0' => (size, vec![(0, size)]),
-            b'S' if header[482] == 0 => {
-                let pieces = header[386..482].chunks(24).filter(|piece| piece[0] != 0);
-                (octal(&header[483..495]), pieces.map(|piece| (octal(&piece[..12]), octal(&piece[12..]))).collect())
+            TYPE_FILE => (size, vec![(0, size)]),
+            TYPE_SPARSE if header[IS_EXTENDED] == 0 => {
+                let entries = header[SPARSE_MAP].chunks(2 * NUMBER_BYTES).filter(|entry| entry[0] != 0);
+                let extents = entries.map(|entry| (octal(&entry[..NUMBER_BYTES]), octal(&entry[NUMBER_BYTES..])));
+                (octal(&header[SPARSE_SIZE]), extents.collect())
             }
             _ => panic!("{} is a link, or has a long name or many holes", path.display()),
         };
-        let mode = octal(&header[100..108]) as u32;
+
+        let mode = octal(&header[MODE]) as u32;
         let file = File::options().write(true).create_new(true).mode(mode).open(path).unwrap();
         file.set_len(length).unwrap();
-        for (offset, length) in pieces {
+        for (offset, length) in extents {
             file.write_all_at(take(length as usize), offset).unwrap();
         }
     }

@@ -59,6 +59,7 @@ pub fn open_fixture(release: &str, archive: &str) -> Cluster {
         fs::write(dir.join("settings.before"), settings).unwrap();
         Command::new(dynamo())
     });
+
     let [before, now] = ["settings.before", "cluster.yaml"].map(|name| fs::read(cluster.dir().join(name)).unwrap());
     assert_eq!(before, now, "the settings were rewritten");
     check_buckets(&cluster);

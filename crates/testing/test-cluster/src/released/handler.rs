@@ -34,7 +34,7 @@ impl Handler {
     pub fn texts(&self, key: &str) -> Vec<String> {
         let taken = self.taken.lock().unwrap();
         let images = taken.iter().map(|record| key_and_text(&record["dynamodb"]["NewImage"]));
-        images.filter(|(its, _)| its == key).map(|(_, text)| text).collect()
+        images.filter(|(item_key, _)| item_key == key).map(|(_, text)| text).collect()
     }
 }
 

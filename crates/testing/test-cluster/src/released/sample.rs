@@ -50,9 +50,13 @@ impl Caller<'_> {
 
     /// Repeats a command that needs all nodes. On a busy machine a node may seem to be down.
     pub fn insist(&self, line: &str) {
-        let until = Instant::now() + TIMEOUT;
-        while let Some(failed) = Some(self.run(line)).filter(|output| !output.status.success()) {
-            assert!(failed.status.code() == Some(3) && Instant::now() < until, "{line}: {failed:?}");
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let output = self.run(line);
+            if output.status.success() {
+                return;
+            }
+            assert!(output.status.code() == Some(3) && Instant::now() < deadline, "{line}: {output:?}");
             std::thread::sleep(Duration::from_millis(200));
         }
     }

@@ -17,13 +17,15 @@ pub fn nothing_is_written_to_another_cluster(program: &Path) {
     put(b"v".to_vec()).unwrap();
 
     nodes.replace_with("theirs");
-    nodes.names().iter().for_each(|name| nodes.set_program(name, program));
+    for name in &nodes.names() {
+        nodes.set_program(name, program);
+    }
     nodes.start_all();
     // A large value is sent in a separate call.
     for error in [put(b"w".to_vec()).unwrap_err(), put(vec![0; 1 << 20]).unwrap_err()] {
         assert!(error.code == Code::BadEndpoint && !error.may_have_happened(), "{error}");
-        for says in ["\"ours\"", "\"theirs\"", "nothing was read or written", "restart the client"] {
-            assert!(error.message.contains(says), "{says}: {error}");
+        for expected in ["\"ours\"", "\"theirs\"", "nothing was read or written", "restart the client"] {
+            assert!(error.message.contains(expected), "{expected}: {error}");
         }
     }
     assert_eq!(runtime.block_on(client.get("default", "k", None)).unwrap_err().code, Code::BadEndpoint);
@@ -34,7 +36,9 @@ pub fn nothing_is_written_to_another_cluster(program: &Path) {
     assert_eq!(nodes.run(&["get", "k"]).status.code(), Some(1), "the other cluster has the key");
 
     nodes.replace_with("ours");
-    nodes.names().iter().for_each(|name| nodes.set_program(name, Path::new(dynamo())));
+    for name in &nodes.names() {
+        nodes.set_program(name, Path::new(dynamo()));
+    }
     nodes.start_all();
     let found = runtime.block_on(client.get("default", "k", None)).unwrap();
     assert_eq!(found.values, ["v"], "the client finds its own cluster again");

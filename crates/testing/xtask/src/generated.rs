@@ -9,45 +9,45 @@ use crate::{charts, reference};
 const HEAD: &str = "# Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this.\n";
 
 /// A generated file.
-pub struct Made {
+pub struct GeneratedFile {
     /// Its path, relative to the repository.
     pub path: &'static str,
     /// Its content.
     pub content: Vec<u8>,
 }
 
-impl Made {
-    /// Of text or bytes.
+impl GeneratedFile {
+    /// A file with this text, or these bytes.
     pub fn new(path: &'static str, content: impl Into<Vec<u8>>) -> Self {
         Self { path, content: content.into() }
     }
 
     /// Whether the file exists with this content.
-    pub fn is_as_made(&self, root: &Path) -> bool {
+    pub fn is_up_to_date(&self, root: &Path) -> bool {
         fs::read(root.join(self.path)).is_ok_and(|found| found == self.content)
     }
 }
 
 /// The files that come from crates/kubernetes/crd, except for the manifests, which need helm.
-pub fn all() -> Vec<Made> {
+pub fn all() -> Vec<GeneratedFile> {
     let definition = dynamo_crd::definition_yaml_value();
     let [backup, schedule] = dynamo_crd::backup_definitions();
     let [table, key, trigger] = dynamo_crd::declared_definitions();
     let all = [&definition, &backup, &schedule, &table, &key, &trigger];
     let files = all.map(|definition| format!("{}.yaml", definition["metadata"]["name"].as_str().expect("a name")));
     vec![
-        Made::new("crds/dynamoclusters.dynamo-k8s.io.yaml", yaml(&definition)),
-        Made::new("crds/dynamobackups.dynamo-k8s.io.yaml", yaml(&backup)),
-        Made::new("crds/dynamobackupschedules.dynamo-k8s.io.yaml", yaml(&schedule)),
-        Made::new("crds/dynamotables.dynamo-k8s.io.yaml", yaml(&table)),
-        Made::new("crds/dynamoaccesskeys.dynamo-k8s.io.yaml", yaml(&key)),
-        Made::new("crds/dynamotriggers.dynamo-k8s.io.yaml", yaml(&trigger)),
-        Made::new("crds/kustomization.yaml", kustomization(&files)),
-        Made::new("docs/reference/DYNAMOCLUSTER.md", reference::page(&definition)),
-        Made::new("docs/reference/DYNAMOBACKUP.md", reference::backup_page(&[&backup, &schedule])),
-        Made::new("docs/reference/DYNAMOTABLE.md", reference::declared_page(&[&table, &key, &trigger])),
-        Made::new("charts/dynamo-operator/templates/crds.yaml", charts::definition_template(&all)),
-        Made::new("charts/dynamo-cluster/values.schema.json", charts::cluster_values(&definition)),
+        GeneratedFile::new("crds/dynamoclusters.dynamo-k8s.io.yaml", yaml(&definition)),
+        GeneratedFile::new("crds/dynamobackups.dynamo-k8s.io.yaml", yaml(&backup)),
+        GeneratedFile::new("crds/dynamobackupschedules.dynamo-k8s.io.yaml", yaml(&schedule)),
+        GeneratedFile::new("crds/dynamotables.dynamo-k8s.io.yaml", yaml(&table)),
+        GeneratedFile::new("crds/dynamoaccesskeys.dynamo-k8s.io.yaml", yaml(&key)),
+        GeneratedFile::new("crds/dynamotriggers.dynamo-k8s.io.yaml", yaml(&trigger)),
+        GeneratedFile::new("crds/kustomization.yaml", kustomization(&files)),
+        GeneratedFile::new("docs/reference/DYNAMOCLUSTER.md", reference::page(&definition)),
+        GeneratedFile::new("docs/reference/DYNAMOBACKUP.md", reference::backup_page(&[&backup, &schedule])),
+        GeneratedFile::new("docs/reference/DYNAMOTABLE.md", reference::declared_page(&[&table, &key, &trigger])),
+        GeneratedFile::new("charts/dynamo-operator/templates/crds.yaml", charts::definition_template(&all)),
+        GeneratedFile::new("charts/dynamo-cluster/values.schema.json", charts::cluster_values(&definition)),
     ]
 }
 
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn what_is_made_is_made_the_same_again() {
-        let texts = || all().into_iter().map(|made| made.content).collect::<Vec<_>>();
+        let texts = || all().into_iter().map(|generated| generated.content).collect::<Vec<_>>();
         assert_eq!(texts(), texts());
     }
 

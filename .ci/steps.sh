@@ -146,7 +146,6 @@ kubernetes() { # [oldest | newest]
 }
 
 benchmarks() { # that they work; docs/bench/run measures
-  .ci/s3
   e2e/kind/build control-plane # for etcd
   suite --bin dynamo-bench --test benchmarks
 }

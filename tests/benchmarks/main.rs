@@ -59,13 +59,6 @@ fn positive(figure: &Value) -> bool {
 }
 
 #[test]
-fn backup_restores_a_full_backup_and_an_increment() {
-    let mut command = bench("backup --keys 300 --rate 20 --seconds 1");
-    let rows = like_published("backup", command.arg("--minio").arg(tools::minio()));
-    assert_eq!(rows[4]["changed_keys"], 3);
-}
-
-#[test]
 fn features_writes_to_etcd_and_to_tables() {
     for host in 1..=3 {
         TcpListener::bind(format!("127.0.0.{host}:2379")).expect("no other etcd runs");

@@ -22,7 +22,7 @@ const REQUESTS: u64 = 100;
 
 type Sets = (SiblingSet, SiblingSet);
 type Calls = (Table, Vec<SignedCall>);
-type Seen = (ContextCodec, Bytes, SiblingSet);
+type ContextInputs = (ContextCodec, Bytes, SiblingSet);
 
 // Each function returns its arguments, so that dropping them is not counted.
 
@@ -34,7 +34,7 @@ fn sets(writers: u128) -> Sets {
     (parts::siblings(writers, 2), parts::siblings(writers, 5))
 }
 
-fn seen_by_three() -> Seen {
+fn seen_by_three() -> ContextInputs {
     (parts::contexts(), parts::key(7), parts::siblings(3, 2))
 }
 
@@ -46,7 +46,8 @@ fn keys() -> Cluster {
     Cluster::with_keys(1_000)
 }
 
-fn read() -> (Cluster, Vec<Bytes>) {
+/// A cluster with keys, and the contexts of those that the puts replace.
+fn keys_and_contexts() -> (Cluster, Vec<Bytes>) {
     let mut cluster = keys();
     let contexts = (0..REQUESTS).map(|number| cluster.get(parts::key(number)).1).collect();
     (cluster, contexts)
@@ -75,7 +76,7 @@ fn sibling_merge((mine, theirs): Sets) -> Sets {
 
 #[library_benchmark]
 #[bench::three(setup = seen_by_three)]
-fn context_sealed_and_opened((codec, key, set): Seen) -> Seen {
+fn context_sealed_and_opened((codec, key, set): ContextInputs) -> ContextInputs {
     black_box(parts::context(black_box(&codec), black_box(&key), black_box(set.causality())));
     (codec, key, set)
 }
@@ -105,7 +106,7 @@ fn get(mut cluster: Cluster) -> Cluster {
 }
 
 #[library_benchmark]
-#[bench::hundred(setup = read)]
+#[bench::hundred(setup = keys_and_contexts)]
 fn put((mut cluster, contexts): (Cluster, Vec<Bytes>)) -> Cluster {
     for (number, context) in (0..).zip(contexts) {
         black_box(cluster.put(parts::key(number), parts::value(number + 1), context));
@@ -116,7 +117,9 @@ fn put((mut cluster, contexts): (Cluster, Vec<Bytes>)) -> Cluster {
 #[library_benchmark]
 #[bench::hundred(args = (1_000), setup = Cluster::with_maps)]
 fn map_update(mut cluster: Cluster) -> Cluster {
-    (0..REQUESTS).for_each(|number| cluster.update(parts::key(number), [number + 1]));
+    for number in 0..REQUESTS {
+        cluster.update(parts::key(number), [number + 1]);
+    }
     cluster
 }
 
@@ -126,7 +129,9 @@ fn map_update(mut cluster: Cluster) -> Cluster {
 #[bench::scan_of_ten(args = (10, |table, _| table.scan(false)), setup = calls)]
 #[bench::consistent_scan_of_ten(args = (10, |table, _| table.scan(true)), setup = calls)]
 fn hundred_calls((table, calls): Calls) -> Calls {
-    calls.iter().for_each(|call| drop(black_box(table.call(call))));
+    for call in &calls {
+        black_box(table.call(call));
+    }
     (table, calls)
 }
 

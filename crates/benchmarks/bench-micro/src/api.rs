@@ -39,12 +39,18 @@ fn key(number: u64) -> String {
 impl Table {
     /// Creates a table with this many items of 1 KiB.
     pub fn with_items(items: u64) -> Table {
-        let (replicas, api) = Default::default();
-        let table = Table { replicas, api, secret: Secret::new("secret".into()), rights: Rights::all() };
+        let table = Table {
+            replicas: Mutex::default(),
+            api: Api::default(),
+            secret: Secret::new("secret".into()),
+            rights: Rights::all(),
+        };
         let definition = r#""BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"p","KeyType":"HASH"}],
             "AttributeDefinitions":[{"AttributeName":"p","AttributeType":"S"}]"#;
         table.call(&table.signed("CreateTable", definition));
-        (0..items).for_each(|number| drop(table.call(&table.put_item(number, 'a'))));
+        for number in 0..items {
+            table.call(&table.put_item(number, 'a'));
+        }
         table.replicas.lock().wait(1_500_000);
         table
     }
@@ -81,10 +87,11 @@ impl Table {
         let operation = Operation::from_target(target).expect("the API has it");
         let signed = Signed::parse(head).expect("it is signed");
         signed.verify(head, body, &self.secret, START_US / 1000).expect("with this secret");
+
         let attempt = CallAttempt::of(operation, &head.headers, &signed, "key", body);
         let setting = &Setting { attempt, ..Setting::of_region(signed.region()) };
         let call = Call { operation, body: body.clone(), rights: &self.rights, meter: None, setting };
-        self.api.call(self, call).now_or_never().expect("nothing waits").result.expect("all homes are up")
+        self.api.call(self, call).now_or_never().expect("nothing waits").result.expect("all replicas are up")
     }
 }
 

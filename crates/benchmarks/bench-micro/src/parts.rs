@@ -40,7 +40,7 @@ pub fn key(number: u64) -> Bytes {
 
 /// A value that differs from key to key.
 pub fn value(number: u64) -> Bytes {
-    Bytes::from((0..VALUE_BYTES).map(|at| (number as usize * 31 + at * 7) as u8).collect::<Vec<u8>>())
+    Bytes::from((0..VALUE_BYTES).map(|index| (number as usize * 31 + index * 7) as u8).collect::<Vec<u8>>())
 }
 
 /// Finds a key's partition and replicas (§4.2, 4.3). Each request begins with this.
@@ -49,14 +49,16 @@ pub fn look_up(ring: &Ring, key: &[u8]) -> (Partition, SmallVec<[NodeId; 8]>) {
     (partition, ring.preference_list(partition))
 }
 
-/// A set of siblings that this many nodes wrote concurrently.
-pub fn siblings(writers: u128, first: u64) -> SiblingSet {
+/// A set of siblings that this many nodes wrote concurrently. Each has seen its own writes before `last_counter`.
+pub fn siblings(writers: u128, last_counter: u64) -> SiblingSet {
     let mut set = SiblingSet::new();
     for node in 1..=writers {
-        let dot = Dot { actor: Actor { node, incarnation: 1, key_epoch: 1 }, counter: first };
+        let dot = Dot { actor: Actor { node, incarnation: 1, key_epoch: 1 }, counter: last_counter };
         let mut seen = Causality::new();
-        (1..first).for_each(|counter| seen.insert(Dot { counter, ..dot }));
-        set.write(&seen, dot, Timestamp(first), Payload::Value(value(first)), Mode::Siblings);
+        for counter in 1..last_counter {
+            seen.insert(Dot { counter, ..dot });
+        }
+        set.write(&seen, dot, Timestamp(last_counter), Payload::Value(value(last_counter)), Mode::Siblings);
     }
     set
 }

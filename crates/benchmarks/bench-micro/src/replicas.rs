@@ -36,7 +36,7 @@ struct Replica {
     maintenance: Maintenance,
 }
 
-/// A message or an operation of a store that waits for its turn.
+/// A message or an operation of a store that waits in the queue.
 enum Work {
     Request { from: usize, to: NodeId, call: u64, request: Bytes },
     Response { to: usize, call: u64, response: Bytes },
@@ -124,22 +124,23 @@ impl Replica {
             evaluate: dynamo_dynamodb_server::evaluate,
             is_deletion: dynamo_dynamodb_server::is_deletion,
         };
-        let upkeep = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
-        let maintenance = Maintenance::new(id, 0, config, &Kept::default(), upkeep, (0, 0)).expect("a first ring");
+        let maintenance_settings = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
+        let maintenance =
+            Maintenance::new(id, 0, config, &Kept::default(), maintenance_settings, (0, 0)).expect("a first ring");
         Replica { id, core, driver: Driver::new(Tables::new(settings, Vec::new(), 0)), maintenance }
     }
 }
 
 impl Default for Replicas {
-    /// Each partition has its leader.
+    /// Starts the replicas, and waits until each partition has its leader.
     fn default() -> Replicas {
         let members = Vec::from_iter((0..REPLICAS).map(|number| parts::member(number, number)));
         let ring = Ring::bootstrap(REPLICAS as u8, partitions(), members.clone()).expect("a ring");
         let config = RingConfig::first(ring).with_logs().expect("it has few partitions");
         let replicas = (0..).zip(members).map(|(nonce, member)| Replica::new(member.id, nonce, &config)).collect();
-        let mut replica_nodes = Replicas { replicas, outbox: Outbox::default(), now: 0, requests: 0 };
-        replica_nodes.wait(3_000_000);
-        replica_nodes
+        let mut started = Replicas { replicas, outbox: Outbox::default(), now: 0, requests: 0 };
+        started.wait(3_000_000);
+        started
     }
 }
 

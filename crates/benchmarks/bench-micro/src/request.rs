@@ -32,7 +32,7 @@ impl Default for Cluster {
 }
 
 /// Encodes and decodes a message, as it happens between two processes.
-fn sent<M: Message + Default>(message: &M) -> M {
+fn round_trip<M: Message + Default>(message: &M) -> M {
     M::decode(Bytes::from(message.encode_to_vec())).expect("just encoded")
 }
 
@@ -80,7 +80,7 @@ impl Cluster {
 
     fn call(&mut self, request: Request) -> Response {
         self.0.now_us += 1_000;
-        let request = match sent(&SessionRequest { id: 1, request: Some(request) }).request {
+        let request = match round_trip(&SessionRequest { id: 1, request: Some(request) }).request {
             Some(Request::Get(get)) => ClientRequest::Get(get),
             Some(Request::Put(put)) => ClientRequest::Put(put),
             Some(Request::Update(update)) => ClientRequest::Update(update),
@@ -93,6 +93,6 @@ impl Cluster {
             ClientResponse::Written { siblings: 0, .. } => Response::Update(UpdateResponse {}),
             ClientResponse::Written { context, siblings } => Response::Put(PutResponse { context, siblings }),
         };
-        sent(&SessionResponse { id: 1, response: Some(response) }).response.expect("an answer")
+        round_trip(&SessionResponse { id: 1, response: Some(response) }).response.expect("an answer")
     }
 }

@@ -34,19 +34,19 @@ impl FromStr for Cells {
     /// Parses `all`, `quick`, or a list such as `1024:50:32,100:95:128`.
     fn from_str(text: &str) -> Result<Self, String> {
         let cells: Vec<Cell> = match text {
-            "all" => matrix(),
+            "all" => all_cells(),
             "quick" => vec![Cell { value_bytes: 1024, read_percent: 50, clients: 32 }],
-            list => list.split(',').map(one).collect::<Result<_, _>>()?,
+            list => list.split(',').map(parse_cell).collect::<Result<_, _>>()?,
         };
-        match (1..cells.len()).find(|&place| cells[..place].contains(&cells[place])) {
-            Some(place) => Err(format!("{} is there twice", cells[place])),
+        match (1..cells.len()).find(|&index| cells[..index].contains(&cells[index])) {
+            Some(index) => Err(format!("{} is there twice", cells[index])),
             None => Ok(Self(cells)),
         }
     }
 }
 
 /// Combinations of one value size follow each other, because each size means that the stores are loaded again.
-fn matrix() -> Vec<Cell> {
+fn all_cells() -> Vec<Cell> {
     let mut cells = Vec::new();
     for value_bytes in [1024, 100] {
         for read_percent in [50, 95] {
@@ -56,7 +56,7 @@ fn matrix() -> Vec<Cell> {
     cells
 }
 
-fn one(text: &str) -> Result<Cell, String> {
+fn parse_cell(text: &str) -> Result<Cell, String> {
     let expected =
         || format!("{text:?} is no cell: expected all, quick, or VALUE_BYTES:READ_PERCENT:CLIENTS, as in 1024:50:32");
     let numbers: Vec<usize> = text.split(':').map(str::parse).collect::<Result<_, _>>().map_err(|_| expected())?;

@@ -62,6 +62,8 @@ impl Costs {
                 costs.count(Counter::Thread(task.id, task.name), task.user + task.system);
             }
         }
+
+        // The times are user, nice, system, idle, iowait, irq, softirq and steal.
         if let Some(times) = numbers(&proc.join("stat")).get(..8) {
             costs.count(Counter::Cores, seconds(times.iter().sum()));
             costs.count(Counter::IoWait, seconds(times[4]));
@@ -94,7 +96,9 @@ impl Costs {
 
     /// Adds another part of the same run.
     pub fn add(&mut self, other: &Self) {
-        other.0.iter().for_each(|(counter, &more)| self.count(counter.clone(), more));
+        for (counter, &more) in &other.0 {
+            self.count(counter.clone(), more);
+        }
     }
 
     /// The name and the CPU time of each thread.
@@ -130,14 +134,18 @@ pub struct CompilersFirst(Vec<(Pid, i32)>);
 impl CompilersFirst {
     /// Raises the priorities. None if there is no JVM, or if this process may not: it needs root.
     pub fn of(servers: &[u32]) -> Option<Self> {
-        let raise = |counter: Counter| {
-            let Counter::Thread(id, name) = counter else { return None };
-            let thread = Pid::from_raw(id).filter(|_| name.contains(COMPILER))?;
-            let before = getpriority_process(Some(thread)).ok()?;
-            setpriority_process(Some(thread), COMPILER_NICE).ok().map(|()| (thread, before))
-        };
-        let raised: Vec<_> = Costs::take(servers).0.into_keys().filter_map(raise).collect();
-        (!raised.is_empty()).then_some(Self(raised))
+        let mut raised = Vec::new();
+        for counter in Costs::take(servers).0.into_keys() {
+            if let Counter::Thread(id, name) = counter
+                && name.contains(COMPILER)
+                && let Some(thread) = Pid::from_raw(id)
+                && let Ok(before) = getpriority_process(Some(thread))
+                && setpriority_process(Some(thread), COMPILER_NICE).is_ok()
+            {
+                raised.push((thread, before));
+            }
+        }
+        if raised.is_empty() { None } else { Some(Self(raised)) }
     }
 }
 
@@ -164,6 +172,7 @@ impl Task {
         let (id, rest) = stat.split_once(" (")?;
         let (name, fields) = rest.rsplit_once(") ")?;
         let time = |field: usize| fields.split(' ').nth(field)?.parse().ok().map(seconds);
+        // These are `utime` and `stime`, counted from the field after the name.
         Some(Self { id: id.parse().ok()?, name: name.to_owned(), user: time(11)?, system: time(12)? })
     }
 }

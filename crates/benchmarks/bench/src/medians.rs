@@ -49,30 +49,30 @@ pub fn medians(rows: &[Row]) -> Vec<Median> {
     let mut order: Vec<(Cell, Label)> = Vec::new();
     let mut runs: BTreeMap<(Cell, Label), Vec<&Row>> = BTreeMap::new();
     for row in rows {
-        let of = runs.entry((row.cell(), row.label())).or_default();
-        if of.is_empty() {
+        let same_cell = runs.entry((row.cell(), row.label())).or_default();
+        if same_cell.is_empty() {
             order.push((row.cell(), row.label()));
         }
-        of.push(row);
+        same_cell.push(row);
     }
-    let mut medians: Vec<Median> = order.iter().map(|key| of(&runs[key])).collect();
+    let mut medians: Vec<Median> = order.iter().map(|key| summarize(&runs[key])).collect();
     // The sort is stable, so the stores keep their order within a combination.
     let cells: Vec<Cell> = order.iter().map(|(cell, _)| *cell).collect();
     medians.sort_by_key(|median| cells.iter().position(|cell| *cell == median.row.cell()));
     medians
 }
 
-fn of(runs: &[&Row]) -> Median {
-    let of = |figure: fn(&Row) -> f64| median(runs.iter().map(|row| figure(row)));
+fn summarize(runs: &[&Row]) -> Median {
+    let median_of = |figure: fn(&Row) -> f64| median(runs.iter().map(|row| figure(row)));
     let row = Row {
-        ops_per_s: of(|row| row.ops_per_s),
-        p50_ms: of(|row| row.p50_ms),
-        p99_ms: of(|row| row.p99_ms),
-        p999_ms: of(|row| row.p999_ms),
-        server_us_per_op: of(|row| row.server_us_per_op),
+        ops_per_s: median_of(|row| row.ops_per_s),
+        p50_ms: median_of(|row| row.p50_ms),
+        p99_ms: median_of(|row| row.p99_ms),
+        p999_ms: median_of(|row| row.p999_ms),
+        server_us_per_op: median_of(|row| row.server_us_per_op),
         client_us_per_op: None,
         jit_percent: None,
-        rss_mib: of(|row| row.rss_mib),
+        rss_mib: median_of(|row| row.rss_mib),
         errors: runs.iter().map(|row| row.errors).sum(),
         ..runs[0].clone()
     };
@@ -91,16 +91,17 @@ pub fn quantile(numbers: impl Iterator<Item = f64>, share: f64) -> f64 {
     let mut numbers: Vec<f64> = numbers.collect();
     numbers.sort_by(f64::total_cmp);
     let Some(last) = numbers.len().checked_sub(1) else { return f64::NAN };
-    let place = last as f64 * share;
-    numbers[place as usize] * (1.0 - place.fract()) + numbers[place.ceil() as usize] * place.fract()
+    let rank = last as f64 * share;
+    numbers[rank as usize] * (1.0 - rank.fract()) + numbers[rank.ceil() as usize] * rank.fract()
 }
 
 /// Compares our store with each peer, our store with TLS with the one without, and our store with its earlier build.
 pub fn ratios(medians: &[Median]) -> Vec<Ratio> {
     let mut ratios = Vec::new();
     for ours in medians.iter().filter(|median| is_ours(&median.row)) {
-        let beside = |theirs: &&Median| theirs.row.cell() == ours.row.cell() && is_beside(&ours.row, &theirs.row);
-        ratios.extend(medians.iter().filter(beside).map(|theirs| ratio(&ours.row, &theirs.row)));
+        let is_counterpart =
+            |theirs: &&Median| theirs.row.cell() == ours.row.cell() && is_compared_with(&ours.row, &theirs.row);
+        ratios.extend(medians.iter().filter(is_counterpart).map(|theirs| ratio(&ours.row, &theirs.row)));
     }
     ratios
 }
@@ -110,15 +111,12 @@ pub fn is_ours(row: &Row) -> bool {
     row.store.starts_with("dynamo")
 }
 
-fn is_beside(ours: &Row, theirs: &Row) -> bool {
-    match is_ours(theirs) {
-        false => ours.store == "dynamo",
-        true => {
-            let pair = (ours.store.as_str(), theirs.store.as_str());
-            matches!(pair, ("dynamo-tls", "dynamo") | ("dynamo", "dynamo-before"))
-                && ours.durability == theirs.durability
-        }
+fn is_compared_with(ours: &Row, theirs: &Row) -> bool {
+    if !is_ours(theirs) {
+        return ours.store == "dynamo";
     }
+    let pair = (ours.store.as_str(), theirs.store.as_str());
+    matches!(pair, ("dynamo-tls", "dynamo") | ("dynamo", "dynamo-before")) && ours.durability == theirs.durability
 }
 
 fn ratio(ours: &Row, theirs: &Row) -> Ratio {
@@ -198,14 +196,14 @@ pub(crate) mod tests {
     #[test]
     fn ratios_are_ours_over_theirs_in_the_same_cell() {
         let ratios = ratios(&medians(&rows()));
-        let told: Vec<(&str, &str, u32)> =
+        let compared: Vec<(&str, &str, u32)> =
             ratios.iter().map(|ratio| (&ratio.ours[..], &ratio.theirs[..], ratio.read_percent)).collect();
         let expected = [
             ("dynamo fsync", "cassandra periodic", 50),
             ("dynamo-tls fsync", "dynamo fsync", 50),
             ("dynamo fsync", "cassandra periodic", 95),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(compared, expected);
         let first = &ratios[0];
         assert_eq!((first.ops_per_s, first.rss, first.ops_bar), (5.0, 0.05, Some(5.0)));
         // Each figure has its own median. They are not all from the middle run: 7.5 ms over 33.3 ms.

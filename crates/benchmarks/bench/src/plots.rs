@@ -33,6 +33,10 @@ const COLOURS: [RGBColor; 8] = [
     RGBColor(0, 0, 0),
     RGBColor(120, 120, 120),
 ];
+/// The number of the colour black.
+pub const BLACK_CURVE: usize = 6;
+/// The points of a curve are marked if it has fewer than this.
+const MARKED_POINTS: usize = 10;
 /// The number of points on a quantile curve.
 const STEPS: u32 = 200;
 
@@ -55,9 +59,9 @@ pub struct Frame<'a> {
     /// The title above the plot.
     pub title: &'a str,
     /// The name of the horizontal axis.
-    pub across: &'a str,
+    pub x_label: &'a str,
     /// The name of the vertical axis.
-    pub up: &'a str,
+    pub y_label: &'a str,
     /// Where the legend hides no curve.
     pub legend: SeriesLabelPosition,
 }
@@ -68,39 +72,48 @@ pub struct Frame<'a> {
 /// # Errors
 /// The file can't be written.
 pub fn throughput(path: &Path, rows: &[Row]) -> Result<()> {
-    let (mut stores, mut plots): (Vec<String>, Vec<(String, Vec<Curve>)>) = Default::default();
+    // A store has the same colour in all plots: its index here.
+    let mut stores: Vec<String> = Vec::new();
+    let mut plots: Vec<(String, Vec<Curve>)> = Vec::new();
     for median in medians(rows) {
         let row = &median.row;
         let name = row.label().to_string();
         let title = format!("{} B, {} % reads", row.value_bytes, row.read_percent);
-        let colour = place(&mut stores, |store| *store == name, || name.clone());
-        let plot = place(&mut plots, |plot| plot.0 == title, || (title.clone(), Vec::new()));
+        let colour = position_or_push(&mut stores, |store| *store == name, || name.clone());
+        let plot = position_or_push(&mut plots, |plot| plot.0 == title, || (title.clone(), Vec::new()));
         let curves = &mut plots[plot].1;
         let empty = || Curve { name: name.clone(), points: Vec::new(), colour, dashed: false };
-        let curve = place(curves, |curve| curve.name == name, empty);
+        let curve = position_or_push(curves, |curve| curve.name == name, empty);
         curves[curve].points.push((row.ops_per_s, row.p99_ms));
     }
     if plots.is_empty() {
         plots.push(("nothing".to_owned(), Vec::new()));
     }
-    let across = 2.min(plots.len());
-    let down = plots.len().div_ceil(across);
-    let size = if across == 1 { SIZE } else { (PANEL.0 * across as u32, PANEL.1 * down as u32) };
+
+    let columns = 2.min(plots.len());
+    let lines = plots.len().div_ceil(columns);
+    let size = if columns == 1 { SIZE } else { (PANEL.0 * columns as u32, PANEL.1 * lines as u32) };
     save(path, "Throughput against latency", size, |area| {
-        for (part, (title, curves)) in area.split_evenly((down, across)).iter().zip(&plots) {
+        for (part, (title, curves)) in area.split_evenly((lines, columns)).iter().zip(&plots) {
             // No store is both fast and slow to answer, so this corner is free.
             let legend = SeriesLabelPosition::UpperRight;
-            let frame = Frame { title, across: "operations a second", up: "p99, ms", legend };
-            let axis: RangedCoordf64 = (0.0..1.05 * furthest(curves)).into();
-            chart(part, frame, (axis, latencies_of(curves)), curves, (|x| format!("{x:.0}"), |ms| format!("{ms}")))?;
+            let frame = Frame { title, x_label: "operations a second", y_label: "p99, ms", legend };
+            let axis: RangedCoordf64 = (0.0..1.05 * x_max(curves)).into();
+            chart(
+                part,
+                frame,
+                (axis, logarithmic_axis(curves)),
+                curves,
+                (|x| format!("{x:.0}"), |ms| format!("{ms}")),
+            )?;
         }
         Ok(())
     })
 }
 
 /// The position of an element in the list. It is appended if it is missing.
-fn place<T>(list: &mut Vec<T>, is: impl Fn(&T) -> bool, new: impl FnOnce() -> T) -> usize {
-    list.iter().position(is).unwrap_or_else(|| {
+fn position_or_push<T>(list: &mut Vec<T>, matches: impl Fn(&T) -> bool, new: impl FnOnce() -> T) -> usize {
+    list.iter().position(matches).unwrap_or_else(|| {
         list.push(new());
         list.len() - 1
     })
@@ -118,42 +131,43 @@ pub fn quantiles(path: &Path, title: &str, histograms: &[(String, Histogram<u64>
         dashed: false,
     };
     let curves: Vec<Curve> = histograms.iter().enumerate().map(curve).collect();
-    let frame = Frame { title, across: "quantile", up: "latency, ms", legend: SeriesLabelPosition::UpperLeft };
-    logarithmic(path, frame, furthest(&curves), &curves, quantile_name)
+    let frame = Frame { title, x_label: "quantile", y_label: "latency, ms", legend: SeriesLabelPosition::UpperLeft };
+    logarithmic(path, frame, x_max(&curves), &curves, quantile_name)
 }
 
-/// Draws a plot with a logarithmic vertical axis. The horizontal axis goes from 0 to `across`.
+/// Draws a plot with a logarithmic vertical axis. The horizontal axis goes from 0 to `x_end`.
 ///
 /// # Errors
 /// The file can't be written.
 pub fn logarithmic(
     path: &Path,
     frame: Frame<'_>,
-    across: f64,
+    x_end: f64,
     curves: &[Curve],
-    name: impl Fn(f64) -> String,
+    x_tick: impl Fn(f64) -> String,
 ) -> Result<()> {
-    let axis: RangedCoordf64 = (0.0..across).into();
-    draw(path, frame, (axis, latencies_of(curves)), curves, (name, |ms| format!("{ms}")))
+    let axis: RangedCoordf64 = (0.0..x_end).into();
+    draw(path, frame, (axis, logarithmic_axis(curves)), curves, (x_tick, |ms| format!("{ms}")))
 }
 
-/// Draws a plot with a linear vertical axis from 0 to `up`. The horizontal axis goes from 0 to `across`.
+/// Draws a plot with a linear vertical axis from 0 to `y_end`. The horizontal axis goes from 0 to `x_end`.
 ///
 /// # Errors
 /// The file can't be written.
 pub fn linear(
     path: &Path,
     frame: Frame<'_>,
-    (across, up): (f64, f64),
+    (x_end, y_end): (f64, f64),
     curves: &[Curve],
-    name: impl Fn(f64) -> String,
+    x_tick: impl Fn(f64) -> String,
 ) -> Result<()> {
-    let (axis, up): (RangedCoordf64, RangedCoordf64) = ((0.0..across).into(), (0.0..up).into());
-    draw(path, frame, (axis, up), curves, (name, |number| format!("{number}")))
+    let x_axis: RangedCoordf64 = (0.0..x_end).into();
+    let y_axis: RangedCoordf64 = (0.0..y_end).into();
+    draw(path, frame, (x_axis, y_axis), curves, (x_tick, |number| format!("{number}")))
 }
 
 /// The highest horizontal value of all curves.
-pub fn furthest(curves: &[Curve]) -> f64 {
+pub fn x_max(curves: &[Curve]) -> f64 {
     curves.iter().flat_map(|curve| &curve.points).map(|point| point.0).fold(1.0, f64::max)
 }
 
@@ -175,7 +189,7 @@ pub fn nines(histogram: &Histogram<u64>) -> Vec<(f64, f64)> {
 }
 
 /// A logarithmic axis for all points.
-fn latencies_of(curves: &[Curve]) -> LogCoord<f64> {
+fn logarithmic_axis(curves: &[Curve]) -> LogCoord<f64> {
     decades(curves.iter().flat_map(|curve| &curve.points).map(|point| point.1)).log_scale().into()
 }
 
@@ -197,12 +211,12 @@ fn draw<Y>(
     frame: Frame<'_>,
     axes: (RangedCoordf64, Y),
     curves: &[Curve],
-    names: (impl Fn(f64) -> String, impl Fn(f64) -> String),
+    tick_labels: (impl Fn(f64) -> String, impl Fn(f64) -> String),
 ) -> Result<()>
 where
     Y: Ranged<ValueType = f64> + ValueFormatter<f64>,
 {
-    save(path, frame.title, SIZE, |area| chart(area, frame.clone(), axes, curves, names))
+    save(path, frame.title, SIZE, |area| chart(area, frame.clone(), axes, curves, tick_labels))
 }
 
 fn save(
@@ -217,7 +231,9 @@ fn save(
         let drawn = area.fill(&WHITE).map_err(Into::into).and_then(|()| draw(&area));
         drawn.and_then(|()| Ok(area.present()?)).map_err(|error| anyhow!("the plot {title:?}: {error}"))?;
     }
-    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder)?;
+    }
     fs::write(path, svg).with_context(|| format!("{} can't be written", path.display()))
 }
 
@@ -228,7 +244,7 @@ fn chart<Y>(
     frame: Frame<'_>,
     axes: (RangedCoordf64, Y),
     curves: &[Curve],
-    (across, up): (impl Fn(f64) -> String, impl Fn(f64) -> String),
+    (x_tick, y_tick): (impl Fn(f64) -> String, impl Fn(f64) -> String),
 ) -> Drawn
 where
     Y: Ranged<ValueType = f64> + ValueFormatter<f64>,
@@ -241,27 +257,30 @@ where
         .build_cartesian_2d(axes.0, axes.1)?;
     chart
         .configure_mesh()
-        .x_desc(frame.across)
-        .y_desc(frame.up)
+        .x_desc(frame.x_label)
+        .y_desc(frame.y_label)
         .label_style(TEXT)
         .light_line_style(WHITE)
-        .x_label_formatter(&|x| across(*x))
-        .y_label_formatter(&|y| up(*y))
+        .x_label_formatter(&|x| x_tick(*x))
+        .y_label_formatter(&|y| y_tick(*y))
         .draw()?;
+
     for curve in curves {
         let colour = COLOURS[curve.colour % COLOURS.len()];
         let points = || curve.points.iter().copied();
-        let line = match curve.dashed {
-            true => chart.draw_series(DashedLineSeries::new(points(), 6, 5, colour.stroke_width(1)))?,
-            false => chart.draw_series(LineSeries::new(points(), colour.stroke_width(2)))?,
+        let line = if curve.dashed {
+            chart.draw_series(DashedLineSeries::new(points(), 6, 5, colour.stroke_width(1)))?
+        } else {
+            chart.draw_series(LineSeries::new(points(), colour.stroke_width(2)))?
         };
         let width = if curve.dashed { 1 } else { 3 };
         line.label(&curve.name)
             .legend(move |(x, y)| PathElement::new([(x, y), (x + 16, y)], colour.stroke_width(width)));
-        if curve.points.len() < 10 {
+        if curve.points.len() < MARKED_POINTS {
             chart.draw_series(points().map(|point| Circle::new(point, 4, colour.filled())))?;
         }
     }
+
     chart
         .configure_series_labels()
         .position(frame.legend)

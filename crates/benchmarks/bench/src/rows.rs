@@ -175,7 +175,9 @@ pub fn thousandths(number: f64) -> f64 {
 /// The file can't be written.
 pub fn append(path: &Path, row: &impl Serialize) -> Result<()> {
     let write = || -> std::io::Result<()> {
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        if let Some(folder) = path.parent() {
+            fs::create_dir_all(folder)?;
+        }
         let mut file = File::options().create(true).append(true).open(path)?;
         let line = serde_json::to_string(row).expect("plain data can be written") + "\n";
         file.write_all(line.as_bytes())

@@ -45,7 +45,10 @@ pub fn compared(rows: &[Row], promises: &[&str]) -> String {
         text += "\ndynamo: quorum reads, which promise less than linearizable ones; dynamo-api: linearizable\n\
             fsync: a write is on the disks of W nodes when it is acknowledged; interval: in buffers, synced every \
             100 ms\n";
-        promises.iter().for_each(|line| text += &format!("{line}\n"));
+        for line in promises {
+            text += line;
+            text.push('\n');
+        }
     }
     text
 }

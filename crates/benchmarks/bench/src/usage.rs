@@ -11,9 +11,9 @@ use anyhow::{Context, Result, ensure};
 /// The time between two checks whether the machine is quiet.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How many checks are made at most while other processes are busy.
-const LOOKS_MAX: u32 = 60;
+const POLLS_MAX: u32 = 60;
 /// How many checks are made while the servers are busy. A compaction that lasts longer is part of the store's work.
-const LOOKS_FOR_SERVERS: u32 = 5;
+const POLLS_FOR_SERVERS: u32 = 5;
 /// Servers that use less of the machine than this have settled.
 const SETTLED_PERCENT: f64 = 20.0;
 /// Idle JVMs use up to this much of a small machine.
@@ -23,7 +23,7 @@ const IDLE_PERCENT: f64 = 10.0;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Snapshot {
     at: Instant,
-    /// Seconds of CPU time so far.
+    /// Seconds of CPU time so far: of the servers, of this process, and of the whole machine.
     servers: f64,
     own: f64,
     all: f64,
@@ -46,14 +46,24 @@ pub struct Usage {
     pub rss_mib: f64,
 }
 
+/// The size of a measurement.
+#[derive(Clone, Copy)]
+pub struct Weight {
+    /// Its operations.
+    pub operations: f64,
+    /// Its duration.
+    pub seconds: f64,
+}
+
 impl Usage {
-    /// Combines two measurements. Each is weighted by its operations and its seconds.
-    pub fn with(&self, own: (f64, f64), other: &Self, others: (f64, f64)) -> Self {
-        let mean = |one: f64, two: f64, (of_one, of_two): (f64, f64)| {
-            (one * of_one + two * of_two) / (of_one + of_two).max(f64::MIN_POSITIVE)
+    /// Combines this measurement with a later one. Times for an operation are weighted by the operations, and shares of
+    /// the machine by the seconds.
+    pub fn with(&self, weight: Weight, other: &Self, other_weight: Weight) -> Self {
+        let operations = (weight.operations, other_weight.operations);
+        let seconds = (weight.seconds, other_weight.seconds);
+        let mean = |first: f64, second: f64, (first_weight, second_weight): (f64, f64)| {
+            (first * first_weight + second * second_weight) / (first_weight + second_weight).max(f64::MIN_POSITIVE)
         };
-        let operations = (own.0, others.0);
-        let seconds = (own.1, others.1);
         Self {
             server_us_per_op: mean(self.server_us_per_op, other.server_us_per_op, operations),
             client_us_per_op: mean(self.client_us_per_op, other.client_us_per_op, operations),
@@ -96,22 +106,25 @@ impl Snapshot {
 }
 
 /// Measures the time since its start, and the CPU time of some processes.
-pub struct Stopwatch(Snapshot, Vec<u32>);
+pub struct Stopwatch {
+    start: Snapshot,
+    servers: Vec<u32>,
+}
 
 impl Stopwatch {
     /// Starts now.
     pub fn start(servers: Vec<u32>) -> Self {
-        Self(Snapshot::take(&servers), servers)
+        Self { start: Snapshot::take(&servers), servers }
     }
 
     /// Also counts a process that was started later.
     pub fn add_new(&mut self, server: u32) {
-        self.1.push(server);
+        self.servers.push(server);
     }
 
     /// The time so far, to a millisecond.
     pub fn seconds(&self) -> f64 {
-        self.0.at.elapsed().as_millis() as f64 / 1e3
+        self.start.at.elapsed().as_millis() as f64 / 1e3
     }
 
     /// The CPU time so far, to a millisecond.
@@ -121,7 +134,7 @@ impl Stopwatch {
 
     /// The CPU time so far for each of this many operations, in whole microseconds.
     pub fn cpu_us_each(&self, operations: u64) -> f64 {
-        Snapshot::take(&self.1).since(&self.0, operations).server_us_per_op.round()
+        Snapshot::take(&self.servers).since(&self.start, operations).server_us_per_op.round()
     }
 }
 
@@ -167,22 +180,25 @@ fn status_mib(status: &str, name: &str) -> f64 {
 /// # Errors
 /// A server has ended.
 pub fn take_peak_mib(servers: &[u32]) -> Result<f64> {
-    servers.iter().try_fold(0.0, |most, pid| {
+    let mut highest: f64 = 0.0;
+    for pid in servers {
         let peak = status_mib(&read(&format!("/proc/{pid}/status")), "VmHWM:");
         ensure!(peak > 0.0, "the node with pid {pid} has ended, perhaps because it reached its memory limit");
+        // The number 5 resets the peak.
         std::fs::write(format!("/proc/{pid}/clear_refs"), "5").context("a node's peak memory can't be reset")?;
-        Ok(peak.max(most))
-    })
+        highest = highest.max(peak);
+    }
+    Ok(highest)
 }
 
 /// Waits until other processes leave the machine alone and the servers have settled. It waits at most two minutes for
 /// other processes, and ten seconds for the servers. `waiting` gets a message about what it waits for.
 pub async fn until_quiet(servers: &[u32], percent: f64, waiting: impl Fn(String)) {
-    for look in 0..LOOKS_MAX {
+    for poll in 0..POLLS_MAX {
         let before = Snapshot::take(servers);
         tokio::time::sleep(POLL_INTERVAL).await;
         let usage = Snapshot::take(servers).since(&before, 1);
-        if usage.other_percent < percent && (usage.server_percent < SETTLED_PERCENT || look >= LOOKS_FOR_SERVERS) {
+        if usage.other_percent < percent && (usage.server_percent < SETTLED_PERCENT || poll >= POLLS_FOR_SERVERS) {
             return;
         }
         waiting(format!(
@@ -194,9 +210,9 @@ pub async fn until_quiet(servers: &[u32], percent: f64, waiting: impl Fn(String)
 }
 
 /// Waits until the servers have finished their work in the background. Returns whether they have in time.
-pub async fn until_settled(servers: &[u32], within: Duration) -> bool {
-    let until = Instant::now() + within;
-    while Instant::now() < until {
+pub async fn until_settled(servers: &[u32], timeout: Duration) -> bool {
+    let deadline = Instant::now() + timeout;
+    while Instant::now() < deadline {
         let before = Snapshot::take(servers);
         tokio::time::sleep(POLL_INTERVAL).await;
         if Snapshot::take(servers).since(&before, 1).server_percent < IDLE_PERCENT {
@@ -257,7 +273,8 @@ mod tests {
             other_percent: share,
             rss_mib: each,
         };
-        let both = part(100.0, 40.0).with((3000.0, 1.0), &part(200.0, 10.0), (1000.0, 2.0));
+        let weight = |operations, seconds| Weight { operations, seconds };
+        let both = part(100.0, 40.0).with(weight(3000.0, 1.0), &part(200.0, 10.0), weight(1000.0, 2.0));
         assert_eq!((both.server_us_per_op, both.client_us_per_op, both.rss_mib), (125.0, 125.0, 200.0));
         assert_eq!((both.server_percent, both.other_percent), (20.0, 20.0));
     }

@@ -5,7 +5,7 @@ use dynamo_load_generator::latencies;
 use hdrhistogram::Histogram;
 
 use super::{
-    flags::{Beside, Output},
+    flags::{Comparison, Output},
     session::Session,
 };
 use crate::{
@@ -44,13 +44,24 @@ pub struct Command {
     #[arg(long)]
     api: bool,
     #[command(flatten)]
-    beside: Beside,
+    comparison: Comparison,
     #[command(flatten)]
     output: Output,
 }
 
-/// The latencies of all runs of a combination.
-type Latencies = Vec<((Cell, Label), Histogram<u64>)>;
+/// The latencies of all runs of one store in one combination.
+struct Latencies {
+    cell: Cell,
+    label: Label,
+    histogram: Histogram<u64>,
+}
+
+/// The results so far.
+#[derive(Default)]
+struct Results {
+    rows: Vec<Row>,
+    latencies: Vec<Latencies>,
+}
 
 impl Command {
     /// Runs the command.
@@ -58,21 +69,23 @@ impl Command {
     /// # Errors
     /// A store failed, or lost acknowledged writes. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
-        let mut session = self.beside.session_through(Interface::plain(self.api))?;
-        let mut rows = Vec::new();
-        let mut histograms = Latencies::new();
+        let mut session = self.comparison.session_through(Interface::plain(self.api))?;
+        let mut results = Results::default();
+        // The stores are filled once for each size of values.
         for cells in self.cells.0.chunk_by(|one, next| one.value_bytes == next.value_bytes) {
             session.fill(cells[0].value_bytes).await?;
-            for round in 0..self.beside.loading.rounds {
+            for round in 0..self.comparison.loading.rounds {
                 for &cell in cells {
                     let outcomes = session.side_by_side(cell, round, self.slices).await?;
-                    note(&session, &self.output, (cell, round), outcomes, &mut rows, &mut histograms)?;
+                    results.add_round(&session, &self.output, cell, round, outcomes)?;
                 }
             }
         }
+
         let Output { out, output } = self.output;
+        let Results { rows, latencies } = results;
         plots::throughput(&out.join("compare-throughput.svg"), &rows)?;
-        plots::quantiles(&out.join("compare-quantiles.svg"), "Latency by quantile, closed loop", &named(histograms))?;
+        plots::quantiles(&out.join("compare-quantiles.svg"), "Latency by quantile, closed loop", &curves(latencies))?;
         let promises = session.promises();
         session.end().await?;
         match output {
@@ -82,42 +95,51 @@ impl Command {
     }
 }
 
-/// Keeps the results of a round, store by store.
-fn note(
-    session: &Session,
-    output: &Output,
-    (cell, round): (Cell, u32),
-    outcomes: Vec<RunResult>,
-    rows: &mut Vec<Row>,
-    histograms: &mut Latencies,
-) -> Result<()> {
-    for (store, outcome) in session.stores.iter().zip(outcomes) {
-        let label = store.label().clone();
-        let row = Row::of(&label, cell, &outcome);
-        append(&output.out.join("compare.jsonl"), &row)?;
-        session.say(format!(
-            "round {}: {label}, {cell}: {:.0} operations/s, p99 {:.2} ms, {:.0} us of server CPU each, {} errors",
-            round + 1,
-            row.ops_per_s,
-            row.p99_ms,
-            row.server_us_per_op,
-            row.errors
-        ));
-        rows.push(row);
-        let key = (cell, label);
-        match histograms.iter_mut().find(|(known, _)| *known == key) {
-            Some((_, histogram)) => histogram.add(outcome.tally.all())?,
-            None => histograms.push((key, outcome.tally.all())),
+impl Results {
+    /// Saves and shows the results of a round, store by store.
+    fn add_round(
+        &mut self,
+        session: &Session,
+        output: &Output,
+        cell: Cell,
+        round: u32,
+        outcomes: Vec<RunResult>,
+    ) -> Result<()> {
+        for (store, outcome) in session.stores.iter().zip(outcomes) {
+            let label = store.label().clone();
+            let row = Row::of(&label, cell, &outcome);
+            append(&output.out.join("compare.jsonl"), &row)?;
+            session.log(format!(
+                "round {}: {label}, {cell}: {:.0} operations/s, p99 {:.2} ms, {:.0} us of server CPU each, {} errors",
+                round + 1,
+                row.ops_per_s,
+                row.p99_ms,
+                row.server_us_per_op,
+                row.errors
+            ));
+            self.rows.push(row);
+
+            let histogram = outcome.tally.all();
+            match self.latencies.iter_mut().find(|earlier| earlier.cell == cell && earlier.label == label) {
+                Some(earlier) => earlier.histogram.add(histogram)?,
+                None => self.latencies.push(Latencies { cell, label, histogram }),
+            }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 /// The plot shows only the first combination. Eight curves for each store would be impossible to tell apart.
-fn named(histograms: Latencies) -> Vec<(String, Histogram<u64>)> {
-    let first = histograms.first().map(|((cell, _), _)| *cell);
-    let shown = histograms.into_iter().filter(|((cell, _), _)| Some(*cell) == first);
-    let mut named: Vec<_> = shown.map(|((cell, label), latencies)| (format!("{label}, {cell}"), latencies)).collect();
-    named.sort_by(|one, other| one.0.cmp(&other.0));
-    if named.is_empty() { vec![("nothing".to_owned(), latencies())] } else { named }
+fn curves(all: Vec<Latencies>) -> Vec<(String, Histogram<u64>)> {
+    let Some(first_cell) = all.first().map(|first| first.cell) else {
+        return vec![("nothing".to_owned(), latencies())];
+    };
+    let mut curves = Vec::new();
+    for Latencies { cell, label, histogram } in all {
+        if cell == first_cell {
+            curves.push((format!("{label}, {cell}"), histogram));
+        }
+    }
+    curves.sort_by(|one, other| one.0.cmp(&other.0));
+    curves
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::{
-    flags::{Beside, Output},
+    flags::{Comparison, Output},
     session::Session,
 };
 use crate::{
@@ -68,7 +68,7 @@ pub struct Command {
     #[arg(long, default_value_t = 300, value_name = "S", value_parser = clap::value_parser!(u64).range(0..=86_400))]
     settle: u64,
     #[command(flatten)]
-    beside: Beside,
+    comparison: Comparison,
     #[command(flatten)]
     output: Output,
 }
@@ -102,15 +102,22 @@ impl Command {
         let first = self.cells.0[0];
         let one_size = self.cells.0.iter().all(|cell| cell.value_bytes == first.value_bytes);
         ensure!(one_size, "--cells: all need the same size of values, because the stores are filled once");
-        let only_cassandra = self.beside.peers.iter().all(|peer| peer.label().0.starts_with("cassandra"));
+        let only_cassandra = self.comparison.peers.iter().all(|peer| peer.label().0.starts_with("cassandra"));
         ensure!(only_cassandra, "--peers: only Cassandra's script can limit memory");
-        let has_both = [Peer::Cassandra, Peer::CassandraLwt].iter().all(|peer| self.beside.peers.contains(peer));
-        self.beside.peers.retain(|peer| !has_both || *peer != Peer::CassandraLwt);
-        let source = self.source(first.value_bytes)?;
+        let has_both = [Peer::Cassandra, Peer::CassandraLwt].iter().all(|peer| self.comparison.peers.contains(peer));
+        if has_both {
+            // Both use one cluster, which switches to transactions after the first measurement.
+            self.comparison.peers.retain(|peer| *peer != Peer::CassandraLwt);
+        }
+
+        let source = self.read_text(first.value_bytes)?;
         let interface = Interface::plain(self.api);
-        let mut session = self.beside.session_through(interface)?;
-        session.stores.iter_mut().for_each(|store| store.text.clone_from(&source));
-        session.stores.iter_mut().try_for_each(|store| store.limit_memory(self.memory_mib))?;
+        let mut session = self.comparison.session_through(interface)?;
+        for store in &mut session.stores {
+            store.text.clone_from(&source);
+            store.limit_memory(self.memory_mib)?;
+        }
+
         let load = session.load(first);
         let mut settled = Vec::new();
         for store in 0..session.stores.len() {
@@ -119,6 +126,7 @@ impl Command {
             settled.push(until_settled(&session.stores[store].pids(), Duration::from_secs(self.settle)).await);
             session.stores[store].pause()?;
         }
+
         let mut rows = self.measure(&mut session, &settled).await?;
         let last = session.stores.len() - 1;
         if has_both && let Some(heat) = session.stores[last].begin_transactions() {
@@ -126,6 +134,7 @@ impl Command {
             session.stores[last].pause()?;
             rows.extend(self.measure(&mut session, &settled).await?);
         }
+
         for store in 0..session.stores.len() {
             session.crash(store, load).await?;
         }
@@ -139,10 +148,10 @@ impl Command {
     async fn measure(&self, session: &mut Session, settled: &[bool]) -> Result<Vec<Row>> {
         let mut rows = Vec::new();
         for &cell in &self.cells.0 {
-            for round in 0..self.beside.loading.rounds {
-                for (store, outcome) in session.in_turns(cell, round, self.slices).await?.iter().enumerate() {
+            for round in 0..self.comparison.loading.rounds {
+                for (store, outcome) in session.in_slices(cell, round, self.slices).await?.iter().enumerate() {
                     let label = session.stores[store].label();
-                    session.say(format!("round {}: {label}, {cell}: {:.0} operations/s", round + 1, outcome.rate()));
+                    session.log(format!("round {}: {label}, {cell}: {:.0} operations/s", round + 1, outcome.rate()));
                     let row = self.row(rows::Row::of(label, cell, outcome), outcome, settled[store]);
                     append(&self.output.out.join("disk.jsonl"), &row)?;
                     rows.push(row);
@@ -152,7 +161,8 @@ impl Command {
         Ok(rows)
     }
 
-    fn source(&self, value_bytes: usize) -> Result<Option<Bytes>> {
+    /// The file of `--text`, from which the values are cut.
+    fn read_text(&self, value_bytes: usize) -> Result<Option<Bytes>> {
         let Some(path) = &self.text else { return Ok(None) };
         let text = std::fs::read(path).with_context(|| format!("--text: {} can't be read", path.display()))?;
         // Neighbouring values would otherwise share their text, and compress better than real ones.
@@ -161,19 +171,19 @@ impl Command {
     }
 
     fn row(&self, run: rows::Row, RunResult { costs, tally, .. }: &RunResult, settled: bool) -> Row {
-        let divided = |one: f64, by: f64| if by > 0.0 { (100.0 * one / by).round() / 100.0 } else { 0.0 };
-        let each = |counter: Counter, scale: f64| divided(costs.of(&counter) * scale, tally.operations() as f64);
+        let divided = |amount: f64, by: f64| if by > 0.0 { (100.0 * amount / by).round() / 100.0 } else { 0.0 };
+        let per_op = |counter: Counter, scale: f64| divided(costs.of(&counter) * scale, tally.operations() as f64);
         let threads = costs.thread_percents().into_iter().filter(|(_, percent)| *percent >= 1.0);
         Row {
             memory_mib: self.memory_mib,
-            values_mib: (self.beside.keys.count * run.value_bytes as u64) >> 20,
+            values_mib: (self.comparison.keys.count * run.value_bytes as u64) >> 20,
             run,
             settled,
-            user_us_per_op: each(Counter::User, 1e6),
-            system_us_per_op: each(Counter::System, 1e6),
-            disk_reads_per_op: each(Counter::DiskReads, 1.0),
-            disk_read_kib_per_op: each(Counter::DiskReadBytes, 1.0 / 1024.0),
-            disk_written_kib_per_op: each(Counter::DiskWrittenBytes, 1.0 / 1024.0),
+            user_us_per_op: per_op(Counter::User, 1e6),
+            system_us_per_op: per_op(Counter::System, 1e6),
+            disk_reads_per_op: per_op(Counter::DiskReads, 1.0),
+            disk_read_kib_per_op: per_op(Counter::DiskReadBytes, 1.0 / 1024.0),
+            disk_written_kib_per_op: per_op(Counter::DiskWrittenBytes, 1.0 / 1024.0),
             us_per_disk_read: divided(1e6 * costs.of(&Counter::DiskReadTime), costs.of(&Counter::DiskReads)),
             iowait_percent: divided(100.0 * costs.of(&Counter::IoWait), costs.of(&Counter::Cores)),
             thread_percents: threads.map(|(kind, percent)| (kind, percent.round())).collect(),

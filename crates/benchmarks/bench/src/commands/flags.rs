@@ -73,7 +73,7 @@ pub struct Keys {
 
 /// Of those that stand ours beside others.
 #[derive(Debug, Clone, Args)]
-pub struct Beside {
+pub struct Comparison {
     /// Stores to stand beside, started by the scripts in DYNAMO_PEERS (docs/bench/peers)
     #[arg(long, value_enum, value_delimiter = ',', value_name = "PEER,...")]
     pub peers: Vec<Peer>,
@@ -126,7 +126,7 @@ impl Launch {
     }
 }
 
-impl Beside {
+impl Comparison {
     /// Finds all stores, and starts none.
     ///
     /// # Errors

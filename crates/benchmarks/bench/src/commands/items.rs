@@ -90,7 +90,7 @@ impl Command {
         ensure!(self.keys.count.is_multiple_of(QUERY_ITEMS), "--keys: give a multiple of {QUERY_ITEMS}");
         let mut session = Session::new(self.loading.clone(), self.keys.count, None, self.stores());
         let cell = Cell { value_bytes: 1024, read_percent: self.subject.read_percent(), clients: self.clients.into() };
-        let report = self.speed(&mut session, cell).await?;
+        let report = self.measure(&mut session, cell).await?;
         for store in 0..session.stores.len() {
             session.crash(store, session.load(cell)).await?;
         }
@@ -106,14 +106,14 @@ impl Command {
         stores
     }
 
-    async fn speed(&self, session: &mut Session, cell: Cell) -> Result<String> {
+    async fn measure(&self, session: &mut Session, cell: Cell) -> Result<String> {
         for store in 0..session.stores.len() {
             session.fill_one(store, session.load(cell)).await?;
             session.stores[store].pause()?;
         }
         let mut rows = Vec::new();
         for round in 0..self.loading.rounds {
-            let outcomes = session.in_turns(cell, round, self.slices).await?;
+            let outcomes = session.in_slices(cell, round, self.slices).await?;
             for (store, outcome) in session.stores.iter().zip(&outcomes) {
                 let row = Row::of(store.label(), cell, outcome);
                 append(&self.output.out.join("items.jsonl"), &row)?;

@@ -5,8 +5,8 @@ use anyhow::{Result, ensure};
 use hdrhistogram::Histogram;
 
 use super::{
-    flags::{Beside, Output},
-    session::Session,
+    flags::{Comparison, Output},
+    session::{Session, rotated},
 };
 use crate::{
     cell::{Cell, Cells},
@@ -38,16 +38,23 @@ pub struct Command {
           value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     rate: Vec<u32>,
     #[command(flatten)]
-    beside: Beside,
+    comparison: Comparison,
     #[command(flatten)]
     output: Output,
 }
 
-/// The offered load.
+/// The load that the flags ask for.
 #[derive(Debug, Clone, Copy)]
 enum Rate {
     Percent(u32),
     Fixed(u32),
+}
+
+/// The load that one store gets.
+#[derive(Clone, Copy)]
+struct Offer {
+    per_s: f64,
+    percent_of_maximum: Option<u32>,
 }
 
 impl Command {
@@ -57,26 +64,30 @@ impl Command {
     /// A store failed, or lost acknowledged writes. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
         let [cell] = self.cell.0[..] else { anyhow::bail!("--cell: one combination, as in 1024:50:128") };
-        let rates: Vec<Rate> = match self.rate.is_empty() {
-            true => self.percent.into_iter().map(Rate::Percent).collect(),
-            false => self.rate.into_iter().map(Rate::Fixed).collect(),
+        let rates: Vec<Rate> = if self.rate.is_empty() {
+            self.percent.into_iter().map(Rate::Percent).collect()
+        } else {
+            self.rate.into_iter().map(Rate::Fixed).collect()
         };
-        let mut session = self.beside.session()?;
+        let mut session = self.comparison.session()?;
         session.fill(cell.value_bytes).await?;
-        let maxima = if self_needs_maxima(&rates) { maxima(&mut session, cell).await? } else { Vec::new() };
+        let needs_maxima = rates.iter().any(|rate| matches!(rate, Rate::Percent(_)));
+        let maxima = if needs_maxima { measure_maxima(&mut session, cell).await? } else { Vec::new() };
+
         let mut rows = Vec::new();
         let mut histograms = Vec::new();
-        for round in 0..self.beside.loading.rounds {
+        for round in 0..self.comparison.loading.rounds {
             for &rate in &rates {
-                for turn in 0..session.stores.len() {
-                    let store = (turn + round as usize) % session.stores.len();
-                    let (offered, percent) = match rate {
-                        Rate::Fixed(rate) => (f64::from(rate), None),
-                        Rate::Percent(percent) => (maxima[store] * f64::from(percent) / 100.0, Some(percent)),
+                for store in rotated(session.stores.len(), round) {
+                    let offer = match rate {
+                        Rate::Fixed(rate) => Offer { per_s: f64::from(rate), percent_of_maximum: None },
+                        Rate::Percent(percent) => Offer {
+                            per_s: maxima[store] * f64::from(percent) / 100.0,
+                            percent_of_maximum: Some(percent),
+                        },
                     };
-                    let (row, latencies) =
-                        run(&mut session, &self.output, store, cell, (round, offered, percent)).await?;
-                    remember(&mut histograms, &row, latencies);
+                    let (row, latencies) = measure(&mut session, &self.output, store, cell, round, offer).await?;
+                    add_to_curve(&mut histograms, &row, latencies);
                     rows.push(row);
                 }
             }
@@ -85,35 +96,34 @@ impl Command {
     }
 }
 
-fn self_needs_maxima(rates: &[Rate]) -> bool {
-    rates.iter().any(|rate| matches!(rate, Rate::Percent(_)))
-}
-
 /// Measures each store's maximum in a closed loop.
-pub(super) async fn maxima(session: &mut Session, cell: Cell) -> Result<Vec<f64>> {
+async fn measure_maxima(session: &mut Session, cell: Cell) -> Result<Vec<f64>> {
     let mut maxima = Vec::new();
     for store in 0..session.stores.len() {
         let most = session.closed(store, cell, 0).await?.rate();
         let label = session.stores[store].label();
-        session.say(format!("{label}, {cell}: {most:.0} operations/s at the most"));
+        session.log(format!("{label}, {cell}: {most:.0} operations/s at the most"));
         ensure!(most >= 1.0, "{label} answered nothing: there is no share of that");
         maxima.push(most);
     }
     Ok(maxima)
 }
 
-async fn run(
+/// Makes one run of one store, and saves and shows its row.
+async fn measure(
     session: &mut Session,
     output: &Output,
     store: usize,
     cell: Cell,
-    (round, offered, percent): (u32, f64, Option<u32>),
+    round: u32,
+    offer: Offer,
 ) -> Result<(OpenRow, Histogram<u64>)> {
+    let offered = offer.per_s;
     let result = session.open(store, cell, round, offered, 1).await?;
     let label = session.stores[store].label().clone();
-    let row = OpenRow::of(&label, cell, offered, percent, &result);
+    let row = OpenRow::of(&label, cell, offered, offer.percent_of_maximum, &result);
     append(&output.out.join("latency.jsonl"), &row)?;
-    session.say(format!(
+    session.log(format!(
         "round {}: {label}, {offered:.0} requests/s: p50 {:.2}, p99 {:.2}, p99.9 {:.2}, p99.99 {:.2} ms, {} errors",
         round + 1,
         row.p50_ms,
@@ -126,7 +136,7 @@ async fn run(
 }
 
 /// Adds a run to the curve of its load. All rounds of one load make one curve.
-fn remember(histograms: &mut Vec<(String, Histogram<u64>)>, row: &OpenRow, latencies: Histogram<u64>) {
+fn add_to_curve(histograms: &mut Vec<(String, Histogram<u64>)>, row: &OpenRow, latencies: Histogram<u64>) {
     let name = match row.percent_of_maximum {
         Some(percent) => format!("{} at {percent} %", row.label()),
         None => format!("{} at {:.0}/s", row.label(), row.offered_per_s),

@@ -11,9 +11,11 @@ mod session;
 pub mod subjects;
 pub mod table;
 
-/// Computes so that Ctrl-C can end the program. The runtime would wait for a blocking task.
+/// Computes on a thread of its own, so that Ctrl-C can end the program. The runtime would wait for a blocking task.
 async fn on_own_thread<T: Send + 'static>(compute: impl FnOnce() -> T + Send + 'static) -> anyhow::Result<T> {
     let (sender, result) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || drop(sender.send(compute())));
+    std::thread::spawn(move || {
+        let _ = sender.send(compute());
+    });
     Ok(result.await?)
 }

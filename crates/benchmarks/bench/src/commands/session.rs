@@ -27,7 +27,7 @@ const QUIET_PERCENT: f64 = 10.0;
 /// If other processes used more of the machine than this during a run, the run is repeated.
 const DISTURBED_PERCENT: f64 = 5.0;
 /// How often a run is made at most.
-const TRIES: u32 = 3;
+const TRIES_MAX: u32 = 3;
 /// The number of clients while a JVM compiles.
 const HEAT_CLIENTS: usize = 64;
 /// A JVM is warm once its compilers, though they have priority, take less of its CPU time than this for one step.
@@ -41,11 +41,11 @@ const WARMUP: Duration = Duration::from_secs(3);
 const WARMUP_SLICE: Duration = Duration::from_secs(1);
 
 /// The most requests of an open loop that may be under way at once. A store that keeps up has far fewer.
-const IN_FLIGHT: usize = 1024;
+const IN_FLIGHT_MAX: usize = 1024;
 
 /// The stores, and how they are measured.
 pub struct Session {
-    /// In the order of their turns.
+    /// The methods name a store by its index here.
     pub stores: Vec<Store>,
     loading: Loading,
     /// The number of keys in each store.
@@ -99,38 +99,46 @@ impl Session {
         self.bar.set_length(load.keys);
         let label = self.stores[store].label();
         self.bar.set_message(format!("{label}: writing {} keys of {} B", load.keys, load.value_bytes));
-        let counted = self.bar.clone();
+        let bar = self.bar.clone();
         let began = Instant::now();
-        let heat = self.stores[store].load(load, move || counted.inc(1)).await?;
+        let heat = self.stores[store].load(load, move || bar.inc(1)).await?;
         let label = self.stores[store].label();
-        self.say(format!("{label}: started and filled with {} keys in {} s", load.keys, began.elapsed().as_secs()));
+        self.log(format!("{label}: started and filled with {} keys in {} s", load.keys, began.elapsed().as_secs()));
         self.heat(store, load, heat).await
     }
 
-    /// Loads a store without measuring, because its JVM was just started.
+    /// Loads a store without measuring, because its JVM was just started. `heat` is the longest time for that, unless
+    /// `--heat` gives another. It is zero for a store without a new JVM.
     ///
     /// # Errors
     /// The store does not answer.
     pub async fn heat(&mut self, store: usize, load: Load, heat: Duration) -> Result<()> {
-        let heat = if heat.is_zero() { heat } else { self.heat.map_or(heat, Duration::from_secs) };
         if heat.is_zero() {
             return Ok(());
         }
+        let heat = self.heat.map_or(heat, Duration::from_secs);
+        if heat.is_zero() {
+            // The user has switched the warm-up off.
+            return Ok(());
+        }
+
         let load = Load { clients: HEAT_CLIENTS, ..load };
         let store = &mut self.stores[store];
         self.bar.set_message(format!("{}: {} s of load, not counted", store.label(), heat.as_secs()));
         let label = store.label().clone();
         let servers = store.pids();
         let compilers = CompilersFirst::of(&servers);
+
         let mut done = Duration::ZERO;
         while done < heat {
-            // Turns begin with a new connection, so the JVM has to compile that code, too.
+            // Slices begin with a new connection, so the JVM has to compile that code, too.
             store.disconnect();
             let measured = HEAT_STEP.min(heat.saturating_sub(done));
             // No measurement has these seeds, so none finds its keys in a cache because of this.
             let run = Run { warmup: Duration::ZERO, measured, servers: servers.clone(), seed: !done.as_secs() };
             let outcome = run.closed(store.connect(load).await?).await;
             done += measured;
+
             let rate = outcome.rate();
             let jit = outcome.costs.jit_percent().unwrap_or_default();
             let line = format!("{label}: {done:?} of warm-up: {rate:.0} operations/s, {jit:.0} % of its CPU compiles");
@@ -172,17 +180,12 @@ impl Session {
         let load = self.load(cell);
         let mut tries = 1;
         loop {
-            let shared = self.ready(store, load, round, self.loading.seconds, &cell.to_string()).await?;
-            let run = Run {
-                warmup: self.warmup(round),
-                measured: Duration::from_secs(self.loading.seconds),
-                servers: self.stores[store].pids(),
-                seed: u64::from(round) + 1,
-            };
+            let shared = self.prepare(store, load, round, self.loading.seconds, &cell.to_string()).await?;
+            let run = self.whole_run(store, round);
             let outcome = run.closed(shared).await;
-            self.tell_errors(store, outcome.tally.example.as_deref());
+            self.report_errors(store, outcome.tally.example.as_deref());
             self.crash(store, load).await?;
-            if !self.disturbed_again(store, outcome.usage.other_percent, &mut tries) {
+            if !self.must_repeat(store, outcome.usage.other_percent, &mut tries) {
                 return Ok(outcome);
             }
         }
@@ -197,11 +200,11 @@ impl Session {
     pub async fn side_by_side(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<RunResult>> {
         let load = self.load(cell);
         for store in 0..self.stores.len() {
-            self.ready(store, load, round, 0, &cell.to_string()).await?;
-            self.ticking.take().inspect(AbortHandle::abort);
+            self.prepare(store, load, round, 0, &cell.to_string()).await?;
+            self.stop_ticking();
             self.stores[store].pause()?;
         }
-        let outcomes = self.in_turns(cell, round, slices).await?;
+        let outcomes = self.in_slices(cell, round, slices).await?;
         for store in 0..self.stores.len() {
             self.crash(store, load).await?;
         }
@@ -212,14 +215,12 @@ impl Session {
     ///
     /// # Errors
     /// A store failed.
-    pub async fn in_turns(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<RunResult>> {
+    pub async fn in_slices(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<RunResult>> {
         let load = self.load(cell);
         let mut outcomes: Vec<Option<RunResult>> = self.stores.iter().map(|_| None).collect();
         for slice in 0..slices {
-            for turn in 0..self.stores.len() {
-                // Changes the order each time, so that no store always follows the same one.
-                let store = (turn + slice as usize + round as usize) % self.stores.len();
-                let outcome = self.slice(store, load, round, (slice, slices)).await?;
+            for store in rotated(self.stores.len(), slice + round) {
+                let outcome = self.slice(store, load, round, slice, slices).await?;
                 match &mut outcomes[store] {
                     Some(before) => before.add(&outcome),
                     first => *first = Some(outcome),
@@ -227,23 +228,24 @@ impl Session {
             }
         }
         for (store, outcome) in outcomes.iter().enumerate() {
-            self.tell_errors(store, outcome.as_ref().and_then(|outcome| outcome.tally.example.as_deref()));
+            self.report_errors(store, outcome.as_ref().and_then(|outcome| outcome.tally.example.as_deref()));
         }
         Ok(outcomes.into_iter().flatten().collect())
     }
 
-    async fn slice(&mut self, store: usize, load: Load, round: u32, (slice, of): (u32, u32)) -> Result<RunResult> {
+    /// Measures one store for one slice of a run, and pauses it again.
+    async fn slice(&mut self, store: usize, load: Load, round: u32, slice: u32, slices: u32) -> Result<RunResult> {
         let label = self.stores[store].label();
-        self.bar.set_message(format!("round {}: slice {} of {of}, {label}", round + 1, slice + 1));
+        self.bar.set_message(format!("round {}: slice {} of {slices}, {label}", round + 1, slice + 1));
         let shared = self.stores[store].connect(load).await?;
         // After a pause, nodes may elect their leaders again.
         let is_cold = slice == 0 || self.stores[store].has_tables();
         let run = Run {
             warmup: if is_cold { self.warmup(round) } else { WARMUP_SLICE },
-            measured: Duration::from_secs(self.loading.seconds) / of,
+            measured: Duration::from_secs(self.loading.seconds) / slices,
             servers: self.stores[store].pids(),
             // Each share of reads has its own keys, which the run before it has not brought into a cache.
-            seed: (u64::from(load.read_percent) << 32) + u64::from(round * of + slice) + 1,
+            seed: (u64::from(load.read_percent) << 32) + u64::from(round * slices + slice) + 1,
         };
         let outcome = run.closed(shared).await;
         self.stores[store].pause()?;
@@ -256,28 +258,33 @@ impl Session {
     /// # Errors
     /// As for [`Session::closed`].
     pub async fn open(&mut self, store: usize, cell: Cell, round: u32, rate: f64, slices: u32) -> Result<OpenResult> {
-        let load = self.load(Cell { clients: IN_FLIGHT, ..cell });
+        let load = self.load(Cell { clients: IN_FLIGHT_MAX, ..cell });
         let mut tries = 1;
         loop {
             let what = format!("{rate:.0} requests/s");
-            let shared = self.ready(store, load, round, self.loading.seconds, &what).await?;
-            let run = Run {
-                warmup: self.warmup(round),
-                measured: Duration::from_secs(self.loading.seconds),
-                servers: self.stores[store].pids(),
-                seed: u64::from(round) + 1,
-            };
+            let shared = self.prepare(store, load, round, self.loading.seconds, &what).await?;
+            let run = self.whole_run(store, round);
             let result = run.open(shared, rate, slices).await?;
-            self.tell_errors(store, result.tally.example.as_deref());
+            self.report_errors(store, result.tally.example.as_deref());
             self.crash(store, load).await?;
-            if !self.disturbed_again(store, result.usage.other_percent, &mut tries) {
+            if !self.must_repeat(store, result.usage.other_percent, &mut tries) {
                 return Ok(result);
             }
         }
     }
 
-    /// Prepares a store for its turn: it runs, and the machine is quiet.
-    pub(super) async fn ready(
+    /// A run that is not cut into slices.
+    fn whole_run(&self, store: usize, round: u32) -> Run {
+        Run {
+            warmup: self.warmup(round),
+            measured: Duration::from_secs(self.loading.seconds),
+            servers: self.stores[store].pids(),
+            seed: u64::from(round) + 1,
+        }
+    }
+
+    /// Prepares a store for a run: it is filled and running, and the machine is quiet.
+    pub(super) async fn prepare(
         &mut self,
         store: usize,
         load: Load,
@@ -291,22 +298,24 @@ impl Session {
         let seconds = self.warmup(round).as_secs() + seconds;
         let store = &mut self.stores[store];
         let shared = store.connect(load).await?;
-        let turn = format!("round {}: {}, {what}", round + 1, store.label());
+
+        let title = format!("round {}: {}, {what}", round + 1, store.label());
         self.bar.reset();
         self.bar.set_length(seconds);
-        self.bar.set_message(format!("{turn}; reading each key once"));
+        self.bar.set_message(format!("{title}; reading each key once"));
         store.warm(&shared).await?;
         if !self.loading.busy {
-            until_quiet(&store.pids(), QUIET_PERCENT, |waits| self.bar.set_message(format!("{turn}; {waits}"))).await;
+            until_quiet(&store.pids(), QUIET_PERCENT, |reason| self.bar.set_message(format!("{title}; {reason}")))
+                .await;
         }
-        self.bar.set_message(turn);
+        self.bar.set_message(title);
         self.ticking = Some(tokio::spawn(tick(self.bar.clone())).abort_handle());
         Ok(shared)
     }
 
     /// Kills our nodes, starts them again, checks their data, and stops them.
     pub(super) async fn crash(&mut self, store: usize, load: Load) -> Result<()> {
-        self.ticking.take().inspect(AbortHandle::abort);
+        self.stop_ticking();
         let label = self.stores[store].label().clone();
         self.bar.set_message(format!("{label}: kill -9 of all nodes, and what they had acknowledged"));
         if let Some(Checked { keys, lost }) = self.stores[store].crash(load, self.loading.check_keys).await? {
@@ -317,32 +326,38 @@ impl Session {
                     lost.len()
                 );
             }
-            self.say(format!("{label}: {keys} keys have what was acknowledged, after kill -9 of all nodes"));
+            self.log(format!("{label}: {keys} keys have what was acknowledged, after kill -9 of all nodes"));
         }
         self.stores[store].rest().await
     }
 
-    /// Whether a disturbed run has to be repeated.
-    pub(super) fn disturbed_again(&self, store: usize, other_percent: f64, tries: &mut u32) -> bool {
+    fn stop_ticking(&mut self) {
+        if let Some(ticking) = self.ticking.take() {
+            ticking.abort();
+        }
+    }
+
+    /// Whether a run has to be repeated, because other processes have disturbed it. It counts the runs in `tries`.
+    pub(super) fn must_repeat(&self, store: usize, other_percent: f64, tries: &mut u32) -> bool {
         if self.loading.busy || other_percent <= DISTURBED_PERCENT {
             return false;
         }
         *tries += 1;
-        let again = *tries <= TRIES;
+        let again = *tries <= TRIES_MAX;
         let label = self.stores[store].label();
-        let then = if again { "it is made again" } else { "it counts, since others were no quieter" };
-        self.say(format!("{label}: others used {other_percent:.0} % of the machine in this run; {then}"));
+        let consequence = if again { "it is made again" } else { "it counts, since others were no quieter" };
+        self.log(format!("{label}: others used {other_percent:.0} % of the machine in this run; {consequence}"));
         again
     }
 
-    pub(super) fn tell_errors(&self, store: usize, example: Option<&str>) {
+    pub(super) fn report_errors(&self, store: usize, example: Option<&str>) {
         if let Some(example) = example {
-            self.say(format!("{}: requests failed, for example: {example}", self.stores[store].label()));
+            self.log(format!("{}: requests failed, for example: {example}", self.stores[store].label()));
         }
     }
 
     /// Prints a line on standard error.
-    pub fn say(&self, line: impl AsRef<str>) {
+    pub fn log(&self, line: impl AsRef<str>) {
         self.bar.suspend(|| dynamo_output::errln!("{}", line.as_ref()));
     }
 
@@ -374,6 +389,11 @@ impl Session {
         self.bar.finish_and_clear();
         Ok(())
     }
+}
+
+/// The indexes of `stores` stores, beginning with a later one in each round. So no store is always measured first.
+pub(super) fn rotated(stores: usize, round: u32) -> impl Iterator<Item = usize> {
+    (0..stores).map(move |index| (index + round as usize) % stores)
 }
 
 /// Advances the progress bar each second, until the task is aborted.

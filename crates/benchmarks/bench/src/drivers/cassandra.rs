@@ -1,7 +1,7 @@
 //! Apache Cassandra. The driver is maintained for it and for ScyllaDB. It uses prepared statements, and sends each
 //! request directly to a replica.
 
-use std::{num::NonZeroUsize, ops::Range, time::Duration};
+use std::{num::NonZeroUsize, ops::Range, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -16,7 +16,6 @@ use scylla::{
     },
     value::{CqlValue, Row},
 };
-use std::sync::Arc;
 
 use crate::workload::{
     Driver,
@@ -85,7 +84,9 @@ impl Driver for Cassandra {
     }
 
     async fn put(&self, _: usize, number: u64, value: Bytes) -> Result<()> {
-        if let Some((update, _)) = self.update.as_ref().filter(|(_, ledger)| ledger.has(number)) {
+        if let Some((update, ledger)) = &self.update
+            && ledger.has(number)
+        {
             let response = self.session.execute_unpaged(update, (&value[..], &key(number)[..])).await?;
             let row: Row = response.into_rows_result()?.first_row()?;
             ensure!(row.columns.first() == Some(&Some(CqlValue::Boolean(true))), "the transaction was not applied");
@@ -120,15 +121,18 @@ impl Neighbours {
             session.query_unpaged(create, &[]).await?;
         }
         session.await_schema_agreement().await?;
+
         let mut put = session.prepare("INSERT INTO bench.busy (k, v) VALUES (?, ?)").await?;
         put.set_consistency(Consistency::Quorum);
         let filtered = "SELECT * FROM bench.scanned WHERE token(k) > ? AND token(k) <= ? AND n = 1 ALLOW FILTERING";
         let mut scan = session.prepare(filtered).await?;
         // A Scan of the DynamoDB API reads one replica.
         scan.set_consistency(Consistency::One);
+
         let fill = &session.prepare("INSERT INTO bench.scanned (k, v) VALUES (?, ?)").await?;
         let write = |number| async move {
-            session.execute_unpaged(fill, (&key(number)[..], base64_text(1006))).await.map(drop)
+            session.execute_unpaged(fill, (&key(number)[..], base64_text(1006))).await?;
+            anyhow::Ok(())
         };
         stream::iter((0..scanned_mib << 10).map(Ok)).try_for_each_concurrent(16, write).await?;
         Ok(Self { put: Arc::new(put), scan: Arc::new(scan), quiet, busy })
@@ -136,10 +140,11 @@ impl Neighbours {
 
     /// Reads a key of the quiet table.
     pub async fn get_quiet(&self, number: u64) -> Result<()> {
-        self.quiet.get(0, number).await.map(drop)
+        self.quiet.get(0, number).await?;
+        Ok(())
     }
 
-    /// Writes one.
+    /// Writes a key of the quiet table.
     pub async fn put_quiet(&self, number: u64, value: String) -> Result<()> {
         self.quiet.put(0, number, value.into()).await
     }
@@ -148,17 +153,22 @@ impl Neighbours {
     pub async fn put_busy(&self, numbers: Range<u64>, value: &str) -> Result<()> {
         let rows = Vec::from_iter(numbers.map(|number| (key(number).to_vec(), value)));
         if let [row] = &rows[..] {
-            return Ok(self.busy.session.execute_unpaged(&self.put, row).await.map(drop)?);
+            self.busy.session.execute_unpaged(&self.put, row).await?;
+            return Ok(());
         }
         let mut batch = Batch::new(BatchType::Unlogged);
         batch.set_consistency(Consistency::Quorum);
-        rows.iter().for_each(|_| batch.append_statement(PreparedStatement::clone(&self.put)));
-        Ok(self.busy.session.batch(&batch, rows).await.map(drop)?)
+        for _ in &rows {
+            batch.append_statement(PreparedStatement::clone(&self.put));
+        }
+        self.busy.session.batch(&batch, rows).await?;
+        Ok(())
     }
 
     /// Reads one of so many equal parts of the ring, with a filter that no row passes.
     pub async fn scan(&self, part: u64, parts: u64) -> Result<()> {
         let token = |part: u64| i64::MIN.wrapping_add_unsigned(u64::MAX / parts * part);
-        Ok(self.busy.session.execute_unpaged(&self.scan, (token(part), token(part + 1))).await.map(drop)?)
+        self.busy.session.execute_unpaged(&self.scan, (token(part), token(part + 1))).await?;
+        Ok(())
     }
 }

@@ -36,7 +36,7 @@ impl Interface {
     /// The store's name in the rows.
     pub fn store(self) -> &'static str {
         match self {
-            Self::Client(Bucket::Default | Bucket::LastWriteWins) => "dynamo",
+            Self::Client(Bucket::Default) => "dynamo",
             Self::Client(Bucket::Strict) => "dynamo-strict",
             Self::Client(Bucket::Table) => "dynamo-table",
             Self::Api(Calls::Plain) => "dynamo-api",

@@ -31,8 +31,6 @@ pub enum Bucket {
     Strict,
     /// A table. Each write has the condition that the item is unchanged.
     Table,
-    /// Of concurrent writes, the latest stays.
-    LastWriteWins,
 }
 
 impl Bucket {
@@ -68,7 +66,7 @@ impl Contexts {
 pub struct Ours {
     /// One client. With server-driven routing there is one for each node.
     clients: Vec<Client>,
-    turn: Arc<AtomicUsize>,
+    next_client: Arc<AtomicUsize>,
     bucket: Bucket,
     contexts: Contexts,
 }
@@ -93,7 +91,7 @@ impl Ours {
             endpoints.rotate_left(start);
             clients.push(Client::connect(Config { tls: tls.clone(), routing, ..Config::new(endpoints) }).await?);
         }
-        Ok(Self { clients, turn: Arc::default(), bucket, contexts })
+        Ok(Self { clients, next_client: Arc::default(), bucket, contexts })
     }
 
     /// Creates the bucket, unless it exists.
@@ -105,7 +103,6 @@ impl Ours {
         let bucket = match self.bucket {
             Bucket::Default => return Ok(()),
             Bucket::Strict => v1::Bucket { mode: v1::BucketMode::Siblings.into(), strict: true, ..table },
-            Bucket::LastWriteWins => v1::Bucket { mode: v1::BucketMode::LastWriteWins.into(), strict: false, ..table },
             Bucket::Table => table,
         };
         self.client().create_bucket(bucket).await?;
@@ -133,7 +130,7 @@ impl Ours {
     fn client(&self) -> &Client {
         match &self.clients[..] {
             [client] => client,
-            clients => &clients[self.turn.fetch_add(1, Ordering::Relaxed) % clients.len()],
+            clients => &clients[self.next_client.fetch_add(1, Ordering::Relaxed) % clients.len()],
         }
     }
 
@@ -141,7 +138,7 @@ impl Ours {
     ///
     /// # Errors
     /// Those of the client library.
-    pub async fn found(&self, number: u64) -> Result<Found> {
+    pub async fn read(&self, number: u64) -> Result<Found> {
         Ok(self.client().get(self.bucket.name(), key(number).to_vec(), None).await?)
     }
 
@@ -167,13 +164,13 @@ impl Ours {
     /// # Errors
     /// Those of the client library.
     pub async fn siblings(&self, number: u64) -> Result<Vec<Bytes>> {
-        Ok(self.found(number).await?.values)
+        Ok(self.read(number).await?.values)
     }
 }
 
 impl Driver for Ours {
     async fn get(&self, _: usize, number: u64) -> Result<Option<usize>> {
-        let found = self.found(number).await?;
+        let found = self.read(number).await?;
         let length = found.values.first().map(Bytes::len);
         self.contexts.remember(number, found.context);
         Ok(length)

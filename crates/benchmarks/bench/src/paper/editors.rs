@@ -30,7 +30,7 @@ pub trait Versions: Clone + Send + Sync + 'static {
 
 impl Versions for Ours {
     async fn read(&self, key: u64) -> Result<(usize, Bytes)> {
-        let found = self.found(key).await?;
+        let found = Ours::read(self, key).await?;
         Ok((found.values.len(), found.context))
     }
 
@@ -49,7 +49,7 @@ pub struct Editing<V> {
     pub values: Values,
     /// How often each key is edited.
     pub popularity: Popularity,
-    /// How many of a hundred turns only read.
+    /// How many of a hundred edits only read.
     pub read_percent: u32,
     /// The time between a read and its write.
     pub think: Duration,
@@ -76,10 +76,10 @@ impl Counts {
         self.reads.iter().sum()
     }
 
-    fn count(&mut self, versions: usize, of: fn(&mut Self) -> &mut [u64; VERSIONS]) {
+    fn count(&mut self, versions: usize, histogram: fn(&mut Self) -> &mut [u64; VERSIONS]) {
         match versions {
             0 => self.errors += 1,
-            _ => of(self)[versions.min(VERSIONS) - 1] += 1,
+            _ => histogram(self)[versions.min(VERSIONS) - 1] += 1,
         }
         self.most = self.most.max(versions);
     }
@@ -90,14 +90,18 @@ impl Counts {
     }
 
     fn add(&mut self, other: Self) {
-        let sum = |all: &mut [u64; VERSIONS], more: [u64; VERSIONS]| {
-            all.iter_mut().zip(more).for_each(|(count, more)| *count += more);
-        };
-        sum(&mut self.reads, other.reads);
-        sum(&mut self.writes, other.writes);
+        add_counts(&mut self.reads, &other.reads);
+        add_counts(&mut self.writes, &other.writes);
         self.most = self.most.max(other.most);
         self.errors += other.errors;
         self.example = self.example.take().or(other.example);
+    }
+}
+
+/// Adds counts by the number of versions.
+pub fn add_counts(sums: &mut [u64; VERSIONS], counts: &[u64; VERSIONS]) {
+    for (sum, count) in sums.iter_mut().zip(counts) {
+        *sum += count;
     }
 }
 
@@ -106,12 +110,12 @@ impl Counts {
 /// # Errors
 /// An editor panicked.
 pub async fn run<V: Versions>(editing: Arc<Editing<V>>, editors: usize, time: Duration, seed: u64) -> Result<Counts> {
-    let until = Instant::now() + time;
+    let deadline = Instant::now() + time;
     let mut all = JoinSet::new();
     for number in 0..editors as u64 {
         let editing = editing.clone();
         let random = Random::new((seed << 32) + number);
-        all.spawn(async move { editing.edit(random, until).await });
+        all.spawn(async move { editing.edit(random, deadline).await });
     }
     let mut counts = Counts::default();
     while let Some(ended) = all.join_next().await {
@@ -121,10 +125,10 @@ pub async fn run<V: Versions>(editing: Arc<Editing<V>>, editors: usize, time: Du
 }
 
 impl<V: Versions> Editing<V> {
-    async fn edit(&self, mut random: Random, until: Instant) -> Counts {
+    async fn edit(&self, mut random: Random, deadline: Instant) -> Counts {
         let mut counts = Counts::default();
-        while Instant::now() < until {
-            if let Err(error) = self.turn(&mut random, &mut counts).await {
+        while Instant::now() < deadline {
+            if let Err(error) = self.edit_once(&mut random, &mut counts).await {
                 counts.fail(&error);
                 tokio::time::sleep(PAUSE).await;
             }
@@ -132,7 +136,7 @@ impl<V: Versions> Editing<V> {
         counts
     }
 
-    async fn turn(&self, random: &mut Random, counts: &mut Counts) -> Result<()> {
+    async fn edit_once(&self, random: &mut Random, counts: &mut Counts) -> Result<()> {
         let key = self.popularity.next(random);
         let only_reads = random.below(100) < u64::from(self.read_percent);
         let (versions, context) = self.store.read(key).await?;

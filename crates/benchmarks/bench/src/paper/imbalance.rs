@@ -32,7 +32,9 @@ impl<'a> RingLoad<'a> {
         for _ in 0..requests {
             let partition = self.partitions[self.popularity.next(random) as usize];
             let walk = self.ring.walk_ids(dynamo_ring::Partition(partition));
-            walk[..self.ring.replicas()].iter().for_each(|node| loads[usize::from(*node)] += 1);
+            for node in &walk[..self.ring.replicas()] {
+                loads[usize::from(*node)] += 1;
+            }
         }
         loads
     }

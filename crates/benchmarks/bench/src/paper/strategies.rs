@@ -41,7 +41,9 @@ impl Layout {
     pub fn efficiency(&self) -> f64 {
         let mut loads = vec![0u128; usize::from(self.nodes)];
         for range in &self.ranges {
-            range.replicas.iter().for_each(|node| loads[usize::from(*node)] += range.width);
+            for node in &range.replicas {
+                loads[usize::from(*node)] += range.width;
+            }
         }
         let sum = loads.iter().sum::<u128>();
         let most = loads.iter().copied().max().unwrap_or(0);
@@ -55,12 +57,12 @@ type Token = (u64, u16);
 /// Strategy 1: a range ends at a token, and the first N nodes from that token on store it.
 pub fn by_token(random: &mut Random, nodes: u16, tokens: u32, n: usize) -> Layout {
     let ring = random_tokens(random, nodes, tokens);
-    let before = |at: usize| ring[(at + ring.len() - 1) % ring.len()].0;
-    let width = |at: usize| match ring.len() {
+    let previous_position = |index: usize| ring[(index + ring.len() - 1) % ring.len()].0;
+    let width = |index: usize| match ring.len() {
         1 => RING,
-        _ => u128::from(ring[at].0.wrapping_sub(before(at))),
+        _ => u128::from(ring[index].0.wrapping_sub(previous_position(index))),
     };
-    let ranges = (0..ring.len()).map(|at| Range { width: width(at), replicas: met(&ring, at, n) });
+    let ranges = (0..ring.len()).map(|index| Range { width: width(index), replicas: preference_list(&ring, index, n) });
     Layout { nodes, ranges: ranges.collect() }
 }
 
@@ -69,18 +71,20 @@ pub fn by_token_equal_parts(random: &mut Random, nodes: u16, tokens: u32, partit
     let ring = random_tokens(random, nodes, tokens);
     let replicas = |partition: u32| {
         let end = (boundary(partition + 1, partitions) % RING) as u64;
-        met(&ring, ring.partition_point(|token| token.0 < end) % ring.len(), n)
+        preference_list(&ring, ring.partition_point(|token| token.0 < end) % ring.len(), n)
     };
-    Layout { nodes, ranges: equal(partitions, replicas) }
+    Layout { nodes, ranges: equal_ranges(partitions, replicas) }
 }
 
 /// Strategy 3 as in the paper: each node has Q/S tokens at random places.
 pub fn shuffled(random: &mut Random, nodes: u16, partitions: u32, n: usize) -> Layout {
-    let mut ring: Vec<Token> = (0..partitions).map(|at| (u64::from(at), (at % u32::from(nodes)) as u16)).collect();
-    for place in (1..ring.len()).rev() {
-        ring.swap(place, random.below(place as u64 + 1) as usize);
+    let mut ring: Vec<Token> =
+        (0..partitions).map(|index| (u64::from(index), (index % u32::from(nodes)) as u16)).collect();
+    // The Fisher-Yates shuffle.
+    for index in (1..ring.len()).rev() {
+        ring.swap(index, random.below(index as u64 + 1) as usize);
     }
-    Layout { nodes, ranges: equal(partitions, |partition| met(&ring, partition as usize, n)) }
+    Layout { nodes, ranges: equal_ranges(partitions, |partition| preference_list(&ring, partition as usize, n)) }
 }
 
 /// Strategy 3 as in this project.
@@ -93,7 +97,7 @@ pub fn ours(nodes: u16, partitions: u32, n: u8) -> Result<Layout> {
         let walk = ring.walk_ids(dynamo_ring::Partition(partition as u16));
         walk[..ring.replicas()].to_vec()
     };
-    Ok(Layout { nodes, ranges: equal(partitions, replicas) })
+    Ok(Layout { nodes, ranges: equal_ranges(partitions, replicas) })
 }
 
 /// The first ring of this many nodes with equal weights, in three zones.
@@ -119,7 +123,7 @@ fn random_tokens(random: &mut Random, nodes: u16, tokens: u32) -> Vec<Token> {
 }
 
 /// The first N nodes clockwise from a token, beginning with its own. All nodes if there are fewer.
-fn met(ring: &[Token], from: usize, n: usize) -> Vec<u16> {
+fn preference_list(ring: &[Token], from: usize, n: usize) -> Vec<u16> {
     let mut replicas = Vec::with_capacity(n);
     for (_, node) in ring[from..].iter().chain(&ring[..from]) {
         if !replicas.contains(node) {
@@ -137,7 +141,7 @@ fn boundary(partition: u32, partitions: u32) -> u128 {
     u128::from(partition) * RING / u128::from(partitions)
 }
 
-fn equal(partitions: u32, replicas: impl Fn(u32) -> Vec<u16>) -> Vec<Range> {
+fn equal_ranges(partitions: u32, replicas: impl Fn(u32) -> Vec<u16>) -> Vec<Range> {
     let width = |partition| boundary(partition + 1, partitions) - boundary(partition, partitions);
     (0..partitions).map(|partition| Range { width: width(partition), replicas: replicas(partition) }).collect()
 }
@@ -227,7 +231,7 @@ mod tests {
     #[test]
     fn a_walk_goes_round_the_ring_and_begins_at_the_partitions_end() {
         let ring = [(10, 0), (20, 1), (30, 0), (40, 2)];
-        assert_eq!((met(&ring, 2, 3), met(&ring, 1, 2)), (vec![0, 2, 1], vec![1, 0]));
+        assert_eq!((preference_list(&ring, 2, 3), preference_list(&ring, 1, 2)), (vec![0, 2, 1], vec![1, 0]));
         assert_eq!((boundary(0, 3), boundary(3, 3)), (0, RING));
     }
 }

@@ -35,7 +35,7 @@ pub struct Checked {
 /// # Errors
 /// A key could not be read after all tries. Its state is then unknown.
 pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Result<Checked> {
-    let keys = Arc::new(chosen(ledger, sample));
+    let keys = Arc::new(sample_keys(ledger, sample));
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         let driver = driver.clone();
@@ -65,7 +65,7 @@ pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Res
 }
 
 /// Draws the sample evenly from all keys with acknowledged writes.
-fn chosen(ledger: &Ledger, sample: u64) -> Vec<u64> {
+fn sample_keys(ledger: &Ledger, sample: u64) -> Vec<u64> {
     draw::sample((0..ledger.keys()).filter(|key| ledger.has(*key)).collect(), sample)
 }
 
@@ -73,7 +73,7 @@ fn chosen(ledger: &Ledger, sample: u64) -> Vec<u64> {
 ///
 /// # Errors
 /// As for [`check`].
-pub async fn have_all_read(driver: &Ours, keys: u64) -> Result<()> {
+pub async fn read_all_replicas(driver: &Ours, keys: u64) -> Result<()> {
     let driver = driver.clone();
     for_each_key(keys, CLIENTS as usize, move |_client, key| {
         let driver = driver.clone();
@@ -102,12 +102,12 @@ mod tests {
     fn a_sample_is_of_different_keys_that_were_acknowledged() {
         let ledger = Ledger::new(1000);
         (0..1000).step_by(2).for_each(|key| ledger.acknowledged(ledger.begin(key)));
-        let keys = chosen(&ledger, 100);
+        let keys = sample_keys(&ledger, 100);
         let mut distinct = keys.clone();
         distinct.sort_unstable();
         distinct.dedup();
         assert_eq!((keys.len(), distinct.len()), (100, 100));
         assert!(keys.iter().all(|key| key % 2 == 0) && keys.iter().any(|key| *key > 500), "{keys:?}");
-        assert_eq!(chosen(&ledger, 5000).len(), 500);
+        assert_eq!(sample_keys(&ledger, 5000).len(), 500);
     }
 }

@@ -185,8 +185,9 @@ impl Store {
     pub async fn connect(&mut self, load: Load) -> Result<Arc<SharedLoad<Connected>>> {
         let loaded = self.loaded.as_ref().expect("it is loaded before it is asked");
         match &mut self.kind {
-            Kind::Ours { cluster, .. } => cluster.iter_mut().for_each(|cluster| cluster.wake()),
-            Kind::Peer(cluster) => cluster.wake(),
+            Kind::Ours { cluster: Some(cluster), .. } => cluster.resume(),
+            Kind::Ours { cluster: None, .. } => {}
+            Kind::Peer(cluster) => cluster.resume(),
         }
         if let Kind::Ours { cluster: Some(cluster), .. } = &mut self.kind
             && !cluster.is_running()
@@ -195,6 +196,7 @@ impl Store {
             self.driver = None;
             self.is_cold = true;
         }
+
         let driver = match (&self.driver, &self.kind) {
             (Some(driver), _) => driver.clone(),
             (None, Kind::Peer(cluster)) => cluster.connect(&loaded.ledger).await?,
@@ -215,12 +217,13 @@ impl Store {
     /// # Errors
     /// A key can't be read.
     pub async fn warm(&mut self, shared: &SharedLoad<Connected>) -> Result<()> {
-        match &shared.driver {
-            Connected::Ours(driver) if std::mem::take(&mut self.is_cold) => {
-                check::have_all_read(driver, shared.load.keys).await
-            }
-            _ => Ok(()),
+        if self.is_cold
+            && let Connected::Ours(driver) = &shared.driver
+        {
+            self.is_cold = false;
+            check::read_all_replicas(driver, shared.load.keys).await?;
         }
+        Ok(())
     }
 
     /// Kills all of our nodes at once, as `kill -9` does, starts them again, and checks a sample of the acknowledged
@@ -250,13 +253,13 @@ impl Store {
     pub fn pause(&mut self) -> Result<()> {
         self.driver = None;
         match &mut self.kind {
-            Kind::Ours { cluster: Some(cluster), .. } => cluster.rest(),
+            Kind::Ours { cluster: Some(cluster), .. } => cluster.pause(),
             Kind::Ours { cluster: None, .. } => Ok(()),
-            Kind::Peer(cluster) => cluster.rest(),
+            Kind::Peer(cluster) => cluster.pause(),
         }
     }
 
-    /// Ends the store's turn. Our nodes are stopped and keep their data. A peer is paused.
+    /// Ends the store's run. Our nodes are stopped and keep their data. A peer is paused.
     ///
     /// # Errors
     /// A peer's process has ended.
@@ -268,7 +271,7 @@ impl Store {
                 Ok(())
             }
             Kind::Ours { cluster: None, .. } => Ok(()),
-            Kind::Peer(cluster) => cluster.rest(),
+            Kind::Peer(cluster) => cluster.pause(),
         }
     }
 
@@ -297,12 +300,17 @@ pub fn all(
     let mut stores = Vec::new();
     for &durability in durabilities {
         let plain = ours::Settings { durability, tls: false, ..settings.clone() };
-        let tls = with_tls.contains(&durability).then(|| ours::Settings { tls: true, ..plain.clone() });
-        let before = before.map(|program| ours::Settings { program: Some(program.to_owned()), ..plain.clone() });
-        for of in [Some(plain), tls, before].into_iter().flatten() {
+        let mut variants = vec![plain.clone()];
+        if with_tls.contains(&durability) {
+            variants.push(ours::Settings { tls: true, ..plain.clone() });
+        }
+        if let Some(program) = before {
+            variants.push(ours::Settings { program: Some(program.to_owned()), ..plain });
+        }
+        for variant in variants {
             // Our clusters run at the same time, so each needs its own port.
-            let port = of.port + stores.len() as u16;
-            stores.push(Store::ours(ours::Settings { port, ..of }));
+            let port = variant.port + stores.len() as u16;
+            stores.push(Store::ours(ours::Settings { port, ..variant }));
         }
     }
     for &peer in peers {

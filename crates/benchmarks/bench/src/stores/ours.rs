@@ -1,7 +1,7 @@
 //! A cluster of this project's nodes on 127.0.0.1 and the next addresses. Each node is a process with its own folder.
 //! There are three nodes by default, in three zones, with N = 3 and R = W = 2.
 
-mod one;
+mod single_node;
 
 use std::{
     fs,
@@ -36,12 +36,12 @@ use crate::drivers::{
 };
 
 const CLUSTER: &str = "bench";
-/// N
+/// N, the number of replicas of a key.
 pub const REPLICATION: usize = 3;
 const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
-const READY_WITHIN: Duration = Duration::from_secs(120);
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// A node that has not ended this long after SIGTERM is killed.
-const STOP_WITHIN: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// The type that statfs reports for a file system in memory.
 const TMPFS: rustix::fs::FsWord = 0x0102_1994;
 
@@ -101,7 +101,7 @@ pub struct Cluster {
     /// The number of nodes that joined later.
     joined: usize,
     /// All processes, paused while other stores are measured.
-    resting: Vec<Paused>,
+    paused: Vec<Paused>,
     /// The same as `folder`, unless that is kept. It is dropped last, when the nodes have ended.
     _temporary: Option<TempDir>,
 }
@@ -141,12 +141,16 @@ impl Cluster {
             authority,
             nodes: Vec::new(),
             joined: 0,
-            resting: Vec::new(),
+            paused: Vec::new(),
         };
+
+        // A cluster that was kept may have nodes that joined in an earlier run.
         while cluster.dir(cluster.count()).exists() {
             cluster.joined += 1;
         }
-        (0..cluster.count()).try_for_each(|node| cluster.configure(node))?;
+        for node in 0..cluster.count() {
+            cluster.configure(node)?;
+        }
         Ok(cluster)
     }
 
@@ -200,9 +204,9 @@ impl Cluster {
     /// The certificate can't be created.
     pub fn caller(&self) -> Result<Option<CallerFiles>> {
         let files = self.certify(Role::Client, "generator", Ipv4Addr::LOCALHOST)?;
-        Ok(files.map(|(trust, own)| CallerFiles {
+        Ok(files.map(|(trust, pem)| CallerFiles {
             trust,
-            certificate: Some((own.clone(), own)),
+            certificate: Some((pem.clone(), pem)),
             token: None,
             server_name: None,
         }))
@@ -215,10 +219,10 @@ impl Cluster {
         let names = vec![SanType::IpAddress(host.into()), SanType::URI(uri)];
         let (certificate, key) = authority.sign_with(|params| params.subject_alt_names = names);
         let trust = self.file(&format!("{name}-ca.pem"));
-        let own = self.file(&format!("{name}.pem"));
+        let pem = self.file(&format!("{name}.pem"));
         fs::write(&trust, &authority.pem)?;
-        fs::write(&own, key + &certificate)?;
-        Ok(Some((trust, own)))
+        fs::write(&pem, key + &certificate)?;
+        Ok(Some((trust, pem)))
     }
 
     /// A path that is deleted with the cluster.
@@ -248,18 +252,18 @@ impl Cluster {
         Ok(())
     }
 
-    /// Pauses all processes until [`Cluster::wake`].
+    /// Pauses all processes until [`Cluster::resume`].
     ///
     /// # Errors
     /// A process has ended.
-    pub fn rest(&mut self) -> Result<()> {
-        self.resting = self.pids().into_iter().map(Paused::pause).collect::<Result<_>>()?;
+    pub fn pause(&mut self) -> Result<()> {
+        self.paused = self.pids().into_iter().map(Paused::pause).collect::<Result<_>>()?;
         Ok(())
     }
 
     /// Resumes all processes.
-    pub fn wake(&mut self) {
-        self.resting.clear();
+    pub fn resume(&mut self) {
+        self.paused.clear();
     }
 
     /// Kills all nodes at once with `kill -9`, and waits until they are gone.
@@ -274,8 +278,8 @@ impl Cluster {
 
     /// Stops all nodes as a supervisor would.
     pub async fn stop(&mut self) {
-        self.wake();
-        join_all(self.nodes.iter().map(|node| node.stop(STOP_WITHIN))).await;
+        self.resume();
+        join_all(self.nodes.iter().map(|node| node.stop(STOP_TIMEOUT))).await;
         self.nodes.clear();
     }
 
@@ -318,15 +322,15 @@ impl Cluster {
         config["cluster"]["secret"] = CLUSTER.into();
         config["storage"] = json!({ "durability": self.settings.durability.name() });
         config["runtime"] = json!({ "threads": Machine::here().threads_each(self.count()) });
-        if let Some((trust, own)) = self.certify(Role::Node, &plan.id, plan.host)? {
-            config["tls"] = json!({ "mode": "tls", "trust_file": trust, "certificate_file": own, "key_file": own });
+        if let Some((trust, pem)) = self.certify(Role::Node, &plan.id, plan.host)? {
+            config["tls"] = json!({ "mode": "tls", "trust_file": trust, "certificate_file": pem, "key_file": pem });
         }
         if let Interface::Api(_) = self.settings.interface {
             let keys = plan.dir.join("keys");
             fs::create_dir_all(&keys)?;
             fs::write(keys.join(CLUSTER), key_file())?;
             config["dynamodb"] = json!({ "listen": self.api_address(node), "auth": "keys", "keys_dir": keys });
-            // The benchmarks of backups and imports use the clients' port.
+            // The backups and imports of `deep` use the clients' port.
             config["dynamodb"]["open_client_port"] = true.into();
         }
         plan.write_config(&format!("{config:#}")).context("a node can't be configured")
@@ -351,7 +355,7 @@ impl Cluster {
     }
 
     async fn until_ready(&self, node: usize) -> Result<()> {
-        self.nodes[node].ready(READY_WITHIN).await.map_err(|why| anyhow!("{} {why}", self.plan(node).id))
+        self.nodes[node].ready(READY_TIMEOUT).await.map_err(|why| anyhow!("{} {why}", self.plan(node).id))
     }
 }
 

@@ -23,11 +23,11 @@ use crate::drivers::{
     etcd::{Etcd, Reads},
 };
 
-/// The environment variable with the checkout's folder.
+/// The environment variable that names the folder of the scripts.
 pub const VARIABLE: &str = "DYNAMO_PEERS";
 const HOSTS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
 /// The longest that a JVM is loaded before the first measurement, so that it has compiled the code that is used.
-const JIT: Duration = Duration::from_secs(440);
+const JIT_WARMUP: Duration = Duration::from_secs(440);
 
 /// What to stand beside.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -91,8 +91,8 @@ impl Peer {
 /// # Errors
 /// Two are variants of the same store.
 pub fn check(peers: &[Peer]) -> Result<()> {
-    for (place, peer) in peers.iter().enumerate() {
-        if let Some(other) = peers[..place].iter().find(|other| other.folder() == peer.folder()) {
+    for (index, peer) in peers.iter().enumerate() {
+        if let Some(other) = peers[..index].iter().find(|other| other.folder() == peer.folder()) {
             bail!("{other:?} and {peer:?} have the same addresses: compare with each in a run of its own");
         }
     }
@@ -106,7 +106,7 @@ pub struct Cluster {
     started: bool,
     pids: Vec<u32>,
     /// All processes, paused while other stores are measured. Idle JVMs would use a tenth of the machine.
-    resting: Vec<Paused>,
+    paused: Vec<Paused>,
     memory: Option<MemoryLimit>,
 }
 
@@ -130,7 +130,7 @@ impl Cluster {
         let folder = std::path::absolute(folder)?;
         let script = folder.join(peer.folder()).join("cluster.sh");
         ensure!(script.is_file(), "{VARIABLE} is {}, and {} is not there", folder.display(), script.display());
-        Ok(Self { peer, script, started: false, pids: Vec::new(), resting: Vec::new(), memory: None })
+        Ok(Self { peer, script, started: false, pids: Vec::new(), paused: Vec::new(), memory: None })
     }
 
     /// Tells the script to start the nodes within this limit.
@@ -150,7 +150,7 @@ impl Cluster {
             return None;
         }
         self.peer = Peer::CassandraLwt;
-        Some(JIT)
+        Some(JIT_WARMUP)
     }
 
     /// The running processes.
@@ -165,32 +165,32 @@ impl Cluster {
     /// # Errors
     /// The script failed. The error has its output.
     pub async fn renew(&mut self) -> Result<Duration> {
-        self.wake();
+        self.resume();
         if self.started && self.peer.folder() == "cassandra" {
             return Ok(Duration::ZERO);
         }
-        self.call("wipe").await?;
+        self.run_script("wipe").await?;
         // Set before the start, so that a cluster that has started only in part is stopped, too.
         self.started = true;
-        self.call("start").await?;
-        self.pids = parse_pids(&self.call("pids").await?)?;
-        Ok(if self.peer.folder() == "cassandra" { JIT } else { Duration::ZERO })
+        self.run_script("start").await?;
+        self.pids = parse_pids(&self.run_script("pids").await?)?;
+        Ok(if self.peer.folder() == "cassandra" { JIT_WARMUP } else { Duration::ZERO })
     }
 
-    /// Pauses all processes until [`Cluster::wake`]. They keep their compiled code.
+    /// Pauses all processes until [`Cluster::resume`]. They keep their compiled code.
     ///
     /// # Errors
     /// A process has ended.
-    pub fn rest(&mut self) -> Result<()> {
-        if self.resting.is_empty() {
-            self.resting = self.pids.iter().map(|&pid| Paused::pause(pid)).collect::<Result<_>>()?;
+    pub fn pause(&mut self) -> Result<()> {
+        if self.paused.is_empty() {
+            self.paused = self.pids.iter().map(|&pid| Paused::pause(pid)).collect::<Result<_>>()?;
         }
         Ok(())
     }
 
     /// Resumes all processes. All nodes were paused for the same time, so none takes another for down.
-    pub fn wake(&mut self) {
-        self.resting.clear();
+    pub fn resume(&mut self) {
+        self.paused.clear();
     }
 
     /// Connects to the cluster.
@@ -212,7 +212,7 @@ impl Cluster {
     }
 
     /// Runs the script on another thread, because it may take minutes.
-    async fn call(&self, what: &'static str) -> Result<String> {
+    async fn run_script(&self, what: &'static str) -> Result<String> {
         let command = self.command(what);
         let script = self.script.display().to_string();
         tokio::task::spawn_blocking(move || output_of(command, &script, what)).await?
@@ -245,7 +245,7 @@ fn parse_pids(text: &str) -> Result<Vec<u32>> {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        self.wake();
+        self.resume();
         if self.started
             && let Err(error) = output_of(self.command("stop"), &self.script.display().to_string(), "stop")
         {
@@ -288,7 +288,7 @@ mod tests {
     async fn a_store_is_wiped_started_asked_for_its_processes_and_stopped_in_the_end() {
         let dir = checkout("echo \"$1 $SYNC\" >> \"$(dirname \"$0\")/calls\"; [ $1 != pids ] || echo 7,8,9");
         let mut cluster = Cluster::of(Peer::CassandraBatch, dir.path().into()).unwrap();
-        assert_eq!(cluster.renew().await.unwrap(), JIT);
+        assert_eq!(cluster.renew().await.unwrap(), JIT_WARMUP);
         assert_eq!(cluster.pids(), [7, 8, 9]);
         assert_eq!(cluster.renew().await.unwrap(), Duration::ZERO, "its JIT is warm");
         drop(cluster);
@@ -314,12 +314,12 @@ mod tests {
             }
         };
         until('S');
-        cluster.rest().unwrap();
-        cluster.rest().unwrap();
+        cluster.pause().unwrap();
+        cluster.pause().unwrap();
         until('T');
-        cluster.wake();
+        cluster.resume();
         until('S');
-        cluster.rest().unwrap();
+        cluster.pause().unwrap();
         drop(cluster);
         for process in &mut processes {
             process.kill().unwrap();

@@ -41,9 +41,10 @@ pub fn base64_text(length: usize) -> String {
 pub fn sample(mut keys: Vec<u64>, count: u64) -> Vec<u64> {
     let count = (count as usize).min(keys.len());
     let mut random = Random::new(keys.len() as u64);
-    for place in 0..count {
-        let other = place + random.below((keys.len() - place) as u64) as usize;
-        keys.swap(place, other);
+    // The first steps of a Fisher-Yates shuffle.
+    for index in 0..count {
+        let other = index + random.below((keys.len() - index) as u64) as usize;
+        keys.swap(index, other);
     }
     keys.truncate(count);
     keys
@@ -80,7 +81,7 @@ impl Values {
 /// The stamp in a value of this key. None if it is not such a value.
 pub fn stamp_of(value: &[u8], key: u64) -> Option<u64> {
     let (stamp, rest) = value.split_first_chunk()?;
-    (rest.first_chunk() == Some(&key.to_be_bytes())).then(|| u64::from_be_bytes(*stamp))
+    if rest.first_chunk() == Some(&key.to_be_bytes()) { Some(u64::from_be_bytes(*stamp)) } else { None }
 }
 
 #[cfg(test)]

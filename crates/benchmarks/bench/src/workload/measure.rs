@@ -11,11 +11,11 @@ use tokio::time::sleep_until;
 
 use crate::{
     costs::Costs,
-    usage::{Snapshot, Usage},
+    usage::{Snapshot, Usage, Weight},
 };
 
 /// After the last request of an open loop was due, requests without a response are given up after this time.
-const DRAIN_WITHIN: Duration = Duration::from_secs(30);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The times of a run, and the processes whose CPU time is measured.
 #[derive(Debug, Clone)]
@@ -80,7 +80,7 @@ impl Run {
     /// The pacing thread can't be started.
     pub async fn open(&self, requests: Arc<impl Requests>, rate: f64, slices: u32) -> Result<OpenResult> {
         let window = Window::starting_now(self.warmup, self.measured);
-        let offer = Offer { rate, slices, backlog: Backlog::Drain(DRAIN_WITHIN), seed: self.seed };
+        let offer = Offer { rate, slices, backlog: Backlog::Drain(DRAIN_TIMEOUT), seed: self.seed };
         let (slices, samples) = tokio::join!(open::run(requests, window, offer), self.sample(window));
         let slices = slices?;
         let Slice { tally, due, unanswered } = Slice::sum(&slices);
@@ -102,14 +102,14 @@ impl Run {
 impl RunResult {
     /// Adds another part of the same run.
     pub fn add(&mut self, other: &Self) {
-        self.usage = self.usage.with(
-            (self.tally.operations() as f64, self.measured.as_secs_f64()),
-            &other.usage,
-            (other.tally.operations() as f64, other.measured.as_secs_f64()),
-        );
+        self.usage = self.usage.with(self.weight(), &other.usage, other.weight());
         self.costs.add(&other.costs);
         self.tally.add(&other.tally);
         self.measured += other.measured;
+    }
+
+    fn weight(&self) -> Weight {
+        Weight { operations: self.tally.operations() as f64, seconds: self.measured.as_secs_f64() }
     }
 
     /// Operations a second.

@@ -21,9 +21,10 @@ use crate::{
 };
 
 const N: u8 = 3;
-/// The average number of requests at a node. Each rate is twice the one before.
-const RATES: std::ops::Range<u32> = 0..8;
-const LEAST: u64 = 100;
+/// Each rate is twice the one before.
+const DOUBLINGS: std::ops::Range<u32> = 0..8;
+/// The lowest rate, as the average number of requests at a node.
+const REQUESTS_MIN: u64 = 100;
 
 /// Part of the nodes that is out of balance, by the rate of requests (computed)
 #[derive(Debug, Clone, clap::Args)]
@@ -97,7 +98,7 @@ impl Command {
     pub fn run(&self, output: &Output) -> Result<Results> {
         let rows = self.rows()?;
         draw(output, &rows, &self.title())?;
-        Results::keep(output, &rows, text(&rows))
+        Results::save(output, &rows, text(&rows))
     }
 
     fn rows(&self) -> Result<Vec<Row>> {
@@ -106,13 +107,13 @@ impl Command {
         let mut rows = Vec::new();
         for &skew in &self.skew {
             let popularity = Popularity::zipf(self.keys, skew);
-            let asked = RingLoad::new(&ring, &popularity, &partitions);
-            for requests_per_node in RATES.map(|doubled| LEAST << doubled) {
+            let ring_load = RingLoad::new(&ring, &popularity, &partitions);
+            for requests_per_node in DOUBLINGS.map(|doubled| REQUESTS_MIN << doubled) {
                 // Each request counts once at each replica of its key.
                 let requests = requests_per_node * u64::from(self.nodes) / ring.replicas() as u64;
                 let sample = |number: u32| {
                     let mut random = Random::new((self.seed << 32) + u64::from(number));
-                    out_of_balance(&asked.loads(&mut random, requests))
+                    out_of_balance(&ring_load.loads(&mut random, requests))
                 };
                 let mean = (0..self.samples).map(sample).sum::<f64>() / f64::from(self.samples);
                 rows.push(Row {
@@ -145,13 +146,13 @@ impl Command {
 fn text(rows: &[Row]) -> String {
     let by_skew: Vec<&[Row]> = rows.chunk_by(|one, next| one.skew == next.skew).collect();
     let columns: Vec<String> = by_skew.iter().map(|rows| format!("|SKEW {}", rows[0].skew)).collect();
-    let line = |at: usize| {
-        let mut line = vec![by_skew[0][at].requests_per_node.to_string()];
-        line.extend(by_skew.iter().map(|rows| format!("{:.1} %", rows[at].out_of_balance_percent)));
+    let line = |rate: usize| {
+        let mut line = vec![by_skew[0][rate].requests_per_node.to_string()];
+        line.extend(by_skew.iter().map(|rows| format!("{:.1} %", rows[rate].out_of_balance_percent)));
         line
     };
     let (low, high) = FIG6_PERCENT;
-    show::table(&format!("REQUESTS A NODE{}", columns.concat()), (0..RATES.len()).map(line))
+    show::table(&format!("REQUESTS A NODE{}", columns.concat()), (0..DOUBLINGS.len()).map(line))
         + &format!(
             "\nNodes whose load is more than 15 % off the mean. The paper: {low} % at an eighth of its peak's load, \
              {high} % at the peak\n"
@@ -159,31 +160,35 @@ fn text(rows: &[Row]) -> String {
 }
 
 fn draw(output: &Output, rows: &[Row], title: &str) -> Result<()> {
-    let across = |requests: u64| (requests as f64 / LEAST as f64).log2();
+    // The horizontal axis counts the doublings.
+    let x_of = |requests: u64| (requests as f64 / REQUESTS_MIN as f64).log2();
     let by_skew = rows.chunk_by(|one, next| one.skew == next.skew).enumerate();
     let mut curves: Vec<Curve> = by_skew
         .map(|(colour, rows)| Curve {
             name: format!("skew {}: the first key gets {:.2} % of all", rows[0].skew, rows[0].most_popular_percent),
-            points: rows.iter().map(|row| (across(row.requests_per_node), row.out_of_balance_percent)).collect(),
+            points: rows.iter().map(|row| (x_of(row.requests_per_node), row.out_of_balance_percent)).collect(),
             colour,
             dashed: false,
         })
         .collect();
-    let furthest = plots::furthest(&curves);
+
+    let x_max = plots::x_max(&curves);
     let (low, high) = FIG6_PERCENT;
     for (percent, when) in [(low, "an eighth of its peak's load"), (high, "its peak's load")] {
-        let points = vec![(0.0, percent), (furthest, percent)];
-        curves.push(Curve { name: format!("the paper at {when}"), points, colour: 6, dashed: true });
+        let points = vec![(0.0, percent), (x_max, percent)];
+        curves.push(Curve { name: format!("the paper at {when}"), points, colour: plots::BLACK_CURVE, dashed: true });
     }
+
     let frame = Frame {
         title,
-        across: "requests that are counted together, at a node",
-        up: "nodes more than 15 % off the mean, percent",
+        x_label: "requests that are counted together, at a node",
+        y_label: "nodes more than 15 % off the mean, percent",
         legend: SeriesLabelPosition::UpperRight,
     };
-    let requests = |at: f64| if at.fract() == 0.0 { format!("{}", LEAST as f64 * at.exp2()) } else { String::new() };
+    let requests =
+        |x: f64| if x.fract() == 0.0 { format!("{}", REQUESTS_MIN as f64 * x.exp2()) } else { String::new() };
     let highest = rows.iter().map(|row| row.out_of_balance_percent).fold(low, f64::max);
-    plots::linear(&output.plot("fig6"), frame, (furthest, 1.2 * highest), &curves, requests)
+    plots::linear(&output.plot("fig6"), frame, (x_max, 1.2 * highest), &curves, requests)
 }
 
 #[cfg(test)]
@@ -203,8 +208,8 @@ mod tests {
     #[test]
     fn fewer_nodes_are_out_of_balance_at_more_requests_and_more_of_them_when_few_keys_are_popular() {
         let rows = command(1).rows().unwrap();
-        let percent = |skew, at: u64| {
-            let row = rows.iter().find(|row| row.skew == skew && row.requests_per_node == LEAST << at).unwrap();
+        let percent = |skew, x: u64| {
+            let row = rows.iter().find(|row| row.skew == skew && row.requests_per_node == REQUESTS_MIN << x).unwrap();
             row.out_of_balance_percent
         };
         assert!(percent(0.0, 0) > percent(0.0, 7) && percent(0.5, 0) > percent(0.5, 7), "{rows:#?}");

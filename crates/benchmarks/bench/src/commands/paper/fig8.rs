@@ -69,7 +69,7 @@ impl Command {
     pub fn run(&self, output: &Output) -> Result<Results> {
         let rows = self.rows()?;
         draw(output, &rows)?;
-        Results::keep(output, &rows, text(&rows))
+        Results::save(output, &rows, text(&rows))
     }
 
     fn rows(&self) -> Result<Vec<Row>> {
@@ -77,9 +77,9 @@ impl Command {
         for (units, paper) in published::FIG8 {
             let tokens = units / u32::from(NODES);
             let n = usize::from(N);
-            let row = |strategy: usize, partitions, make: &dyn Fn(&mut Random) -> Layout| Row {
+            let row = |strategy: usize, partitions, make_layout: &dyn Fn(&mut Random) -> Layout| Row {
                 paper: Some(paper[strategy - 1]),
-                ..self.row(strategy.to_string(), units, partitions, self.samples, make)
+                ..self.row(strategy.to_string(), units, partitions, self.samples, make_layout)
             };
             rows.push(row(1, None, &|random| by_token(random, NODES, tokens, n)));
             rows.push(row(2, Some(PARTITIONS), &|random| by_token_equal_parts(random, NODES, tokens, PARTITIONS, n)));
@@ -92,16 +92,17 @@ impl Command {
         Ok(rows)
     }
 
+    /// Builds `samples` layouts, and summarizes their efficiencies.
     fn row(
         &self,
         strategy: String,
         metadata_units: u32,
         partitions: Option<u32>,
         samples: u32,
-        make: &dyn Fn(&mut Random) -> Layout,
+        make_layout: &dyn Fn(&mut Random) -> Layout,
     ) -> Row {
-        let sample = |number: u32| make(&mut Random::new((self.seed << 32) + u64::from(number))).efficiency();
-        let found: Vec<f64> = (0..samples).map(sample).collect();
+        let sample = |number: u32| make_layout(&mut Random::new((self.seed << 32) + u64::from(number))).efficiency();
+        let efficiencies: Vec<f64> = (0..samples).map(sample).collect();
         Row {
             figure: "fig8".to_owned(),
             strategy,
@@ -109,9 +110,9 @@ impl Command {
             n: N,
             metadata_units,
             partitions,
-            efficiency: rounded(found.iter().sum::<f64>() / f64::from(samples)),
-            least: rounded(found.iter().copied().fold(f64::INFINITY, f64::min)),
-            most: rounded(found.iter().copied().fold(0.0, f64::max)),
+            efficiency: rounded(efficiencies.iter().sum::<f64>() / f64::from(samples)),
+            least: rounded(efficiencies.iter().copied().fold(f64::INFINITY, f64::min)),
+            most: rounded(efficiencies.iter().copied().fold(0.0, f64::max)),
             samples,
             seed: self.seed,
             paper: None,
@@ -129,6 +130,7 @@ fn text(rows: &[Row]) -> String {
         let paper = row.paper.map(|paper| format!("{paper:.2}"));
         [Some(format!("{:.3}", row.efficiency)), paper].into_iter().flatten().collect::<Vec<_>>()
     };
+    // Each size has four rows: the three strategies, and ours.
     let line = |size: &[Row]| {
         let mut line = vec![size[0].metadata_units.to_string()];
         line.extend(size[..3].iter().flat_map(cell));
@@ -143,33 +145,35 @@ fn text(rows: &[Row]) -> String {
 
 fn draw(output: &Output, rows: &[Row]) -> Result<()> {
     let least = published::FIG8[0].0;
-    let across = |units: u32| (f64::from(units) / f64::from(least)).log2();
+    let x_of = |units: u32| (f64::from(units) / f64::from(least)).log2();
     let curve = |colour: usize, strategy: &str, dashed: bool| {
-        let of = rows.iter().filter(|row| row.strategy == strategy);
+        let of_strategy = rows.iter().filter(|row| row.strategy == strategy);
         let point = |row: &Row| {
-            let up = if dashed { row.paper? } else { row.efficiency };
-            Some((across(row.metadata_units), up))
+            let efficiency = if dashed { row.paper? } else { row.efficiency };
+            Some((x_of(row.metadata_units), efficiency))
         };
         let name = match (strategy, dashed) {
             ("ours", _) => "strategy 3, this project's planner".to_owned(),
             (strategy, true) => format!("strategy {strategy}, the paper's figure"),
             (strategy, false) => format!("strategy {strategy}"),
         };
-        Curve { name, points: of.filter_map(point).collect(), colour, dashed }
+        Curve { name, points: of_strategy.filter_map(point).collect(), colour, dashed }
     };
+
     let mut curves = Vec::new();
     for (colour, strategy) in ["1", "2", "3"].into_iter().enumerate() {
         curves.extend([curve(colour, strategy, false), curve(colour, strategy, true)]);
     }
     curves.push(curve(3, "ours", false));
+
     let frame = Frame {
         title: "Load balancing efficiency by strategy (figure 8): 30 nodes, N = 3",
-        across: "membership metadata of a node, tokens",
-        up: "mean load over the largest",
+        x_label: "membership metadata of a node, tokens",
+        y_label: "mean load over the largest",
         legend: SeriesLabelPosition::LowerRight,
     };
-    let units = |at: f64| if at.fract() == 0.0 { format!("{}", f64::from(least) * at.exp2()) } else { String::new() };
-    plots::linear(&output.plot("fig8"), frame, (plots::furthest(&curves), 1.05), &curves, units)
+    let units = |x: f64| if x.fract() == 0.0 { format!("{}", f64::from(least) * x.exp2()) } else { String::new() };
+    plots::linear(&output.plot("fig8"), frame, (plots::x_max(&curves), 1.05), &curves, units)
 }
 
 #[cfg(test)]

@@ -77,11 +77,11 @@ pub struct Latencies {
 impl Latencies {
     /// The latencies of a run, or of a part of it.
     pub fn of(tally: &Tally) -> Self {
-        let to_us = |ms: f64| (ms * 1000.0).round() / 1000.0;
+        let round_to_us = |ms: f64| (ms * 1000.0).round() / 1000.0;
         Self {
-            read_mean_ms: to_us(tally.reads.mean() / 1000.0),
+            read_mean_ms: round_to_us(tally.reads.mean() / 1000.0),
             read_p999_ms: quantile_ms(&tally.reads, 0.999),
-            write_mean_ms: to_us(tally.writes.mean() / 1000.0),
+            write_mean_ms: round_to_us(tally.writes.mean() / 1000.0),
             write_p999_ms: quantile_ms(&tally.writes, 0.999),
         }
     }

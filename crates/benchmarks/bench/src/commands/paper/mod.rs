@@ -74,7 +74,7 @@ struct Results {
 
 impl Results {
     /// Saves rows, and returns them with their text.
-    fn keep(output: &Output, rows: &[impl Serialize], text: String) -> Result<Self> {
+    fn save(output: &Output, rows: &[impl Serialize], text: String) -> Result<Self> {
         rows.iter().try_for_each(|row| append(&output.out.join("paper.jsonl"), row))?;
         let rows = rows.iter().map(serde_json::to_value).collect::<Result<_, _>>()?;
         Ok(Self { rows, text })

@@ -14,7 +14,7 @@ use super::{
     measured::{COLUMNS, Latencies, Measured, Rate},
 };
 use crate::{
-    commands::session::Session,
+    commands::session::{Session, rotated},
     paper::published::FIG5_FACTOR,
     plots::{self, Curve, Frame},
     show,
@@ -99,19 +99,20 @@ impl Command {
             whole: Tally::default(),
         };
         let mut all: Vec<Series> = durabilities.iter().map(series).collect();
+
         for round in 0..self.measured.loading.rounds {
-            for turn in 0..all.len() {
-                let store = (turn + round as usize) % all.len();
-                self.turn(&mut session, figure, round, store, &mut all[store]).await?;
+            for store in rotated(all.len(), round) {
+                self.measure(&mut session, figure, round, store, &mut all[store]).await?;
             }
         }
+
         session.end().await?;
         self.draw(output, figure, &all)?;
         let rows: Vec<&Row> = all.iter().flat_map(|series| &series.rows).collect();
-        Results::keep(output, &rows, text(figure, &all))
+        Results::save(output, &rows, text(figure, &all))
     }
 
-    async fn turn(
+    async fn measure(
         &self,
         session: &mut Session,
         figure: Figure,
@@ -128,7 +129,7 @@ impl Command {
     }
 
     fn rows(&self, figure: Figure, durability: &str, round: u32, result: &OpenResult) -> Vec<Row> {
-        let each = self.measured.loading.seconds as f64 / result.slices.len() as f64;
+        let slice_s = self.measured.loading.seconds as f64 / result.slices.len() as f64;
         let row = |(number, slice): (usize, &Slice)| Row {
             figure: figure.name().to_owned(),
             durability: durability.to_owned(),
@@ -138,8 +139,8 @@ impl Command {
             keys: self.measured.keys.count,
             offered_per_s: self.rate.per_s,
             round: round + 1,
-            from_s: each * number as f64,
-            to_s: each * (number + 1) as f64,
+            from_s: slice_s * number as f64,
+            to_s: slice_s * (number + 1) as f64,
             due: slice.due,
             latencies: Latencies::of(&slice.tally),
             errors: slice.tally.errors(),
@@ -150,35 +151,38 @@ impl Command {
 
     /// Draws the plot. The rounds follow each other from left to right.
     fn draw(&self, output: &Output, figure: Figure, all: &[Series]) -> Result<()> {
-        let curve = |colour: usize, name: String, series: &Series, of: fn(&Latencies) -> f64| {
-            let at = |row: &Row| {
+        let curve = |colour: usize, name: String, series: &Series, figure_of: fn(&Latencies) -> f64| {
+            let middle_s = |row: &Row| {
                 f64::from(row.round - 1) * self.measured.loading.seconds as f64 + (row.from_s + row.to_s) / 2.0
             };
-            let points = series.rows.iter().map(|row| (at(row), of(&row.latencies))).filter(|point| point.1 > 0.0);
+            let points =
+                series.rows.iter().map(|row| (middle_s(row), figure_of(&row.latencies))).filter(|point| point.1 > 0.0);
             Curve { name, points: points.collect(), colour, dashed: false }
         };
+
         let curves: Vec<Curve> = match figure {
             Figure::Fig4 => vec![
-                curve(0, "reads, mean".to_owned(), &all[0], |found| found.read_mean_ms),
-                curve(1, "writes, mean".to_owned(), &all[0], |found| found.write_mean_ms),
-                curve(2, "reads, 99.9 %".to_owned(), &all[0], |found| found.read_p999_ms),
-                curve(3, "writes, 99.9 %".to_owned(), &all[0], |found| found.write_p999_ms),
+                curve(0, "reads, mean".to_owned(), &all[0], |latencies| latencies.read_mean_ms),
+                curve(1, "writes, mean".to_owned(), &all[0], |latencies| latencies.write_mean_ms),
+                curve(2, "reads, 99.9 %".to_owned(), &all[0], |latencies| latencies.read_p999_ms),
+                curve(3, "writes, 99.9 %".to_owned(), &all[0], |latencies| latencies.write_p999_ms),
             ],
-            Figure::Fig5 => all
-                .iter()
-                .enumerate()
-                .map(|(colour, series)| {
-                    curve(colour, format!("writes, {}, 99.9 %", kind(series)), series, |found| found.write_p999_ms)
-                })
-                .collect(),
+            Figure::Fig5 => {
+                let mut curves = Vec::new();
+                for (colour, series) in all.iter().enumerate() {
+                    let name = format!("writes, {}, 99.9 %", kind_of_writes(series));
+                    curves.push(curve(colour, name, series, |latencies| latencies.write_p999_ms));
+                }
+                curves
+            }
         };
         let frame = Frame {
             title: figure.title(),
-            across: "seconds",
-            up: "latency, ms",
+            x_label: "seconds",
+            y_label: "latency, ms",
             legend: SeriesLabelPosition::UpperLeft,
         };
-        plots::logarithmic(&output.plot(figure.name()), frame, plots::furthest(&curves), &curves, |x| format!("{x:.0}"))
+        plots::logarithmic(&output.plot(figure.name()), frame, plots::x_max(&curves), &curves, |x| format!("{x:.0}"))
     }
 }
 
@@ -198,7 +202,7 @@ impl Figure {
     }
 }
 
-fn kind(series: &Series) -> &'static str {
+fn kind_of_writes(series: &Series) -> &'static str {
     if series.durability == Durability::Interval.name() { "buffered (interval)" } else { "direct (fsync)" }
 }
 
@@ -219,10 +223,10 @@ fn text(figure: Figure, all: &[Series]) -> String {
             let direct = Latencies::of(&direct.whole);
             let buffered = Latencies::of(&buffered.whole);
             let factor = direct.write_p999_ms / buffered.write_p999_ms;
-            let (told, least, most) = FIG5_FACTOR;
+            let (stated, least, most) = FIG5_FACTOR;
             text += &format!(
-                "\nDirect writes' 99.9 % are {factor:.1} times those of buffered ones; the paper: {told} times by its \
-                 text, {least} to {most} by its plot\n"
+                "\nDirect writes' 99.9 % are {factor:.1} times those of buffered ones; the paper: {stated} times by \
+                 its text, {least} to {most} by its plot\n"
             );
         }
         _ => text += "\nLatency counts from when a request was due\n",

@@ -13,6 +13,7 @@ use super::{
     measured::{COLUMNS, Latencies, Measured, Rate},
 };
 use crate::{
+    commands::session::rotated,
     paper::published::TABLE2,
     plots::{self, Curve, Frame},
     show,
@@ -75,13 +76,13 @@ impl Command {
             |(_, routing)| Settings { routing, nodes: self.nodes as usize, ..self.measured.loading.launch.settings() };
         let mut session = self.measured.session(KINDS.map(settings)).await?;
         let mut rows = Vec::new();
-        let mut wholes = [Tally::default(), Tally::default()];
+        let mut totals = [Tally::default(), Tally::default()];
+
         for round in 0..self.measured.loading.rounds {
-            for turn in 0..KINDS.len() {
-                let store = (turn + round as usize) % KINDS.len();
+            for store in rotated(KINDS.len(), round) {
                 let rate = f64::from(self.rate.per_s);
                 let result = session.open(store, self.measured.cell(1), round, rate, 1).await?;
-                wholes[store].add(&result.tally);
+                totals[store].add(&result.tally);
                 rows.push(Row {
                     figure: "table2".to_owned(),
                     coordination: KINDS[store].0.to_owned(),
@@ -100,67 +101,67 @@ impl Command {
                 });
             }
         }
+
         session.end().await?;
-        draw(output, &wholes)?;
-        Results::keep(output, &rows, text(&rows, &wholes))
+        draw(output, &totals)?;
+        Results::save(output, &rows, text(&rows, &totals))
     }
 }
 
 /// The results of all rounds together, with the paper's below.
-fn text(rows: &[Row], wholes: &[Tally; 2]) -> String {
-    let found = wholes.each_ref().map(Latencies::of);
-    let errors = |kind: &str| {
-        let of = rows.iter().filter(|row| row.coordination == kind);
-        of.map(|row| row.errors + row.unanswered).sum::<u64>().to_string()
+fn text(rows: &[Row], totals: &[Tally; 2]) -> String {
+    let line = |coordination: &str, whose: &str, figures: [String; 4], errors: &str| {
+        let mut line = vec![coordination.to_owned(), whose.to_owned()];
+        line.extend(figures);
+        line.push(errors.to_owned());
+        line
     };
+
+    let ours = totals.each_ref().map(Latencies::of);
     let mut lines = Vec::new();
-    for (place, (kind, _)) in KINDS.into_iter().enumerate() {
-        for (whose, latencies, errors) in
-            [("ours", found[place], errors(kind)), ("paper", TABLE2[place], "-".to_owned())]
-        {
-            lines.push(
-                [vec![format!("{kind}-driven"), whose.to_owned()], latencies.columns().to_vec(), vec![errors]].concat(),
-            );
-        }
+    for (index, (kind, _)) in KINDS.into_iter().enumerate() {
+        let of_kind = rows.iter().filter(|row| row.coordination == kind);
+        let errors: u64 = of_kind.map(|row| row.errors + row.unanswered).sum();
+        let coordination = format!("{kind}-driven");
+        lines.push(line(&coordination, "ours", ours[index].columns(), &errors.to_string()));
+        lines.push(line(&coordination, "paper", TABLE2[index].columns(), "-"));
     }
-    for (whose, [server, client]) in [("ours", found), ("paper", TABLE2)] {
-        let quotient = |of: fn(&Latencies) -> f64| format!("{:.2}", of(&server) / of(&client));
+    for (whose, [server, client]) in [("ours", ours), ("paper", TABLE2)] {
         let quotients = [
-            quotient(|of| of.read_mean_ms),
-            quotient(|of| of.read_p999_ms),
-            quotient(|of| of.write_mean_ms),
-            quotient(|of| of.write_p999_ms),
+            server.read_mean_ms / client.read_mean_ms,
+            server.read_p999_ms / client.read_p999_ms,
+            server.write_mean_ms / client.write_mean_ms,
+            server.write_p999_ms / client.write_p999_ms,
         ];
-        lines.push(
-            [vec!["server/client".to_owned(), whose.to_owned()], quotients.to_vec(), vec!["-".to_owned()]].concat(),
-        );
+        lines.push(line("server/client", whose, quotients.map(|quotient| format!("{quotient:.2}")), "-"));
     }
     show::table(&format!("COORDINATION|WHOSE|{COLUMNS}|ERRORS"), lines.into_iter())
         + "\nLatency counts from when a request was due. What compares with the paper is the quotient\n"
 }
 
 /// Draws the distributions from which the table's means come.
-fn draw(output: &Output, wholes: &[Tally; 2]) -> Result<()> {
+fn draw(output: &Output, totals: &[Tally; 2]) -> Result<()> {
     let mut curves = Vec::new();
-    for (place, (kind, _)) in KINDS.into_iter().enumerate() {
+    for (index, (kind, _)) in KINDS.into_iter().enumerate() {
         for (what, latencies, paper_ms) in [
-            ("reads", &wholes[place].reads, TABLE2[place].read_p999_ms),
-            ("writes", &wholes[place].writes, TABLE2[place].write_p999_ms),
+            ("reads", &totals[index].reads, TABLE2[index].read_p999_ms),
+            ("writes", &totals[index].writes, TABLE2[index].write_p999_ms),
         ] {
             let colour = curves.len() / 2;
             let name = format!("{what}, {kind}-driven");
             curves.push(Curve { name: name.clone(), points: plots::nines(latencies), colour, dashed: false });
+            // The paper has only the 99.9th percentile, which is at three nines.
             let points = vec![(3.0, paper_ms)];
             curves.push(Curve { name: format!("{name}, the paper"), points, colour, dashed: true });
         }
     }
     let frame = Frame {
         title: "Client- against server-driven coordination (table 2)",
-        across: "quantile",
-        up: "latency, ms",
+        x_label: "quantile",
+        y_label: "latency, ms",
         legend: SeriesLabelPosition::UpperLeft,
     };
-    plots::logarithmic(&output.plot("table2"), frame, plots::furthest(&curves), &curves, plots::quantile_name)
+    plots::logarithmic(&output.plot("table2"), frame, plots::x_max(&curves), &curves, plots::quantile_name)
 }
 
 #[cfg(test)]

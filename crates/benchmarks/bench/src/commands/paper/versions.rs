@@ -88,15 +88,16 @@ impl Command {
         }
         session.end().await?;
         draw(output, &rows)?;
-        Results::keep(output, &rows, text(&rows))
+        Results::save(output, &rows, text(&rows))
     }
 
+    /// Makes one run, and repeats it if other processes have disturbed it.
     async fn edit(&self, session: &mut Session, round: u32, skew: f64) -> Result<Counts> {
         let load = session.load(self.measured.cell(self.editors as usize));
         let mut tries = 1;
         loop {
             let what = format!("{} editors, skew {skew}", self.editors);
-            let shared = session.ready(0, load, round, self.measured.loading.seconds, &what).await?;
+            let shared = session.prepare(0, load, round, self.measured.loading.seconds, &what).await?;
             let Connected::Ours(store) = &shared.driver else { unreachable!("its cluster is ours") };
             let editing = Arc::new(Editing {
                 store: store.clone(),
@@ -106,17 +107,21 @@ impl Command {
                 read_percent: self.measured.reads,
                 think: Duration::from_millis(self.think_ms),
             });
+
             let editors = self.editors as usize;
             let seed = u64::from(round) * 2;
+            // The warm-up.
             editors::run(editing.clone(), editors, session.warmup(round), seed).await?;
+
             let pids = session.stores[0].pids();
             let before = Snapshot::take(&pids);
             let counts =
                 editors::run(editing, editors, Duration::from_secs(self.measured.loading.seconds), seed + 1).await?;
             let usage = Snapshot::take(&pids).since(&before, counts.all_reads());
-            session.tell_errors(0, counts.example.as_deref());
+
+            session.report_errors(0, counts.example.as_deref());
             session.crash(0, load).await?;
-            if !session.disturbed_again(0, usage.other_percent, &mut tries) {
+            if !session.must_repeat(0, usage.other_percent, &mut tries) {
                 return Ok(counts);
             }
         }
@@ -176,33 +181,35 @@ fn text(rows: &[Row]) -> String {
 /// All rounds of a skew make one curve. A share of 0 has no point, because the axis is logarithmic.
 fn draw(output: &Output, rows: &[Row]) -> Result<()> {
     let mut skews: Vec<f64> = Vec::new();
-    rows.iter().for_each(|row| {
+    for row in rows {
         if !skews.contains(&row.skew) {
-            skews.push(row.skew)
+            skews.push(row.skew);
         }
-    });
+    }
+
     let points = |percent: &[f64]| {
-        let at = (1..).map(f64::from).zip(percent.iter().copied());
-        at.filter(|point| point.1 > 0.0).collect::<Vec<_>>()
+        let by_versions = (1..).map(f64::from).zip(percent.iter().copied());
+        by_versions.filter(|point| point.1 > 0.0).collect::<Vec<_>>()
     };
     let curve = |(colour, skew): (usize, &f64)| {
         let mut counts = [0; VERSIONS];
         for row in rows.iter().filter(|row| row.skew == *skew) {
-            counts.iter_mut().zip(row.reads_by_versions).for_each(|(count, more)| *count += more);
+            editors::add_counts(&mut counts, &row.reads_by_versions);
         }
         Curve { name: format!("skew {skew}"), points: points(&percent(&counts)), colour, dashed: false }
     };
     let mut curves: Vec<Curve> = skews.iter().enumerate().map(curve).collect();
     let colour = curves.len();
     curves.push(Curve { name: "the paper".to_owned(), points: points(&VERSIONS_PERCENT), colour, dashed: true });
+
     let frame = Frame {
         title: "Versions that a read returns (section 6.3)",
-        across: "versions",
-        up: "reads, percent",
+        x_label: "versions",
+        y_label: "reads, percent",
         legend: SeriesLabelPosition::UpperRight,
     };
     let whole = |x: f64| if x.fract() == 0.0 { format!("{x}") } else { String::new() };
-    plots::logarithmic(&output.plot("versions"), frame, 0.5 + plots::furthest(&curves), &curves, whole)
+    plots::logarithmic(&output.plot("versions"), frame, 0.5 + plots::x_max(&curves), &curves, whole)
 }
 
 #[cfg(test)]

@@ -15,9 +15,10 @@ use crate::stores::{memory::MemoryLimit, ours::Cluster, ours::Settings};
 use crate::{rows::thousandths, usage::Stopwatch, usage::take_peak_mib};
 
 /// The nodes have finished their merges when they take at most this much more than for the light load alone.
-const CALM_CORES: f64 = 0.15;
+const SETTLED_CORES: f64 = 0.15;
 /// A compaction begins when the deletions have paused for five seconds.
 const COMPACTION_DELAY_S: f64 = 6.0;
+const NODES_AFTER_JOIN: usize = 4;
 /// The node that loses its disk.
 const REFILLED_NODE: usize = 2;
 const RESTORE: &str = "backup restore --from ./backups --winner backup --yes -o json";
@@ -61,23 +62,29 @@ enum Step {
     Index,
 }
 
+/// The steps on one cluster, for one number of items.
 struct Run<'a> {
     lab: &'a Lab,
     store: &'static str,
     bed: Testbed,
     witness: Witness,
     items: u64,
+    /// The items that the step `import` brings. `fill` brings the others.
     imported: u64,
     /// What the nodes take for the light load alone.
     light_cores: f64,
+    /// See `--seconds`.
     seconds: f64,
 }
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     for &items in &flags.items {
         for (store, program) in flags.builds.each() {
-            let memory = (flags.memory_mib > 0).then(|| MemoryLimit::make(4, flags.memory_mib).map(Arc::new));
-            let settings = Settings { program, memory: memory.transpose()?, ..lab.settings() };
+            let memory = match flags.memory_mib {
+                0 => None,
+                mib => Some(Arc::new(MemoryLimit::make(NODES_AFTER_JOIN, mib)?)),
+            };
+            let settings = Settings { program, memory, ..lab.settings() };
             let folder = settings.dir.join(format!("deep-{store}-{items}"));
             let cluster = if flags.keep { Cluster::kept_in(settings, &folder) } else { Cluster::make(settings) };
             let bed = lab.start_cluster(cluster?).await?;
@@ -85,7 +92,7 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
             let imported = (items * flags.import_percent).div_ceil(100);
             let run =
                 Run { lab, store, bed, witness, items, imported, light_cores: 0.0, seconds: flags.seconds as f64 };
-            Box::pin(run.take_all(&flags.steps)).await?;
+            Box::pin(run.run_steps(&flags.steps)).await?;
         }
     }
     Ok(())
@@ -107,19 +114,20 @@ fn in_stored_order(numbers: Range<u64>) -> Vec<u64> {
 }
 
 impl Run<'_> {
-    async fn take_all(mut self, steps: &[Step]) -> Result<()> {
+    async fn run_steps(mut self, steps: &[Step]) -> Result<()> {
         self.bed.caught_up().await?;
-        self.light_cores = self.cores(self.seconds).await;
+        self.light_cores = self.measure_cores(self.seconds).await;
+        // Earlier writes do not count for the next row.
         self.witness.take_longest_ms();
         for step in steps {
-            self.take(*step).await?;
+            self.run_step(*step).await?;
         }
         self.lab.report(self.witness.check(&self.bed.api).await?)?;
         self.bed.cluster.stop().await;
         Ok(())
     }
 
-    async fn take(&mut self, step: Step) -> Result<()> {
+    async fn run_step(&mut self, step: Step) -> Result<()> {
         match step {
             Step::Fill if self.imported == self.items => {}
             Step::Fill => self.import("fill", in_stored_order(self.imported..self.items)).await?,
@@ -128,16 +136,18 @@ impl Run<'_> {
                 for node in 0..3 {
                     self.bed.cluster.stop_one(node).await;
                     pause(self.seconds).await;
-                    self.bring_back("restart", node).await?;
+                    self.restart_node("restart", node).await?;
                 }
             }
             Step::Refill => {
                 self.bed.cluster.kill_one(REFILLED_NODE).await;
                 fs::remove_dir_all(self.bed.cluster.dir(REFILLED_NODE).join("data"))?;
-                self.bring_back("refill", REFILLED_NODE).await?;
+                self.restart_node("refill", REFILLED_NODE).await?;
             }
             Step::Join => self.join().await?,
-            Step::Backup => _ = self.command("backup", "backup create --to ./backups --table deep").await?,
+            Step::Backup => {
+                self.command("backup", "backup create --to ./backups --table deep").await?;
+            }
             Step::Delete => self.delete().await?,
             Step::Restore => {
                 let restored = self.command("restore", RESTORE).await?;
@@ -155,13 +165,15 @@ impl Run<'_> {
     async fn import(&self, what: &str, numbers: Vec<u64>) -> Result<()> {
         let items = numbers.len() as u64;
         prepare_import(&self.bed, numbers.into_iter().map(|number| small_item(&partition_key(number), 0)))?;
+        // Earlier writes do not count for the next row.
         self.witness.take_longest_ms();
         let watch = self.bed.stopwatch();
         import(&self.bed, "deep").await?;
         self.report_for(items, what, &watch).await
     }
 
-    async fn cores(&self, seconds: f64) -> f64 {
+    /// How many cores the nodes use during the next seconds.
+    async fn measure_cores(&self, seconds: f64) -> f64 {
         let watch = self.bed.stopwatch();
         pause(seconds).await;
         watch.cpu_seconds() / watch.seconds()
@@ -171,11 +183,13 @@ impl Run<'_> {
         self.report_for(self.items, what, watch).await
     }
 
-    /// The CPU includes the merges that follow the step. Its time does not.
+    /// Reports a step that has handled this many items. Its CPU includes the merges that follow. Its time does not.
     async fn report_for(&self, items: u64, what: &str, watch: &Stopwatch) -> Result<()> {
         let seconds = watch.seconds();
         while watch.seconds() < seconds + f64::from(self.lab.settle) {
-            if self.cores(2.0).await < self.light_cores + CALM_CORES && !self.has_task(&["compaction"]).await? {
+            if self.measure_cores(2.0).await < self.light_cores + SETTLED_CORES
+                && !self.has_task(&["compaction"]).await?
+            {
                 break;
             }
         }
@@ -187,6 +201,7 @@ impl Run<'_> {
         }))
     }
 
+    /// Whether any node lists background work of one of these kinds.
     async fn has_task(&self, kinds: &[&str]) -> Result<bool> {
         let listed = finish(&mut self.bed.dynamo("tasks -o json")).await?;
         let nodes = listed["nodes"].as_array().into_iter().flatten();
@@ -194,7 +209,7 @@ impl Run<'_> {
         Ok(tasks.any(|task| kinds.iter().any(|kind| task["kind"] == *kind)))
     }
 
-    async fn bring_back(&mut self, what: &str, node: usize) -> Result<()> {
+    async fn restart_node(&mut self, what: &str, node: usize) -> Result<()> {
         let mut watch = self.bed.stopwatch();
         self.witness.avoid(Some(node));
         self.bed.cluster.restart_one(node).await?;
@@ -218,14 +233,16 @@ impl Run<'_> {
             "what": "give-away", "store": self.store, "items": self.items,
             "us_per_item": thousandths(1e6 * cpu_s / (self.items as f64 / 2.0)),
         }))?;
-        self.light_cores = self.cores(self.seconds).await;
+        self.light_cores = self.measure_cores(self.seconds).await;
         Ok(())
     }
 
+    /// Measures a command of `dynamo`, and returns its JSON.
     async fn command(&self, what: &str, words: &str) -> Result<serde_json::Value> {
         let watch = self.bed.stopwatch();
         let printed = finish(&mut self.bed.dynamo(words)).await?;
-        self.report(what, &watch).await.map(|()| printed)
+        self.report(what, &watch).await?;
+        Ok(printed)
     }
 
     async fn delete(&self) -> Result<()> {

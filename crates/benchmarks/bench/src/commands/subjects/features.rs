@@ -33,7 +33,7 @@ pub struct Flags {
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     if flags.etcd {
-        etcd(lab, flags).await?;
+        measure_etcd(lab, flags).await?;
     }
     let bed = lab.start(3).await?;
     let types = ["p", "g"].map(|name| json!({ "AttributeName": name, "AttributeType": "S" }));
@@ -42,15 +42,19 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     let indexed = json!({ "AttributeDefinitions": types, "GlobalSecondaryIndexes": [index] });
     bed.api.create("plain", false, json!({})).await?;
     bed.api.create("indexed", false, indexed).await?;
-    let mut rates = Vec::new();
+
+    let mut indexed_rates = Vec::new();
     let kinds = [("plain", 1), ("plain", 2), ("plain", 10), ("indexed", 1)];
-    for (table, together) in kinds.repeat(flags.rounds as usize) {
+    for (table, items_per_call) in kinds.repeat(flags.rounds as usize) {
         let watch = bed.stopwatch();
-        let items = together * count(writers(&bed.api, table, together), flags.seconds).await?;
+        let items = items_per_call * count(writers(&bed.api, table, items_per_call), flags.seconds).await?;
         bed.settle().await?;
-        lab.report(cost(table, together, items, &watch))?;
-        rates.extend((table == "indexed").then_some(items as f64 / flags.seconds as f64));
+        lab.report(cost(table, items_per_call, items, &watch))?;
+        if table == "indexed" {
+            indexed_rates.push(items as f64 / flags.seconds as f64);
+        }
     }
+
     let lag = async |item: &Value| {
         let written = Instant::now();
         let query = query(
@@ -62,25 +66,25 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
         until("an index entry", 0.01, async || Ok(bed.api.call(1, "Query", &query).await?["Count"] != 0)).await?;
         Ok(written.elapsed())
     };
-    let rate = median(rates.into_iter()) / 2.0;
+    let rate = median(indexed_rates.into_iter()) / 2.0;
     lab.report(lag_row(&probed(&bed.api, "indexed", rate, flags.rounds * flags.seconds, lag).await?))
 }
 
-fn cost(what: &str, together: u64, items: u64, watch: &Stopwatch) -> Value {
-    json!({ "what": what, "together": together, "items": items, "us_per_item": watch.cpu_us_each(items) })
+fn cost(what: &str, items_per_call: u64, items: u64, watch: &Stopwatch) -> Value {
+    json!({ "what": what, "together": items_per_call, "items": items, "us_per_item": watch.cpu_us_each(items) })
 }
 
-async fn etcd(lab: &Lab, flags: &Flags) -> Result<()> {
+async fn measure_etcd(lab: &Lab, flags: &Flags) -> Result<()> {
     let mut cluster = peers::Cluster::find(peers::Peer::Etcd)?;
     cluster.renew().await?;
     let Connected::Etcd(etcd) = cluster.connect(&Arc::new(Ledger::new(0))).await? else { unreachable!("it is etcd") };
-    for together in [1, 2, 10].repeat(flags.rounds as usize) {
+    for items_per_call in [1, 2, 10].repeat(flags.rounds as usize) {
         let load = repeated(WRITERS, Arc::new(etcd.clone()), move |etcd, client| async move {
-            let entries = (0..together).map(|_| (draw::fresh(), draw::hex_text(1000).into())).collect();
+            let entries = (0..items_per_call).map(|_| (draw::fresh(), draw::hex_text(1000).into())).collect();
             etcd.put_together(client, entries).await.map(|()| Completion::Written)
         });
         let watch = Stopwatch::start(cluster.pids());
-        lab.report(cost("etcd", together, together * count(load, flags.seconds).await?, &watch))?;
+        lab.report(cost("etcd", items_per_call, items_per_call * count(load, flags.seconds).await?, &watch))?;
     }
     Ok(())
 }

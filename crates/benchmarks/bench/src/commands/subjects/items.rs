@@ -7,7 +7,7 @@ use dynamo_load_generator::Completion;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 
-use super::testbed::{Testbed, at_rate, finish, flat_out, flawless, pause};
+use super::testbed::{Testbed, closed_loop, ensure_no_errors, finish, open_loop, pause};
 use crate::drivers::dynamodb::api::{Api, merged, put, sorted_key};
 use crate::medians::quantile;
 use crate::workload::draw::{base64_text, fresh, hex_text};
@@ -64,35 +64,36 @@ pub fn writers(api: &Api, table: &'static str, together: u64) -> Arc<impl Counte
     })
 }
 
-/// Runs a new load flat out, and returns the number of its requests. None may fail.
+/// Runs a new load in a closed loop, and returns the number of its requests. None may fail.
 pub async fn count(load: Arc<impl Counted>, seconds: u64) -> Result<u64> {
-    flawless(&flat_out(&load, seconds).await.tally)?;
+    ensure_no_errors(&closed_loop(&load, seconds).await.tally)?;
     Ok(load.done())
 }
 
-/// Loads a table at a rate, while probes write further items. Right after such a write, `then` gets the item.
+/// Loads a table at a rate, while probes write further items. Right after such a write, `observe` gets the item.
 pub async fn probed<T>(
     api: &Api,
     table: &'static str,
     rate: f64,
     seconds: u64,
-    then: impl AsyncFn(&Value) -> Result<T>,
+    observe: impl AsyncFn(&Value) -> Result<T>,
 ) -> Result<Vec<T>> {
     let began = Instant::now();
     let load = writers(api, table, 1);
     let probe = async || {
-        let mut found = Vec::new();
-        while found.is_empty() || began.elapsed().as_secs() < seconds {
+        let mut observations = Vec::new();
+        while observations.is_empty() || began.elapsed().as_secs() < seconds {
             let item = new_item();
             api.call(0, "PutItem", &json!({ "TableName": table, "Item": item })).await?;
-            found.push(then(&item).await?);
+            observations.push(observe(&item).await?);
             pause((fresh() % 100) as f64 / 1e3).await;
         }
-        anyhow::Ok(found)
+        anyhow::Ok(observations)
     };
-    let (tally, found) = tokio::try_join!(at_rate(&load, rate, seconds), try_join_all((0..PROBES).map(|_| probe())))?;
-    flawless(&tally)?;
-    Ok(found.into_iter().flatten().collect())
+    let (tally, observations) =
+        tokio::try_join!(open_loop(&load, rate, seconds), try_join_all((0..PROBES).map(|_| probe())))?;
+    ensure_no_errors(&tally)?;
+    Ok(observations.into_iter().flatten().collect())
 }
 
 pub fn lag_row(lags: &[Duration]) -> Value {
@@ -100,8 +101,8 @@ pub fn lag_row(lags: &[Duration]) -> Value {
     json!({ "what": "lag", "items": lags.len(), "p50_ms": ms(0.5), "p99_ms": ms(0.99) })
 }
 
-/// Writes and syncs a file for `dynamo import` or `dynamo load`.
-pub fn write_lines(path: &Path, mut lines: impl Iterator<Item = Value>) -> Result<()> {
+/// Writes and syncs a file for `dynamo import`.
+fn write_lines(path: &Path, mut lines: impl Iterator<Item = Value>) -> Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
     lines.try_for_each(|line| writeln!(file, "{line}"))?;
     Ok(file.into_inner()?.sync_all()?)

@@ -1,6 +1,5 @@
 //! Commands that each measure one feature on a running cluster. They share [`testbed`], and the loads of [`items`].
 
-mod backup;
 mod deep;
 mod features;
 mod items;
@@ -25,8 +24,6 @@ use crate::{
 /// Each appends its rows to OUT/COMMAND.jsonl.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Backups to S3 and a restore, and what clients notice of them; needs curl and MinIO
-    Backup(Subject<backup::Flags>),
     /// CPU for each item of a large table: import, restarts, a lost disk, a join, backup, deletion, restore and index
     Deep(Subject<deep::Flags>),
     /// CPU of global indexes and transactions, and an index's lag
@@ -73,7 +70,6 @@ impl Command {
     /// The store failed, or gave a wrong answer. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
         match self {
-            Self::Backup(subject) => subject.run("backup", backup::measure).await,
             Self::Deep(subject) => subject.run("deep", deep::measure).await,
             Self::Features(subject) => subject.run("features", features::measure).await,
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,

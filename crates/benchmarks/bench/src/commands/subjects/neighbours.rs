@@ -11,7 +11,7 @@ use dynamo_load_generator::{Completion, Tally, quantile_ms};
 use serde_json::{Value, json};
 
 use super::items::{TEXT_BYTES, filling, numbered_key};
-use super::testbed::{Builds, at_rate, flat_out, pause};
+use super::testbed::{Builds, closed_loop, open_loop, pause};
 use super::{Lab, at_least};
 use crate::drivers::{
     cassandra::Neighbours,
@@ -30,7 +30,7 @@ const QUIET_CLIENTS: usize = 256;
 const LARGE_BYTES: usize = 300 << 10;
 /// The listeners remember the quiet table for some seconds.
 const FORGET_S: u64 = 3;
-/// The beginning of the quiet table beside a busy one.
+/// How long the quiet table's first calls are measured, after such a pause.
 const FIRST_S: u64 = 2;
 /// The clients repeat this many calls to each of the three nodes. They are signed only once.
 const PREPARED: u64 = 256;
@@ -85,24 +85,26 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
             bed.api.create(table, false, json!({})).await?;
         }
         bed.api.write_all("scanned", filling(flags.scanned_mib)).await?;
-        round(lab, flags, store, &bed).await?;
+        measure_round(lab, flags, store, &bed).await?;
     }
+
     let Some(heat_s) = flags.cassandra else { return Ok(()) };
     let mut cluster = peers::Cluster::find(peers::Peer::CassandraBatch)?;
     cluster.renew().await?;
     let cassandra = Neighbours::fill(flags.scanned_mib).await?;
+    // Warms up the JVMs.
     for load in &flags.loads {
         let busy = cassandra.busy(*load, flags)?;
-        let (_, quiet) = tokio::join!(flat_out(&busy, heat_s), apart(cassandra.quiet(), heat_s));
+        let (_, quiet) = tokio::join!(closed_loop(&busy, heat_s), run_quiet(cassandra.quiet(), heat_s));
         quiet?;
     }
     for _ in 0..flags.rounds {
-        round(lab, flags, "cassandra", &cassandra).await?;
+        measure_round(lab, flags, "cassandra", &cassandra).await?;
     }
     Ok(())
 }
 
-async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> Result<()> {
+async fn measure_round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> Result<()> {
     let report = |what: String, quiet: &Tally, first: &Tally, busy: Value| {
         let [p50, p99] = [0.5, 0.99].map(|share| quantile_ms(&quiet.writes, share));
         lab.report(json!({
@@ -111,21 +113,26 @@ async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> R
         }))
     };
     tables.settle().await?;
-    let first = apart(tables.quiet(), FIRST_S).await?;
-    report("nothing".into(), &apart(tables.quiet(), flags.seconds).await?, &first, Value::Null)?;
+    let first = run_quiet(tables.quiet(), FIRST_S).await?;
+    report("nothing".into(), &run_quiet(tables.quiet(), flags.seconds).await?, &first, Value::Null)?;
     for load in &flags.loads {
         let busy = tables.busy(*load, flags)?;
-        tokio::join!(tables.settle(), pause(FORGET_S as f64)).0?;
-        let alone = flat_out(&busy, flags.seconds).await;
+        let (settled, ()) = tokio::join!(tables.settle(), pause(FORGET_S as f64));
+        settled?;
+        let alone = closed_loop(&busy, flags.seconds).await;
         tables.settle().await?;
+
         // The quiet table is in use already when the busy one begins.
-        apart(tables.quiet(), 1).await?;
-        let (beside, quiet) = tokio::join!(flat_out(&busy, flags.seconds), apart(tables.quiet(), flags.seconds));
-        let anew = async {
+        run_quiet(tables.quiet(), 1).await?;
+        let (beside, quiet) = tokio::join!(closed_loop(&busy, flags.seconds), run_quiet(tables.quiet(), flags.seconds));
+
+        // Then the quiet table begins anew, while the busy one is in use.
+        let quiet_after_pause = async {
             pause(FORGET_S as f64).await;
-            apart(tables.quiet(), FIRST_S).await
+            run_quiet(tables.quiet(), FIRST_S).await
         };
-        let (_, first) = tokio::join!(flat_out(&busy, FORGET_S + FIRST_S), anew);
+        let (_, first) = tokio::join!(closed_loop(&busy, FORGET_S + FIRST_S), quiet_after_pause);
+
         let rate = beside.rate().round();
         let failed = alone.tally.errors() + beside.tally.errors();
         let busy = json!({ "per_s": rate, "alone_per_s": alone.rate().round(), "failed": failed });
@@ -135,11 +142,11 @@ async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> R
 }
 
 /// Runs the quiet load on a thread of its own, so that it never waits for the clients of the busy one.
-pub(super) async fn apart(quiet: Arc<impl Counted>, seconds: u64) -> Result<Tally> {
+async fn run_quiet(quiet: Arc<impl Counted>, seconds: u64) -> Result<Tally> {
     let (done, tally) = tokio::sync::oneshot::channel();
     thread::Builder::new().name("quiet".into()).spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let _ = done.send(runtime.map(|runtime| runtime.block_on(at_rate(&quiet, QUIET_RATE, seconds))));
+        let _ = done.send(runtime.map(|runtime| runtime.block_on(open_loop(&quiet, QUIET_RATE, seconds))));
     })?;
     tally.await.map_err(|_| anyhow!("the quiet load has ended early"))??
 }
@@ -161,18 +168,19 @@ impl Tables for super::testbed::Testbed {
     }
 
     fn busy(&self, load: Busy, flags: &Flags) -> Result<Arc<impl Counted>> {
-        prepared(&self.cluster.api(), load, flags.clients, flags.scanned_mib)
+        signed_load(&self.cluster.api(), load, flags.clients, flags.scanned_mib)
     }
 
     async fn settle(&self) -> Result<()> {
-        self.settle().await.map(drop)
+        Self::settle(self).await
     }
 }
 
-/// A load for the tables `busy` and `scanned`.
-pub fn prepared(api: &Api, load: Busy, clients: u64, scanned_mib: u64) -> Result<Arc<impl Counted + use<>>> {
+/// A load for the tables `busy` and `scanned`. Its calls are signed in advance, which spares the shared cores.
+fn signed_load(api: &Api, load: Busy, clients: u64, scanned_mib: u64) -> Result<Arc<impl Counted + use<>>> {
     let write = |bytes| put(numbered_key(fresh() % 10_u64.pow(15)), &base64_text(bytes));
-    let alone = |bytes| ("PutItem", json!({ "TableName": "busy", "Item": write(bytes)["PutRequest"]["Item"].take() }));
+    let put_item =
+        |bytes| ("PutItem", json!({ "TableName": "busy", "Item": write(bytes)["PutRequest"]["Item"].take() }));
     let call = || match load {
         Busy::Scans => {
             let segment = fresh() % scanned_mib;
@@ -186,8 +194,8 @@ pub fn prepared(api: &Api, load: Busy, clients: u64, scanned_mib: u64) -> Result
             let writes = Value::from_iter(iter::repeat_with(|| write(TEXT_BYTES)).take(BATCH));
             ("BatchWriteItem", json!({ "RequestItems": { "busy": writes } }))
         }
-        Busy::Large => alone(LARGE_BYTES),
-        Busy::Puts => alone(TEXT_BYTES),
+        Busy::Large => put_item(LARGE_BYTES),
+        Busy::Puts => put_item(TEXT_BYTES),
     };
     let sign = |number: u64| {
         let (operation, body) = call();
@@ -206,9 +214,12 @@ impl Tables for Neighbours {
     fn quiet(&self) -> Arc<impl Counted> {
         repeated(QUIET_CLIENTS, self.clone(), |tables, _| async move {
             let key = fresh() % QUIET_KEYS;
-            match fresh().is_multiple_of(2) {
-                true => tables.get_quiet(key).await.map(|()| Completion::Read),
-                false => tables.put_quiet(key, base64_text(TEXT_BYTES)).await.map(|()| Completion::Written),
+            if fresh().is_multiple_of(2) {
+                tables.get_quiet(key).await?;
+                Ok(Completion::Read)
+            } else {
+                tables.put_quiet(key, base64_text(TEXT_BYTES)).await?;
+                Ok(Completion::Written)
             }
         })
     }

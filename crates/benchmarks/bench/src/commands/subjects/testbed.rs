@@ -1,23 +1,21 @@
-//! A running cluster with all its interfaces: buckets, the DynamoDB API and the program `dynamo`.
+//! A running cluster that a subject reaches through the DynamoDB API and the program `dynamo`.
 //!
-//! To run loads side by side, join them: `join!(flat_out(&one, seconds), at_rate(&other, rate, seconds))`.
+//! To run loads side by side, join them: `join!(closed_loop(&one, seconds), open_loop(&other, rate, seconds))`.
 
 use std::{env, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
-use dynamo_client::Routing;
-use dynamo_history::ledger::Ledger;
 use dynamo_load_generator::{Requests, Tally};
 use serde_json::Value;
 use tokio::{process::Command, time::Instant};
 
 use super::Lab;
 use crate::drivers::dynamodb::http::{KEY_ID, SECRET};
-use crate::drivers::{Interface, dynamodb::Calls, dynamodb::api::Api, ours::Bucket, ours::Contexts, ours::Ours};
-use crate::stores::{check::with_retries, ours::Cluster, ours::Settings};
+use crate::drivers::{Interface, dynamodb::Calls, dynamodb::api::Api};
+use crate::stores::{ours::Cluster, ours::Settings};
 use crate::usage::Stopwatch;
 use crate::workload::{
-    Load, SharedLoad, draw,
+    draw,
     measure::{OpenResult, Run, RunResult},
 };
 
@@ -75,20 +73,9 @@ impl Testbed {
         Stopwatch::start(self.cluster.pids())
     }
 
-    /// Creates and fills a bucket. Returns its load.
-    pub async fn bucket(&self, bucket: Bucket, load: Load) -> Result<Arc<SharedLoad<Ours>>> {
-        let contexts = Contexts::new(load.keys);
-        let driver = Ours::connect(self.cluster.endpoints(), None, Routing::Coordinator, bucket, contexts).await?;
-        with_retries(|| driver.create()).await?;
-        let ledger = Arc::new(Ledger::new(load.keys));
-        let values = draw::Values::new(load.value_bytes);
-        let shared = Arc::new(SharedLoad { driver, ledger, values, load });
-        shared.clone().preload(|| ()).await?;
-        Ok(shared)
-    }
-
-    /// Waits for the work that writes leave behind, so that no later step pays for it. Returns whether it ended.
-    pub async fn settle(&self) -> Result<bool> {
+    /// Waits for the work that writes leave behind, so that no later step pays for it. It gives up after
+    /// `--settle` seconds.
+    pub async fn settle(&self) -> Result<()> {
         for second in 0..self.settle_s {
             let watch = self.stopwatch();
             pause(1.0).await;
@@ -97,10 +84,10 @@ impl Testbed {
                 && watch.cpu_seconds() < IDLE_CORES
                 && self.is_zero("dynamo_dynamodb_index_backlog_entries").await?
             {
-                return Ok(true);
+                break;
             }
         }
-        Ok(false)
+        Ok(())
     }
 
     /// Whether a metric is 0 on all nodes.
@@ -114,26 +101,26 @@ impl Testbed {
             let all_lead = self.cluster.metric("dynamo_table_partitions_led").await?.iter().all(|led| *led > 0.0);
             Ok(all_lead && self.is_zero("dynamo_table_partitions_behind").await?)
         };
-        until("the homes to catch up", 0.25, has_caught_up).await
+        until("the replicas to catch up", 0.25, has_caught_up).await
     }
 
     /// A command of `dynamo`. It runs in the folder of [`Cluster::file`].
     pub fn dynamo(&self, words: &str) -> Command {
         let mut command = tool(&self.dynamo, words);
-        let replica = self.cluster.file("");
-        command.env("DYNAMO_ENDPOINT", &self.cluster.endpoints()[0]).env("HOME", &replica);
-        command.env("AWS_ACCESS_KEY_ID", KEY_ID).env("AWS_SECRET_ACCESS_KEY", SECRET).current_dir(replica);
+        let home = self.cluster.file("");
+        command.env("DYNAMO_ENDPOINT", &self.cluster.endpoints()[0]).env("HOME", &home);
+        command.env("AWS_ACCESS_KEY_ID", KEY_ID).env("AWS_SECRET_ACCESS_KEY", SECRET).current_dir(home);
         command
     }
 }
 
 /// Sends requests as fast as the store answers.
-pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> RunResult {
+pub async fn closed_loop(load: &Arc<impl Requests>, seconds: u64) -> RunResult {
     run_of(seconds).closed(load.clone()).await
 }
 
 /// Sends this many requests a second. Those without a response count as failed.
-pub async fn at_rate(load: &Arc<impl Requests>, rate: f64, seconds: u64) -> Result<Tally> {
+pub async fn open_loop(load: &Arc<impl Requests>, rate: f64, seconds: u64) -> Result<Tally> {
     let OpenResult { tally, unanswered, .. } = run_of(seconds).open(load.clone(), rate, 1).await?;
     Ok(Tally { failed: tally.failed + unanswered, ..tally })
 }
@@ -144,23 +131,10 @@ fn run_of(seconds: u64) -> Run {
 }
 
 /// For figures that a failed request would spoil.
-pub fn flawless(tally: &Tally) -> Result<()> {
+pub fn ensure_no_errors(tally: &Tally) -> Result<()> {
     let example = tally.example.as_deref().unwrap_or("no answer, or no value");
     ensure!(tally.errors() == 0, "{} requests have failed, for example: {example}", tally.errors());
     Ok(())
-}
-
-/// Does the work while a step is repeated in the background.
-pub async fn beside<T, U>(
-    work: impl Future<Output = Result<T>>,
-    mut step: impl AsyncFnMut() -> Result<U>,
-) -> Result<T> {
-    let background = async {
-        loop {
-            step().await?;
-        }
-    };
-    tokio::select! { done = work => done, failed = background => failed }
 }
 
 pub async fn pause(seconds: f64) {
@@ -180,7 +154,7 @@ pub async fn until(what: &str, every_s: f64, mut holds: impl AsyncFnMut() -> Res
 }
 
 /// A program that gets none of the user's AWS settings or proxies. Dropping its process kills it.
-pub fn tool(program: impl Into<PathBuf>, words: &str) -> Command {
+fn tool(program: impl Into<PathBuf>, words: &str) -> Command {
     let mut command = Command::new(program.into());
     command.args(words.split_whitespace()).env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
     command.env("AWS_EC2_METADATA_DISABLED", "true").stdin(Stdio::null()).kill_on_drop(true);

@@ -10,7 +10,7 @@ use dynamo_load_generator::{Completion, quantile_ms};
 use serde_json::{Value, json};
 
 use super::items::{WRITERS, count, new_item};
-use super::testbed::{Builds, Testbed, flat_out};
+use super::testbed::{Builds, Testbed, closed_loop};
 use super::{Lab, at_least};
 use crate::drivers::dynamodb::api::Api;
 use crate::stores::ours::{Cluster, Settings};
@@ -53,21 +53,25 @@ enum Write {
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     for (store, program) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
         let mut settings = Settings { program, ..lab.settings() };
-        settings.sets.extend(flags.threads.map(|threads| format!("runtime.threads={threads}")));
+        if let Some(threads) = flags.threads {
+            settings.sets.push(format!("runtime.threads={threads}"));
+        }
         let bed = lab.start_cluster(Cluster::make(settings)?).await?;
-        create(&bed).await?;
+        create_tables(&bed).await?;
         for kind in &flags.kinds {
             bed.settle().await?;
             let before = Vec::from_iter(bed.cluster.pids().into_iter().map(|pid| (pid, Costs::take(&[pid]))));
             let watch = bed.stopwatch();
             let calls = count(load(&bed.api, *kind, WRITERS), flags.seconds).await?;
             bed.settle().await?;
-            let us = watch.cpu_us_each(calls);
+            let us_per_call = watch.cpu_us_each(calls);
             let (percent, thread) = busiest(&before)?;
-            let alone = flat_out(&load(&bed.api, *kind, 1), 1).await;
+
+            // One client for one second.
+            let alone = closed_loop(&load(&bed.api, *kind, 1), 1).await;
             lab.report(json!({
                 "what": format!("{kind:?}").to_lowercase(), "store": store, "threads": flags.threads,
-                "calls": calls, "us_per_call": us,
+                "calls": calls, "us_per_call": us_per_call,
                 "busiest": thread, "busiest_percent": rounded(percent),
                 "alone_p50_ms": quantile_ms(&alone.tally.writes, 0.5),
             }))?;
@@ -77,7 +81,7 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
 }
 
 /// The thread with the largest share of its node's CPU since then, in percent.
-pub fn busiest(before: &[(u32, Costs)]) -> Result<(f64, String)> {
+fn busiest(before: &[(u32, Costs)]) -> Result<(f64, String)> {
     let mut shares = Vec::new();
     for used in before.iter().map(|(pid, earlier)| Costs::take(&[*pid]).since(earlier)) {
         let all: f64 = used.threads().map(|(_, time)| time).sum();
@@ -86,7 +90,7 @@ pub fn busiest(before: &[(u32, Costs)]) -> Result<(f64, String)> {
     shares.into_iter().max_by(|one, other| one.0.total_cmp(&other.0)).context("no node runs")
 }
 
-async fn create(bed: &Testbed) -> Result<()> {
+async fn create_tables(bed: &Testbed) -> Result<()> {
     let index = |key: &str| {
         let schema = json!([{ "AttributeName": key, "KeyType": "HASH" }]);
         json!({ "IndexName": format!("by_{key}"), "KeySchema": schema, "Projection": { "ProjectionType": "ALL" } })

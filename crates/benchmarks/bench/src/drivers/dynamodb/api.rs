@@ -44,12 +44,14 @@ impl Api {
             "KeySchema": Value::from_iter(schema), "AttributeDefinitions": Value::from_iter(types),
         });
         let table = merged(table, more);
-        let is = |error: &anyhow::Error, kind: &str| format!("{error:#}").contains(kind);
+
+        let mentions = |error: &anyhow::Error, kind: &str| format!("{error:#}").contains(kind);
         // Nodes that are ready may not all have reached each other yet, or may be slow. Only a refusal is final.
+        // The outer error is retried, and the inner one is not.
         let create = || async {
             match self.call(0, "CreateTable", &table).await {
-                Err(error) if !is(&error, "status 4") => Err(error),
-                Err(error) if !is(&error, "ResourceInUseException") => Ok(Err(error)),
+                Err(error) if !mentions(&error, "status 4") => Err(error),
+                Err(error) if !mentions(&error, "ResourceInUseException") => Ok(Err(error)),
                 _ => Ok(Ok(())),
             }
         };

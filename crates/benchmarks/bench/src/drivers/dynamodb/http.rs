@@ -27,9 +27,9 @@ use tokio::{net::TcpStream, time::timeout};
 pub const KEY_ID: &str = "bench";
 /// Its secret.
 pub const SECRET: &str = "only-for-nodes-on-loopback";
-const RESPONSE_WITHIN: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A node closes a connection after two idle minutes.
-const REUSE_WITHIN: Duration = Duration::from_secs(60);
+const IDLE_MAX: Duration = Duration::from_secs(60);
 
 static NEXT_CALL: AtomicU64 = AtomicU64::new(0);
 
@@ -75,7 +75,7 @@ impl Endpoint {
 
     /// The same for a prepared request.
     pub async fn send(&self, request: Call) -> Result<Bytes> {
-        timeout(RESPONSE_WITHIN, self.exchange(request)).await?
+        timeout(RESPONSE_TIMEOUT, self.exchange(request)).await?
     }
 
     async fn exchange(&self, request: Call) -> Result<Bytes> {
@@ -93,7 +93,7 @@ impl Endpoint {
         let idle = self.idle.lock().pop();
         // A node ends each connection after a minute. It is then not ready for another request.
         if let Some(mut idle) = idle
-            && idle.since.elapsed() < REUSE_WITHIN
+            && idle.since.elapsed() < IDLE_MAX
             && idle.sender.ready().await.is_ok()
         {
             return Ok(idle.sender);

@@ -114,12 +114,17 @@ impl Driver for DynamoDb {
             Calls::Query => (self.query(client, number).await?, QUERY_ITEMS as usize),
             _ => (self.get_item(client, number).await?, 1),
         };
-        Ok(values.iter().map(Bytes::len).min().filter(|_| values.len() == expected))
+        // A Query that lacks an item counts as a missing value.
+        if values.len() != expected {
+            return Ok(None);
+        }
+        Ok(values.iter().map(Bytes::len).min())
     }
 
     async fn put(&self, client: usize, number: u64, value: Bytes) -> Result<()> {
         let condition = if self.calls == Calls::Conditional { CONDITION } else { "" };
         let body = format!(r#"{{"TableName":"bench",{}{condition}}}"#, self.item(number, &value));
-        self.api.node(client).call("PutItem", &body).await.map(drop)
+        self.api.node(client).call("PutItem", &body).await?;
+        Ok(())
     }
 }

@@ -248,7 +248,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn requests_that_fail_together_are_one_failure() {
         let nodes = Nodes::new(Duration::from_secs(2), None);
-        (0..1000).for_each(|_| nodes.failed(NODE));
+        for _ in 0..1000 {
+            nodes.failed(NODE);
+        }
         pass(AVOID_MIN).await;
         assert!(nodes.claim(NODE));
     }

@@ -280,7 +280,9 @@ mod tests {
     fn those_who_come_and_leave_while_nothing_is_sent_leave_no_queue() {
         let pending = Pending::new();
         let stays = enqueue(&pending);
-        (0..10_000).for_each(|_| drop(enqueue(&pending)));
+        for _ in 0..10_000 {
+            drop(enqueue(&pending));
+        }
         assert!(pending.table.lock().queue.len() <= STALE_IDS_ALLOWED + 3);
         assert_eq!(send(&pending), [stays.id]);
     }

@@ -310,7 +310,9 @@ mod tests {
             assert!(svg.contains(part), "{part} is not in it");
         }
         let mut histogram = latencies();
-        (1..=10_000).for_each(|us| histogram.record(us).unwrap());
+        for us in 1..=10_000 {
+            histogram.record(us).unwrap();
+        }
         quantiles(&path, "Latency", &[("dynamo at 80 %".to_owned(), histogram)]).unwrap();
         let svg = fs::read_to_string(&path).unwrap();
         for part in ["dynamo at 80 %", "99 %", "99.9 %", "latency, ms"] {
@@ -328,7 +330,9 @@ mod tests {
     #[test]
     fn a_curve_ends_where_its_requests_say_nothing_more() {
         let mut histogram = latencies();
-        (1..=1000).for_each(|ms| histogram.record(ms * 1000).unwrap());
+        for ms in 1..=1000 {
+            histogram.record(ms * 1000).unwrap();
+        }
         let points = nines(&histogram);
         let (last, slowest) = points[points.len() - 1];
         assert!((last - 3.0).abs() < 1e-9 && slowest >= 998.0, "{last} {slowest}");

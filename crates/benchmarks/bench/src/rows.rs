@@ -222,8 +222,12 @@ mod tests {
 
     fn tally() -> Tally {
         let mut tally = Tally::default();
-        (1..=1000).for_each(|ms| tally.count(&Ok(Completion::Read), ms * 1000));
-        (1..=1000).for_each(|ms| tally.count(&Ok(Completion::Written), ms * 1000));
+        for ms in 1..=1000 {
+            tally.count(&Ok(Completion::Read), ms * 1000);
+        }
+        for ms in 1..=1000 {
+            tally.count(&Ok(Completion::Written), ms * 1000);
+        }
         tally.count(&Ok(Completion::Missing), 1);
         tally
     }

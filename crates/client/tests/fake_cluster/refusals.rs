@@ -20,7 +20,7 @@ async fn where_nothing_was_written_the_next_node_is_asked_and_the_caller_sees_su
 
 #[tokio::test]
 async fn what_all_nodes_would_say_is_told_at_once_in_the_node_s_words() {
-    let told = [
+    let codes = [
         (ErrorCode::InvalidArgument, Code::InvalidArgument),
         (ErrorCode::UnknownBucket, Code::UnknownBucket),
         (ErrorCode::BadContext, Code::BadContext),
@@ -29,12 +29,12 @@ async fn what_all_nodes_would_say_is_told_at_once_in_the_node_s_words() {
     ];
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
-    for (said, code) in told {
-        cluster.all_do(move |_| Reply::Say(fail(said)));
+    for (wire_code, code) in codes {
+        cluster.all_do(move |_| Reply::Say(fail(wire_code)));
         let errors = [put(&client, "k").await.unwrap_err(), get(&client, "k").await.unwrap_err()];
         for error in errors {
             assert_eq!((error.code, error.may_have_happened()), (code, false));
-            assert_eq!(error.message, format!("the fake node says {}", said.as_str_name()));
+            assert_eq!(error.message, format!("the fake node says {}", wire_code.as_str_name()));
         }
         assert_eq!(cluster.asked(), 2, "{code:?}");
         cluster.forget();
@@ -43,15 +43,15 @@ async fn what_all_nodes_would_say_is_told_at_once_in_the_node_s_words() {
 
 #[tokio::test]
 async fn a_write_that_may_have_happened_is_not_sent_to_another_node() {
-    let told = [
+    let codes = [
         (ErrorCode::MayBeWritten, Code::NotEnoughReplicas),
         (ErrorCode::CoordinatorLost, Code::CoordinatorLost),
         (ErrorCode::Internal, Code::Internal),
     ];
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
-    for (said, code) in told {
-        cluster.all_do(move |_| Reply::Say(fail(said)));
+    for (wire_code, code) in codes {
+        cluster.all_do(move |_| Reply::Say(fail(wire_code)));
         let error = put(&client, "k").await.unwrap_err();
         assert_eq!((error.code, error.may_have_happened()), (code, true));
         let delete = Delete { bucket: "default".to_owned(), key: bytes("k"), context: bytes("c"), w: None };
@@ -74,18 +74,18 @@ async fn a_write_that_was_not_begun_for_want_of_replicas_is_asked_of_one_other()
 
 #[tokio::test]
 async fn a_read_that_one_node_can_not_do_is_asked_of_one_other() {
-    for said in [ErrorCode::NotEnoughReplicas, ErrorCode::Internal] {
+    for wire_code in [ErrorCode::NotEnoughReplicas, ErrorCode::Internal] {
         let cluster = Cluster::start(5).await;
         let client = cluster.client().await;
-        cluster.walk("k")[0].says(fail(said));
+        cluster.walk("k")[0].says(fail(wire_code));
         get(&client, "k").await.unwrap();
-        assert_eq!(cluster.asked(), 2, "{said:?}");
+        assert_eq!(cluster.asked(), 2, "{wire_code:?}");
 
-        cluster.all_do(move |_| Reply::Say(fail(said)));
+        cluster.all_do(move |_| Reply::Say(fail(wire_code)));
         cluster.forget();
         let error = get(&client, "k").await.unwrap_err();
-        assert_eq!(error.message, format!("the fake node says {}", said.as_str_name()));
-        assert_eq!(cluster.asked(), 2, "{said:?}: two nodes agree");
+        assert_eq!(error.message, format!("the fake node says {}", wire_code.as_str_name()));
+        assert_eq!(cluster.asked(), 2, "{wire_code:?}: two nodes agree");
     }
 }
 

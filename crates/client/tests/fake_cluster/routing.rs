@@ -34,7 +34,7 @@ async fn spread_gets_go_to_all_replicas_and_to_no_other_node() {
 #[tokio::test]
 async fn a_new_client_does_not_begin_with_a_node_that_is_said_to_be_down() {
     let cluster = Cluster::start(5).await;
-    let [first, second] = [0, 1].map(|place| cluster.walk("k")[place].address.clone());
+    let [first, second] = [0, 1].map(|index| cluster.walk("k")[index].address.clone());
     for node in &cluster.nodes {
         let mut described = node.state.description.lock().unwrap();
         let members = &mut described.as_mut().unwrap().members;
@@ -114,7 +114,7 @@ async fn a_replica_that_dies_under_a_client_is_replaced_and_gets_its_requests_ag
     assert_eq!(cluster.walk(&key)[1].asked(), 2);
 
     cluster.nodes[2].come_back();
-    asked_until("the home is asked", || get(&client, &key), || cluster.nodes[2].asked() > 1).await;
+    asked_until("the replica is asked", || get(&client, &key), || cluster.nodes[2].asked() > 1).await;
     let replica = cluster.nodes[2].asked();
     let others = cluster.asked();
     put(&client, &key).await.unwrap();

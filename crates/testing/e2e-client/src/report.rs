@@ -231,7 +231,9 @@ mod tests {
     fn said(at: &Path, bucket: Bucket, lines: &[Line]) {
         let recorder = Recorder::open(at, 1, 1).unwrap();
         recorder.append(&Line::Begins { at: 0, run: "r".into(), buckets: vec![("b".into(), bucket)] }).unwrap();
-        lines.iter().for_each(|line| recorder.append(line).unwrap());
+        for line in lines {
+            recorder.append(line).unwrap();
+        }
     }
 
     /// The report on a history of one key in a strict bucket.

@@ -27,8 +27,8 @@ fn map(name: &str) -> ConfigMap {
     from(json!({ "metadata": { "name": name }, "data": { "a": "b" } }))
 }
 
-fn code<T: std::fmt::Debug>(said: Result<T, Error>) -> u16 {
-    match said {
+fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> u16 {
+    match result {
         Err(Error::Api(status)) => status.code,
         other => panic!("it was not refused: {other:?}"),
     }

@@ -154,7 +154,9 @@ mod tests {
             json!({ "id": { "S": "'t" }, "n": { "NULL": true }, "e": { "S": "" } }),
         ];
         let mut columns = Columns::default();
-        items.iter().for_each(|item| columns.add(item).unwrap());
+        for item in &items {
+            columns.add(item).unwrap();
+        }
         let layout = columns.layout(&["id".to_owned()]).unwrap();
         assert_eq!(layout.titles(), ["id:S", "\"=h\":B", "e:S", "n:N", "n:NULL", "tags:SS"]);
         assert_eq!(layout.cells(&items[0]), ["'+47", "'+w==", "", "-1", "", "[\"a\"]"]);

@@ -204,7 +204,9 @@ mod tests {
         let mut random = Random::new(9);
         for layout in [shuffled(&mut random, 30, 480, N), ours(30, 1024, N as u8).unwrap()] {
             let mut owned = vec![0; 30];
-            layout.ranges.iter().for_each(|range| owned[usize::from(range.replicas[0])] += 1);
+            for range in &layout.ranges {
+                owned[usize::from(range.replicas[0])] += 1;
+            }
             let least = owned.iter().min().unwrap();
             let most = owned.iter().max().unwrap();
             assert!(most - least <= 1, "{owned:?}");

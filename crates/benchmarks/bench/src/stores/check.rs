@@ -101,7 +101,9 @@ mod tests {
     #[test]
     fn a_sample_is_of_different_keys_that_were_acknowledged() {
         let ledger = Ledger::new(1000);
-        (0..1000).step_by(2).for_each(|key| ledger.acknowledged(ledger.begin(key)));
+        for key in (0..1000).step_by(2) {
+            ledger.acknowledged(ledger.begin(key));
+        }
         let keys = sample_keys(&ledger, 100);
         let mut distinct = keys.clone();
         distinct.sort_unstable();

@@ -75,14 +75,14 @@ impl Cluster {
         }
     }
 
-    /// The nodes for a key: its homes, then the fallbacks.
+    /// The nodes for a key: its replicas, then the fallbacks.
     pub fn walk(&self, key: &str) -> Vec<&Node> {
         let partition = self.ring.partitions().partition_of(Position::of(key.as_bytes()));
         let node = |name: &str| self.nodes.iter().find(|node| node.name == name).unwrap();
         self.ring.walk(partition).map(|member| node(&member.name)).collect()
     }
 
-    /// A key that has this node as its first home.
+    /// A key that has this node as its first replica.
     pub fn key_of(&self, node: usize) -> String {
         let first = |key: &String| self.walk(key)[0].name == self.nodes[node].name;
         (0..).map(|number| format!("key-{number}")).find(first).unwrap()
@@ -104,7 +104,9 @@ impl Cluster {
 
     /// All nodes use this script from now on.
     pub fn all_do(&self, script: impl Fn(&Request) -> Reply + Clone + Send + Sync + 'static) {
-        self.nodes.iter().for_each(|node| node.does(script.clone()));
+        for node in &self.nodes {
+            node.does(script.clone());
+        }
     }
 
     /// The number of requests that all nodes got.

@@ -13,8 +13,8 @@ fn each_alert_fires_when_it_should_and_not_before() {
     let promtool = tools::find("promtool", &folders, "kubernetes");
     let output =
         Command::new(promtool).args(["test", "rules", "rules_test.yaml"]).current_dir(FOLDER).output().unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
+    let printed = [output.stdout, output.stderr].concat();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&printed));
 }
 
 fn read(file: &str) -> Value {

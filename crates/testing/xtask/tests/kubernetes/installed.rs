@@ -20,9 +20,9 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 
 fn ran(mut command: Command) -> String {
     let Output { status, stdout, stderr } = command.current_dir(ROOT).output().unwrap();
-    let said = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-    assert!(status.success(), "{command:?}: {said}");
-    said
+    let printed = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+    assert!(status.success(), "{command:?}: {printed}");
+    printed
 }
 
 /// An earlier version of the chart, whose definition lacks something.
@@ -61,8 +61,8 @@ async fn the_definition_is_upgraded_with_the_release_and_outlives_it() {
     helm(&["upgrade", "dynamo-operator", "charts/dynamo-operator"]);
     assert_eq!(short_names().await, ["dc"]);
 
-    let said = helm(&["install", "shop", "charts/dynamo-cluster", "--set-json", r#"zones=[{"name": "a"}]"#]);
-    assert!(said.contains("kubectl get dc -n dynamo-system shop"), "{said}");
+    let printed = helm(&["install", "shop", "charts/dynamo-cluster", "--set-json", r#"zones=[{"name": "a"}]"#]);
+    assert!(printed.contains("kubectl get dc -n dynamo-system shop"), "{printed}");
     let clusters: Api<DynamoCluster> = Api::namespaced(plane.admin(), "dynamo-system");
     assert_eq!(clusters.get("shop").await.unwrap().spec.zones[0].name, "a");
 
@@ -131,13 +131,13 @@ async fn the_manifests_install_without_helm_and_their_deletion_leaves_the_cluste
     let accounts: Api<ServiceAccount> = Api::namespaced(plane.admin(), "dynamo-system");
     let pod = deployments.get("dynamo-operator").await.unwrap().spec.unwrap().template.spec.unwrap();
     accounts.get(&pod.service_account_name.unwrap()).await.unwrap();
-    let said = kubectl("apply -k manifests/operator");
-    assert!(said.lines().filter(|line| line.contains('/')).all(|line| line.ends_with("unchanged")), "{said}");
+    let printed = kubectl("apply -k manifests/operator");
+    assert!(printed.lines().filter(|line| line.contains('/')).all(|line| line.ends_with("unchanged")), "{printed}");
 
     kubectl("wait --for=condition=Established crd --all --timeout=300s");
     kubectl("create -n default -f manifests/examples/three-zones.yaml");
     // No controller empties the namespace here.
-    let said = kubectl("delete -k manifests/operator --wait=false");
-    assert!(said.contains("deployment") && !said.contains("customresourcedefinition"), "{said}");
+    let printed = kubectl("delete -k manifests/operator --wait=false");
+    assert!(printed.contains("deployment") && !printed.contains("customresourcedefinition"), "{printed}");
     assert!(kubectl("get dc -n default").contains("shop"));
 }

@@ -29,7 +29,9 @@ fn each_scenario_declares_a_narrow_subject() {
         }
         let subject: Vec<PathBuf> = paths.into_iter().flat_map(files).collect();
         assert!(subject.len() <= FILES_OF_A_SUBJECT_MAX, "the subject of {name} is too broad: {subject:#?}");
-        subject.into_iter().for_each(|file| scenarios_of.entry(file).or_default().push(name.clone()));
+        for file in subject {
+            scenarios_of.entry(file).or_default().push(name.clone());
+        }
     }
     for (file, names) in scenarios_of {
         assert!(names.len() <= SCENARIOS_OF_A_FILE_MAX, "{file:?} is the subject of too many scenarios: {names:?}");
@@ -61,7 +63,9 @@ impl Repository {
         let repository = Self(tempfile::tempdir().unwrap());
         repository.write(".ci/choose", &fs::read_to_string(top().join(".ci/choose")).unwrap());
         repository.write(".ci/subjects", "# A comment.\nsuite:0 150 300 src/0 0.rs\n");
-        (1..=6).for_each(|number| repository.write_scenario(number, "true"));
+        for number in 1..=6 {
+            repository.write_scenario(number, "true");
+        }
         repository.ok("git init --quiet");
         repository.commit(0, "1.rs", "old");
         repository
@@ -96,9 +100,9 @@ impl Repository {
     }
 
     fn ok(&self, line: &str) -> String {
-        let (succeeded, said) = self.run(line);
-        assert!(succeeded, "{line}: {said}");
-        said
+        let (succeeded, printed) = self.run(line);
+        assert!(succeeded, "{line}: {printed}");
+        printed
     }
 
     /// The numbers that a command chooses, in their order.
@@ -122,14 +126,14 @@ fn the_steps_whose_subject_any_commit_of_the_change_touched_run_in_a_fixed_order
     assert_eq!(repository.ran(".ci/choose"), "256");
     assert_eq!(repository.ran("DYNAMO_CI_SECONDS=9000 .ci/choose"), "256");
     assert_eq!(repository.ran("DYNAMO_CI_BASE=HEAD~2 .ci/choose"), "6");
-    let (succeeded, said) = repository.run("DYNAMO_CI_BASE=nowhere .ci/choose");
-    assert!(!succeeded && said.contains("no commit 'nowhere'") && !said.contains("run "), "{said}");
+    let (succeeded, printed) = repository.run("DYNAMO_CI_BASE=nowhere .ci/choose");
+    assert!(!succeeded && printed.contains("no commit 'nowhere'") && !printed.contains("run "), "{printed}");
 
     // A scenario would fit beside the suite, but not with empty caches.
     repository.commit(25, "0.rs", &"code\n".repeat(9));
     assert_eq!(repository.ran(".ci/choose"), "0");
-    let said = repository.ok(".ci/choose");
-    assert!(said.contains("the change: 6 commits") && said.contains("left  scenarios:5"), "{said}");
+    let printed = repository.ok(".ci/choose");
+    assert!(printed.contains("the change: 6 commits") && printed.contains("left  scenarios:5"), "{printed}");
 }
 
 #[test]
@@ -138,7 +142,9 @@ fn a_further_commit_in_no_new_subject_leaves_the_choice_as_it_is() {
     repository.commit(1, "README.md", "words");
     assert_eq!(repository.ran(".ci/choose"), "");
 
-    (2..=5).for_each(|number| repository.commit(2, &format!("{number}.rs"), "code"));
+    for number in 2..=5 {
+        repository.commit(2, &format!("{number}.rs"), "code");
+    }
     assert_eq!(repository.ran(".ci/choose"), "234");
     repository.commit(3, "README.md", "other words");
     repository.commit(4, "5.rs", &"a long mend\n".repeat(50));

@@ -11,7 +11,9 @@ const KEYS: &str = "AttributeDefinitions: [{AttributeName: id, AttributeType: N}
 /// Reads the first of these files. `KEYS` in a text stands for a table's key.
 fn read(files: &[(&str, &str)], parameters: &[(&str, &str)]) -> Result<Definitions, String> {
     let dir = tempfile::tempdir().unwrap();
-    files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text.replace("KEYS, ", KEYS)).unwrap());
+    for (name, text) in files {
+        fs::write(dir.path().join(name), text.replace("KEYS, ", KEYS)).unwrap();
+    }
     let parameters = Vec::from_iter(parameters.iter().map(|(name, value)| (name.to_string(), value.to_string())));
     Definitions::read(&[dir.path().join(files[0].0)], &parameters).map_err(|failure| failure.message().to_owned())
 }

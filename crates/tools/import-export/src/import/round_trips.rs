@@ -114,7 +114,9 @@ impl Table {
             format!("[\n{}\n]\n", Vec::from_iter(items.iter().map(print)).join(",\n"))
         };
         let mut columns = typed_csv::Columns::default();
-        items.iter().for_each(|item| columns.add(item).unwrap());
+        for item in &items {
+            columns.add(item).unwrap();
+        }
         let layout = columns.layout(&first).unwrap();
         let rows = [layout.titles().to_vec()].into_iter().chain(items.iter().map(|item| layout.cells(item)));
         [

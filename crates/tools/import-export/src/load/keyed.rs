@@ -76,9 +76,9 @@ mod tests {
     #[test]
     fn a_bad_line_is_told_with_its_number_and_the_next_one_is_read() {
         let items = read(b"[1]\n{\"id\":null}\n{}\n{\"id\":\"a\"}\n{\"id\":\"half");
-        let told = bad_lines(&items);
-        assert_eq!(told.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [1, 2, 3, 5]);
-        assert!(told[3].1.starts_with("half-written"), "{}", told[3].1);
+        let bad = bad_lines(&items);
+        assert_eq!(bad.iter().map(|(number, _)| *number).collect::<Vec<_>>(), [1, 2, 3, 5]);
+        assert!(bad[3].1.starts_with("half-written"), "{}", bad[3].1);
         assert_eq!(items[3], record(4, "a", "{\"id\":\"a\"}"));
         assert_eq!(read(b"{\"id\":\"half\n {\"id\":\"a\"}\n")[1], record(2, "a", " {\"id\":\"a\"}"));
     }
@@ -111,8 +111,8 @@ mod tests {
         for (text, line, says) in broken {
             let items = read(text);
             assert_eq!(items[0], record(1, "1", "{\"id\":1}"));
-            let told = bad_lines(&items);
-            assert!(told.len() == 1 && told[0].0 == line && told[0].1.contains(says), "{told:?}");
+            let bad = bad_lines(&items);
+            assert!(bad.len() == 1 && bad[0].0 == line && bad[0].1.contains(says), "{bad:?}");
             assert!(items.len() < 3 || items[2] == record(2, "3", "{\"id\":3}"));
         }
         assert_eq!(read(b"[{\"id\":1}\n{\"id\":2},]").len(), 2);

@@ -302,7 +302,9 @@ mod tests {
 
     fn held(problems: &[Problem]) -> Held {
         let mut held = Held::default();
-        (1..).zip(problems).for_each(|(line, problem)| held.add(line, problem.clone()));
+        for (line, problem) in (1..).zip(problems) {
+            held.add(line, problem.clone());
+        }
         held
     }
 
@@ -326,7 +328,9 @@ mod tests {
             if worked {
                 progress.done();
             }
-            (1..REFUSED_MAX).for_each(|line| progress.refused(line, "no".into()));
+            for line in 1..REFUSED_MAX {
+                progress.refused(line, "no".into());
+            }
             assert!(!progress.has_given_up());
             if worked {
                 progress.done();

@@ -104,8 +104,12 @@ mod tests {
     #[test]
     fn means_and_percentiles_are_of_reads_and_writes_apart() {
         let mut tally = Tally::default();
-        (1..=1000).for_each(|us| tally.count(&Ok(Completion::Read), us));
-        (1..=1000).for_each(|us| tally.count(&Ok(Completion::Written), us * 10));
+        for us in 1..=1000 {
+            tally.count(&Ok(Completion::Read), us);
+        }
+        for us in 1..=1000 {
+            tally.count(&Ok(Completion::Written), us * 10);
+        }
         let found = Latencies::of(&tally);
         let expected = [0.5005, 0.999, 5.005, 9.99];
         let columns = [found.read_mean_ms, found.read_p999_ms, found.write_mean_ms, found.write_p999_ms];

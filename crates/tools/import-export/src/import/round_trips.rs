@@ -8,7 +8,7 @@ use dynamo_terminal::progress::Progress;
 use dynamo_test_support::chance::Chance;
 use serde_json::{Map, Value, json};
 
-use super::{csv_rows::Declared, source::Source};
+use super::{declared::Declared, source::Source};
 use crate::{plain, typed_csv};
 
 const SEEDS: u64 = 400;
@@ -114,7 +114,9 @@ impl Table {
             format!("[\n{}\n]\n", Vec::from_iter(items.iter().map(print)).join(",\n"))
         };
         let mut columns = typed_csv::Columns::default();
-        items.iter().for_each(|item| columns.add(item).unwrap());
+        for item in &items {
+            columns.add(item).unwrap();
+        }
         let layout = columns.layout(&first).unwrap();
         let rows = [layout.titles().to_vec()].into_iter().chain(items.iter().map(|item| layout.cells(item)));
         [

@@ -77,11 +77,11 @@ pub struct Latencies {
 impl Latencies {
     /// The latencies of a run, or of a part of it.
     pub fn of(tally: &Tally) -> Self {
-        let to_us = |ms: f64| (ms * 1000.0).round() / 1000.0;
+        let round_to_us = |ms: f64| (ms * 1000.0).round() / 1000.0;
         Self {
-            read_mean_ms: to_us(tally.reads.mean() / 1000.0),
+            read_mean_ms: round_to_us(tally.reads.mean() / 1000.0),
             read_p999_ms: quantile_ms(&tally.reads, 0.999),
-            write_mean_ms: to_us(tally.writes.mean() / 1000.0),
+            write_mean_ms: round_to_us(tally.writes.mean() / 1000.0),
             write_p999_ms: quantile_ms(&tally.writes, 0.999),
         }
     }
@@ -104,8 +104,12 @@ mod tests {
     #[test]
     fn means_and_percentiles_are_of_reads_and_writes_apart() {
         let mut tally = Tally::default();
-        (1..=1000).for_each(|us| tally.count(&Ok(Completion::Read), us));
-        (1..=1000).for_each(|us| tally.count(&Ok(Completion::Written), us * 10));
+        for us in 1..=1000 {
+            tally.count(&Ok(Completion::Read), us);
+        }
+        for us in 1..=1000 {
+            tally.count(&Ok(Completion::Written), us * 10);
+        }
         let found = Latencies::of(&tally);
         let expected = [0.5005, 0.999, 5.005, 9.99];
         let columns = [found.read_mean_ms, found.read_p999_ms, found.write_mean_ms, found.write_p999_ms];

@@ -3,7 +3,10 @@
 //! Causality follows from what clients were shown, and not from what contexts claim. A write follows the writes whose
 //! values or deletes were in the responses that gave its client the context, and everything that those follow.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::{
+    collections::{BTreeMap, BinaryHeap},
+    rc::Rc,
+};
 
 use bytes::Bytes;
 use dynamo_version::{Actor, Dot, Timestamp};
@@ -132,6 +135,15 @@ pub struct Restored {
     pub ended_us: u64,
 }
 
+/// Two writes of a key that got the same dot.
+#[derive(Debug)]
+pub(crate) struct MintedTwice {
+    pub key: u16,
+    pub dot: Dot,
+    pub first: WriteId,
+    pub second: WriteId,
+}
+
 /// The history of a run.
 #[derive(Debug, Default)]
 pub struct History {
@@ -144,8 +156,7 @@ pub struct History {
     /// All keys that were restored.
     pub restored: Vec<Restored>,
     dots: BTreeMap<(u16, Dot), WriteId>,
-    /// Dots that were minted twice: the key, the dot, and the two writes.
-    pub minted_twice: Vec<(u16, Dot, WriteId, WriteId)>,
+    pub(crate) minted_twice: Vec<MintedTwice>,
     /// Reads that were refused.
     pub failed_reads: u32,
     /// Tombstones that were confirmed for collection, by key.
@@ -183,7 +194,7 @@ impl History {
     pub fn minted(&mut self, id: WriteId, minted: Minted) {
         let key = self.write(id).key;
         if let Some(first) = self.dots.insert((key, minted.dot), id) {
-            self.minted_twice.push((key, minted.dot, first, id));
+            self.minted_twice.push(MintedTwice { key, dot: minted.dot, first, second: id });
         }
         // If it was minted twice, the first time counts.
         let before = self.writes[id as usize].minted.map_or(minted.at_us, |before| before.at_us);
@@ -229,11 +240,9 @@ impl History {
     /// numbers.
     pub fn past_from(&self, writes: &[WriteId], first: WriteId) -> Vec<WriteId> {
         let mut past: Vec<WriteId> = Vec::new();
-        let mut open: Vec<WriteId> = writes.to_vec();
         // Takes the highest number first. All followers of a write are then done before it, and equal numbers are
         // adjacent.
-        open.sort_unstable();
-        let mut heap: std::collections::BinaryHeap<WriteId> = open.into();
+        let mut heap = BinaryHeap::from(writes.to_vec());
         while let Some(next) = heap.pop() {
             if next < first {
                 break;

@@ -1,8 +1,8 @@
 //! Remembers the acknowledged writes of each key, to find lost ones later. It is for loads that overwrite keys at
 //! full speed: unlike a [`History`](crate::History), it takes constant memory for each key, and checks only the end.
 //!
-//! Each write has a stamp. Stamps rise in the order in which writes begin. If one write had ended before another
-//! began, the later one wins. If both were under way at once, either may win.
+//! Each write has a stamp, which is a sequence number. Stamps rise in the order in which writes begin. If one write had
+//! ended before another began, the later one wins. If both were under way at once, either may win.
 //!
 //! So an acknowledged write sets its key's watermark: the oldest write of the key that was under way when it began.
 //! Every write below the watermark had ended before the acknowledged write began. If only such a write is found later,

@@ -16,7 +16,7 @@ pub enum Bad {
 
 impl Bad {
     /// Changes what the operator observes to what it believes.
-    pub(crate) fn sees(self, wanted: &Wanted, observed: &mut Observed) {
+    pub(crate) fn distort(self, wanted: &Wanted, observed: &mut Observed) {
         let zones = observed.recorded_zones.clone();
         let Some(ring) = &mut observed.ring else { return };
         let gone: Vec<PodId> = match self {

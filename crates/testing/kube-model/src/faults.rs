@@ -24,8 +24,8 @@ impl<S: Store> World<S> {
                 *policy = if *policy == Reclaim::Delete { Reclaim::Retain } else { Reclaim::Delete };
             }
         }
-        let told = format!("{:>5} spec: {:?}", self.now, self.wanted);
-        self.log.push(told);
+        let line = format!("{:>5} spec: {:?}", self.now, self.wanted);
+        self.log.push(line);
     }
 
     /// Lets a random accident happen.
@@ -33,8 +33,8 @@ impl<S: Store> World<S> {
         let pods: Vec<PodId> = self.kube.pods.keys().cloned().collect();
         let Some(pod) = self.chance.pick(&pods) else { return };
         let kind = self.chance.below(8);
-        let told = format!("{:>5} misfortune {kind} of {pod}", self.now);
-        self.log.push(told);
+        let line = format!("{:>5} misfortune {kind} of {pod}", self.now);
+        self.log.push(line);
         match kind {
             0 | 1 => self.kill(&pod),
             2 => {
@@ -42,7 +42,11 @@ impl<S: Store> World<S> {
                 self.held.insert(pod.clone(), self.now + 20 + self.chance.below(60));
                 self.kill(&pod);
             }
-            3 if self.chance.percent(30) => pods.iter().for_each(|pod| self.kill(pod)),
+            3 if self.chance.percent(30) => {
+                for pod in &pods {
+                    self.kill(pod);
+                }
+            }
             4 if self.may_lose_a_disk(&pod) => {
                 // A user runs `kubectl delete pvc`, and may delete the pod as well.
                 self.kube.claims.get_mut(&pod).expect("it is there").deleting = true;
@@ -68,20 +72,20 @@ impl<S: Store> World<S> {
 
     /// Whether a disk may be lost now: every partition is complete everywhere, and no other disk is being given up.
     pub fn may_lose_a_disk(&self, pod: &PodId) -> bool {
-        let has_all =
+        let claims = &self.kube.claims;
+        let Some(host) = claims.get(pod).and_then(|claim| claim.host.as_ref()) else { return false };
+        // The loss of the machine must take no other disk with it.
+        let is_alone_on_host = claims.values().filter(|claim| claim.host.as_ref() == Some(host)).count() == 1;
+        let can_be_refilled = self.nodes.sources() < self.wanted.n;
+        let is_quiet = self.kube.slot.current.is_none() && claims.values().all(|claim| !claim.deleting);
+        let is_complete =
             |(partition, replicas): (usize, &Vec<PodId>)| replicas.iter().all(|pod| self.disk_has(pod, partition));
-        let enough = self.nodes.sources() < self.wanted.n;
-        let claim = self.kube.claims.get(pod).is_some_and(|claim| !claim.deleting && claim.host.is_some());
-        let quiet = self.kube.slot.current.is_none() && self.kube.claims.values().all(|claim| !claim.deleting);
-        let pinned =
-            |host: &String| self.kube.claims.values().filter(|claim| claim.host.as_ref() == Some(host)).count();
-        let host = self.kube.claims.get(pod).and_then(|claim| claim.host.clone());
-        enough
-            && claim
-            && quiet
-            && host.is_some_and(|host| pinned(&host) == 1)
+
+        can_be_refilled
+            && is_quiet
+            && is_alone_on_host
             && self.no_machine_is_gone()
-            && self.nodes.replicas().iter().enumerate().all(has_all)
+            && self.nodes.replicas().iter().enumerate().all(is_complete)
     }
 
     fn no_machine_is_gone(&self) -> bool {
@@ -120,7 +124,7 @@ impl<S: Store> World<S> {
         if self.wanted.template.starts_with("bad") {
             self.wanted.template = "good".to_owned();
         }
-        let told = format!("{:>5} calm: {:?}", self.now, self.wanted);
-        self.log.push(told);
+        let line = format!("{:>5} calm: {:?}", self.now, self.wanted);
+        self.log.push(line);
     }
 }

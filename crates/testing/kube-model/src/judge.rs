@@ -10,7 +10,7 @@ use dynamo_operator_planner::{
 
 use crate::{Harm, Store, World};
 
-/// A node that came up less than this many seconds ago was still down when the operator looked. Nodes that are down
+/// A node that came up less than this many seconds ago was still down in the operator's view. Nodes that are down
 /// may restart whatever else is broken.
 const SEEN_S: u64 = VALID_S + NOTICED_S;
 
@@ -20,22 +20,28 @@ const GRACE_S: u64 = 60;
 impl<S: Store> World<S> {
     fn fail(&self, harm: Harm, what: &str) {
         let last = self.log.len().saturating_sub(60);
-        let told = format!("seed {}, second {}: {what}\n{}", self.seed, self.now, self.log[last..].join("\n"));
-        self.nodes.harmed(harm, told);
+        let report = format!("seed {}, second {}: {what}\n{}", self.seed, self.now, self.log[last..].join("\n"));
+        self.nodes.harmed(harm, report);
+    }
+
+    /// Whether the operator may still take a running node for down. See [`SEEN_S`].
+    fn came_up_unseen(&self, pod: &PodId) -> bool {
+        self.up_since.get(pod).is_some_and(|since| self.now < since + SEEN_S)
+    }
+
+    /// Whether the operator may not know yet that a node has failed. See [`GRACE_S`].
+    fn failed_unseen(&self, pod: &PodId) -> bool {
+        self.fell.get(pod).is_some_and(|since| self.now < since + GRACE_S)
     }
 
     /// Checks a pod that is stopped on purpose: no range may lose its quorum by it.
     pub fn judge_disruption(&self, pod: &PodId) {
-        let seen_down = self.up_since.get(pod).is_some_and(|since| self.now < since + SEEN_S);
-        if !self.nodes.serves(pod) || seen_down {
+        if !self.nodes.serves(pod) || self.came_up_unseen(pod) {
             return;
         }
-        let fell = |other: &PodId| self.fell.get(other).is_some_and(|since| self.now < since + GRACE_S);
         for replicas in self.nodes.replicas().iter().filter(|replicas| replicas.contains(pod)) {
-            let serving = replicas
-                .iter()
-                .filter(|replica| *replica != pod && (self.nodes.serves(replica) || fell(replica)))
-                .count();
+            let others = replicas.iter().filter(|replica| *replica != pod);
+            let serving = others.filter(|other| self.nodes.serves(other) || self.failed_unseen(other)).count();
             let needed = (self.nodes.quorum() as usize).min(replicas.len() - 1);
             if serving < needed {
                 self.fail(Harm::Disruption, &format!("{pod} is stopped, and of {replicas:?} only {serving} serve"));
@@ -71,12 +77,11 @@ impl<S: Store> World<S> {
     /// Checks that the ring keeps a majority without the disk of a running member.
     fn judge_lost_vote(&self, pod: &PodId) {
         let members = self.nodes.members();
-        let seen_down = self.up_since.get(pod).is_some_and(|since| self.now < since + SEEN_S);
-        if !members.contains(pod) || !self.nodes.is_up(pod) || seen_down {
+        if !members.contains(pod) || !self.nodes.is_up(pod) || self.came_up_unseen(pod) {
             return;
         }
-        let fell = |other: &PodId| self.fell.get(other).is_some_and(|since| self.now < since + GRACE_S);
-        let voters = members.iter().filter(|other| *other != pod && (self.nodes.is_up(other) || fell(other))).count();
+        let others = members.iter().filter(|other| *other != pod);
+        let voters = others.filter(|other| self.nodes.is_up(other) || self.failed_unseen(other)).count();
         if 2 * voters <= members.len() {
             self.fail(
                 Harm::Disruption,
@@ -88,7 +93,7 @@ impl<S: Store> World<S> {
     /// Whether a pod's disk has everything of a partition, and is not being deleted.
     pub fn disk_has(&self, pod: &PodId, partition: usize) -> bool {
         let claim = self.kube.claims.get(pod).filter(|claim| !claim.deleting);
-        claim.is_some_and(|claim| self.nodes.has_whole(pod, &claim.uid, partition))
+        claim.is_some_and(|claim| self.nodes.is_complete(pod, &claim.uid, partition))
     }
 
     /// Checks that each partition is complete on at least one disk.
@@ -102,16 +107,15 @@ impl<S: Store> World<S> {
     }
 
     /// The pods that are wanted: the same number in each zone, with one more in the first ones.
-    fn spread(&self) -> BTreeSet<PodId> {
+    fn wanted_pods(&self) -> BTreeSet<PodId> {
         let named = self.wanted.zones.as_ref().map(|zones| zones.iter().map(|zone| zone.name.clone()).collect());
         let names: Vec<String> = named.unwrap_or_else(|| self.kube.zones.clone());
-        let mut spread = BTreeSet::new();
-        for number in 0..self.wanted.replicas {
-            let zones = names.len() as u32;
-            let set = names.get((number % zones.max(1)) as usize).map(|name| format!("c-{name}"));
-            spread.extend(set.map(|set| PodId::new(&set, number / zones)));
+        if names.is_empty() {
+            return BTreeSet::new();
         }
-        spread
+        let zones = names.len() as u32;
+        let pod = |number: u32| PodId::new(&format!("c-{}", names[(number % zones) as usize]), number / zones);
+        (0..self.wanted.replicas).map(pod).collect()
     }
 
     /// Whether everything is as the spec wants it.
@@ -121,31 +125,31 @@ impl<S: Store> World<S> {
     pub fn is_settled(&self) -> Result<(), String> {
         let Wanted { replicas, template, storage, .. } = &self.wanted;
         let kube = &self.kube;
-        let say = |what: &str| Err(what.to_owned());
+        let unsettled = |what: &str| Err(what.to_owned());
         if kube.slot.current.is_some() || !self.nodes.is_quiet() {
-            return say("a turn, a change, or somebody hands over");
+            return unsettled("a turn, a change, or somebody hands over");
         }
         let members = self.nodes.members();
-        let spread = self.spread();
-        if !members.iter().eq(&spread) || !kube.pods.keys().eq(&spread) {
-            return Err(format!("{spread:?} are wanted, members {members:?}, pods {:?}", kube.pods.keys()));
+        let wanted_pods = self.wanted_pods();
+        if !members.iter().eq(&wanted_pods) || !kube.pods.keys().eq(&wanted_pods) {
+            return Err(format!("{wanted_pods:?} are wanted, members {members:?}, pods {:?}", kube.pods.keys()));
         }
         if kube.sets.values().map(|set| set.replicas).sum::<u32>() != *replicas {
-            return say("a StatefulSet has more pods than are wanted");
+            return unsettled("a StatefulSet has more pods than are wanted");
         }
         if kube.pods.values().any(|pod| !pod.ready || pod.template != *template) {
-            return say("a pod is not ready, or of an old template");
+            return unsettled("a pod is not ready, or of an old template");
         }
         if members.iter().any(|pod| !self.nodes.serves(pod)) {
-            return say("a node is not whole");
+            return unsettled("a node is not whole");
         }
         if kube.sets.values().any(|set| set.storage_bytes < storage.size_bytes) {
-            return say("a StatefulSet has small claims");
+            return unsettled("a StatefulSet has small claims");
         }
         let claims = || members.iter().map(|pod| kube.claims.get(pod));
         if claims().any(|claim| claim.is_none_or(|claim| claim.size_bytes < storage.size_bytes || claim.mark.is_some()))
         {
-            return say("a small claim, or one that is marked");
+            return unsettled("a small claim, or one that is marked");
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use crate::sets::Set;
 /// The objects of one Kubernetes cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Kube {
+    /// The last uid or version that was given out.
     last: u64,
     /// The members of the first ring.
     pub founders: Option<Founders>,
@@ -112,11 +113,11 @@ impl Kube {
 
     /// Begins to delete a pod. How long that takes is random. A pod without a machine is gone at once.
     pub fn delete_pod(&mut self, pod: &PodId, now: u64, chance: &mut Chance) {
-        let takes = 1 + chance.below(3);
+        let duration_s = 1 + chance.below(3);
         if self.pods.get(pod).is_some_and(|pod| pod.host.is_none()) {
             self.pods.remove(pod);
         } else if let Some(pod) = self.pods.get_mut(pod).filter(|pod| pod.gone_at.is_none()) {
-            pod.gone_at = Some(now + takes);
+            pod.gone_at = Some(now + duration_s);
             pod.ready = false;
             pod.up_at = None;
         }
@@ -142,10 +143,11 @@ impl Kube {
         self.out_of_memory.retain(|pod| self.pods.contains_key(pod));
         let used: Vec<PodId> =
             self.pods.iter().filter(|(_, pod)| pod.host.is_some()).map(|(pod, _)| pod.clone()).collect();
-        let goes = |pod: &PodId, claim: &Claim| claim.deleting && !claim.held && !used.contains(pod);
-        done.disks_gone
-            .extend(self.claims.iter().filter(|(pod, claim)| goes(pod, claim)).map(|(_, claim)| claim.uid.clone()));
-        self.claims.retain(|pod, claim| !goes(pod, claim));
+        let is_removed = |pod: &PodId, claim: &Claim| claim.deleting && !claim.held && !used.contains(pod);
+        done.disks_gone.extend(
+            self.claims.iter().filter(|(pod, claim)| is_removed(pod, claim)).map(|(_, claim)| claim.uid.clone()),
+        );
+        self.claims.retain(|pod, claim| !is_removed(pod, claim));
     }
 
     /// Whether no pod of this StatefulSet has ever had a machine or a volume.
@@ -156,7 +158,7 @@ impl Kube {
 
     /// The pods whose volumes are outside of their zone, if the StatefulSet's pods may run in any zone.
     pub fn elsewhere(&self, set: &str) -> impl Iterator<Item = &PodId> {
-        let zone = self.sets.get(set).filter(|_| self.anywhere.contains(set)).map(|set| &set.zone);
+        let zone = if self.anywhere.contains(set) { self.sets.get(set).map(|set| &set.zone) } else { None };
         let is_outside = move |claim: &Claim| {
             let host = claim.host.as_ref().and_then(|host| self.hosts.get(host));
             host.is_some_and(|host| zone.is_some_and(|zone| host.zone.as_ref() != Some(zone)))
@@ -189,6 +191,8 @@ impl Kube {
             view.host = Some(host);
             view.up_at = Some(now + 1 + chance.below(4));
         }
+
+        // The kubelets start the processes that are due. With a bad template none comes up.
         for (pod, view) in &self.pods {
             if view.up_at.is_some_and(|at| at <= now) && !view.ready && !view.template.starts_with("bad") {
                 done.started.push(pod.clone());

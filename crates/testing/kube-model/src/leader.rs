@@ -7,7 +7,7 @@ use dynamo_operator_planner::{
     Action, ClaimView, Memory, Observed, PodView, SetView, Wanted, disruption_slot::VALID_S, plan,
 };
 
-use crate::{ChangeResult, Store, Told, World, kube::Kube};
+use crate::{ChangeResult, RingReport, Store, World, kube::Kube};
 
 /// An operator's process.
 #[derive(Debug, Clone)]
@@ -21,10 +21,11 @@ pub struct Leader {
     /// It does nothing before this time.
     pub asleep_until: u64,
     /// When it began to ask the nodes for the ring, as long as there is no response.
-    looking_since: Option<u64>,
+    reading_since: Option<u64>,
     pending: Option<Pending>,
 }
 
+/// The actions of a plan that are not carried out yet.
 #[derive(Debug, Clone)]
 struct Pending {
     actions: VecDeque<Action>,
@@ -38,18 +39,18 @@ impl Leader {
     pub fn new(spec: Wanted) -> Leader {
         let memory = Memory::default();
         let cache = Kube::default();
-        Leader { memory, cache, spec, asleep_until: 0, looking_since: None, pending: None }
+        Leader { memory, cache, spec, asleep_until: 0, reading_since: None, pending: None }
     }
 }
 
 impl<S: Store> World<S> {
     /// What the operator with the number `at` observes, with the nodes' last response.
-    pub fn observe(&self, at: usize) -> Observed {
-        self.observed(at, self.nodes.told(at, self.now).unwrap_or_default())
+    pub fn observe(&self, operator: usize) -> Observed {
+        self.observed(operator, self.nodes.ring_report(operator, self.now).unwrap_or_default())
     }
 
-    fn observed(&self, at: usize, told: Told) -> Observed {
-        let kube = &self.leaders[at].cache;
+    fn observed(&self, operator: usize, report: RingReport) -> Observed {
+        let kube = &self.leaders[operator].cache;
         let set = |(name, set): (&String, &crate::Set)| {
             let view = SetView {
                 uid: set.uid.clone(),
@@ -104,83 +105,85 @@ impl<S: Store> World<S> {
             budget: kube.budget,
             retired: kube.retired.clone(),
             expandable: Some(true),
-            ring: told.ring,
-            proofs: told.proofs,
+            ring: report.ring,
+            proofs: report.proofs,
             ..Observed::default()
         }
     }
 
     /// Runs one step of one operator.
-    pub fn lead(&mut self, at: usize) {
-        if self.leaders[at].asleep_until > self.now {
+    pub fn lead(&mut self, operator: usize) {
+        if self.leaders[operator].asleep_until > self.now {
             return;
         }
-        if self.weather.percent_now(&mut self.chance) {
+        if self.weather.disturbs_operator(&mut self.chance) {
             match self.chance.below(4) {
                 0 => {
                     // It dies, and is back at once or after a while.
                     let for_s = self.chance.below(15);
-                    self.dies(at, for_s);
+                    self.dies(operator, for_s);
                 }
-                1 => self.leaders[at].asleep_until = self.now + self.chance.below(25),
+                1 => self.leaders[operator].asleep_until = self.now + self.chance.below(25),
                 _ => {}
             }
             return;
         }
-        match self.nodes.asked(at, self.now) {
+
+        match self.nodes.change_result(operator, self.now) {
             ChangeResult::Waits => return,
-            ChangeResult::Failed => self.leaders[at].pending = None,
+            ChangeResult::Failed => self.leaders[operator].pending = None,
             ChangeResult::Done => {}
         }
         // The view of Kubernetes must not be newer than the nodes' answer, so the cache stands still while the
         // operator waits for that.
-        let looks = self.leaders[at].looking_since.is_some();
-        if !looks && (!self.weather.rough || self.chance.percent(70)) {
-            self.refresh(at);
+        let is_reading_ring = self.leaders[operator].reading_since.is_some();
+        if !is_reading_ring && (!self.weather.rough || self.chance.percent(70)) {
+            self.refresh(operator);
         }
-        if self.leaders[at].pending.is_none() && !self.plan(at) {
+        if self.leaders[operator].pending.is_none() && !self.plan(operator) {
             return;
         }
-        let most = if self.weather.rough { self.chance.below(4) } else { 100 };
-        for _ in 0..most {
-            if !self.carry_out_next(at) {
+
+        let writes_max = if self.weather.rough { self.chance.below(4) } else { 100 };
+        for _ in 0..writes_max {
+            if !self.carry_out_next(operator) {
                 break;
             }
         }
         let idle = |pending: &Pending| pending.actions.is_empty();
-        if self.leaders[at].pending.as_ref().is_some_and(idle) {
-            self.leaders[at].pending = None;
+        if self.leaders[operator].pending.as_ref().is_some_and(idle) {
+            self.leaders[operator].pending = None;
         }
     }
 
     /// Lets an operator die, and restart after so many seconds.
-    pub fn dies(&mut self, at: usize, for_s: u64) {
-        self.leaders[at] = Leader::new(self.wanted.clone());
+    pub fn dies(&mut self, operator: usize, for_s: u64) {
+        self.leaders[operator] = Leader::new(self.wanted.clone());
         self.deaths += 1;
-        self.nodes.forget(at);
-        self.leaders[at].asleep_until = self.now + for_s;
-        self.refresh(at);
+        self.nodes.forget(operator);
+        self.leaders[operator].asleep_until = self.now + for_s;
+        self.refresh(operator);
     }
 
     /// Observes, and plans what to do next. Returns false as long as the nodes have not answered.
-    fn plan(&mut self, at: usize) -> bool {
-        let observed_at = match self.leaders[at].looking_since {
+    fn plan(&mut self, operator: usize) -> bool {
+        let observed_at = match self.leaders[operator].reading_since {
             Some(since) => since,
             None => {
-                self.nodes.reconcile(at, self.now);
+                self.nodes.begin_ring_read(operator, self.now);
                 self.now
             }
         };
-        let Some(told) = self.nodes.told(at, self.now) else {
-            self.leaders[at].looking_since = Some(observed_at);
+        let Some(report) = self.nodes.ring_report(operator, self.now) else {
+            self.leaders[operator].reading_since = Some(observed_at);
             return false;
         };
-        let mut observed = self.observed(at, told);
+        let mut observed = self.observed(operator, report);
         if let Some(bad) = self.bad {
-            bad.sees(&self.leaders[at].spec, &mut observed);
+            bad.distort(&self.leaders[operator].spec, &mut observed);
         }
-        let leader = &mut self.leaders[at];
-        leader.looking_since = None;
+        let leader = &mut self.leaders[operator];
+        leader.reading_since = None;
         leader.memory.observe(&observed);
         let planned = plan(&leader.spec, &observed, &leader.memory);
         let stops_all = planned.actions.iter().any(|action| matches!(action, Action::StopSet { .. }));
@@ -191,17 +194,17 @@ impl<S: Store> World<S> {
     }
 
     /// Lets the watches of an operator catch up.
-    pub fn refresh(&mut self, at: usize) {
-        self.leaders[at].cache = self.kube.clone();
-        self.leaders[at].spec = self.wanted.clone();
+    pub fn refresh(&mut self, operator: usize) {
+        self.leaders[operator].cache = self.kube.clone();
+        self.leaders[operator].spec = self.wanted.clone();
     }
 
     /// Handles a write that is refused for good, or was a moment ago. The rest of the plan goes on, except for
     /// actions that need it.
-    fn refuse(&mut self, at: usize, action: &Action) {
+    fn refuse(&mut self, operator: usize, action: &Action) {
         let slot = self.kube.slot.current.clone();
         let now = self.now;
-        let leader = &mut self.leaders[at];
+        let leader = &mut self.leaders[operator];
         if !leader.memory.rests(action, now) {
             leader.memory.refuse(action, slot.as_ref(), ("Refused", "a quota is used up".to_owned()), now);
             self.log.push(format!("{now:>5} {action:?} refused"));
@@ -212,49 +215,58 @@ impl<S: Store> World<S> {
     }
 
     /// Carries out the next action. Returns false if nothing more happens in this step.
-    fn carry_out_next(&mut self, at: usize) -> bool {
+    fn carry_out_next(&mut self, operator: usize) -> bool {
         let now = self.now;
-        let Some(pending) = &mut self.leaders[at].pending else { return false };
+        let Some(pending) = &mut self.leaders[operator].pending else { return false };
         let Some(action) = pending.actions.front().cloned() else { return false };
-        let drop_all = |world: &mut World<S>| {
-            world.leaders[at].pending = None;
-            false
-        };
         if now > pending.observed_at + VALID_S {
-            return drop_all(self);
+            return self.abandon_plan(operator);
         }
-        if let Some(under) = action.under() {
+
+        // An action under the disruption slot takes two steps: a read of the slot, and the write soon after it.
+        if let Some(slot_id) = action.under() {
             match pending.checked_at {
                 None => {
-                    let stands = self.kube.slot.current.as_ref().is_some_and(|slot| slot.id == under);
-                    if !stands {
-                        return drop_all(self);
+                    let holds_slot = self.kube.slot.current.as_ref().is_some_and(|slot| slot.id == slot_id);
+                    if !holds_slot {
+                        return self.abandon_plan(operator);
                     }
                     pending.checked_at = Some(now);
                     return !self.weather.rough;
                 }
-                Some(checked) if now > checked + VALID_S => return drop_all(self),
+                Some(checked) if now > checked + VALID_S => return self.abandon_plan(operator),
                 Some(_) => pending.checked_at = None,
             }
         }
+
         pending.actions.pop_front();
-        if (self.refuses)(&action) || self.leaders[at].memory.rests(&action, now) {
-            self.refuse(at, &action);
+        if (self.refuses)(&action) || self.leaders[operator].memory.rests(&action, now) {
+            self.refuse(operator, &action);
             return true;
         }
-        let lost = self.weather.rough && self.chance.percent(5);
-        if lost && self.chance.percent(50) {
-            return drop_all(self);
+
+        // A connection breaks either before the write or after it. The operator can't tell which.
+        let connection_breaks = self.weather.rough && self.chance.percent(5);
+        if connection_breaks && self.chance.percent(50) {
+            return self.abandon_plan(operator);
         }
-        let done = self.write_by(at, &action);
-        if lost {
-            return drop_all(self);
+        let result = self.write_by(operator, &action);
+        if connection_breaks {
+            return self.abandon_plan(operator);
         }
-        if done.is_err() && matches!(action, Action::ChangeRing { .. } | Action::CancelChange { .. }) {
-            self.refuse(at, &action);
-        } else if done.is_err() {
-            return drop_all(self);
+
+        if result.is_err() {
+            if !matches!(action, Action::ChangeRing { .. } | Action::CancelChange { .. }) {
+                return self.abandon_plan(operator);
+            }
+            self.refuse(operator, &action);
         }
-        self.nodes.asked(at, now) == ChangeResult::Done
+        self.nodes.change_result(operator, now) == ChangeResult::Done
+    }
+
+    /// Drops the remaining actions, so that the operator observes and plans again. Always returns false.
+    fn abandon_plan(&mut self, operator: usize) -> bool {
+        self.leaders[operator].pending = None;
+        false
     }
 }

@@ -36,7 +36,7 @@ pub use kube::{Claim, Done, Kube, Pod};
 pub use leader::Leader;
 pub use nodes::Nodes;
 pub use sets::{Set, SetStatus};
-pub use store::{ChangeResult, Harm, Store, Told};
+pub use store::{ChangeResult, Harm, RingChange, RingReport, Store};
 
 /// Whether operators die, sleep, see old objects and lose answers.
 #[derive(Debug, Clone, Copy, Default)]
@@ -48,7 +48,7 @@ pub struct Weather {
 }
 
 impl Weather {
-    fn percent_now(self, chance: &mut Chance) -> bool {
+    fn disturbs_operator(self, chance: &mut Chance) -> bool {
         self.rough && chance.percent(5)
     }
 }
@@ -115,7 +115,7 @@ pub fn wanted(replicas: u32, n: u32) -> Wanted {
 }
 
 impl<S: Store> World<S> {
-    /// Creates a world with three machines in each of these zones, and so many operators.
+    /// Creates a world with three machines in each of these zones, and this number of operators.
     pub fn new(seed: u64, wanted: Wanted, zones: &str, operators: usize) -> Self {
         let mut kube = Kube::default();
         for zone in zones.chars() {
@@ -126,30 +126,29 @@ impl<S: Store> World<S> {
         }
         let nodes = S::new(wanted.n);
         let leaders = (0..operators).map(|_| Leader::new(wanted.clone())).collect();
-        let chance = Chance(seed);
-        let weather = Weather::default();
-        let (writes, carried, bad, deaths, log, fell, up_since, held, retired_before) = Default::default();
         let mut world = Self {
             seed,
             now: 1,
-            chance,
-            weather,
+            chance: Chance(seed),
+            weather: Weather::default(),
             wanted,
             kube,
             nodes,
             leaders,
-            writes,
-            carried,
+            writes: 0,
+            carried: Vec::new(),
             refuses: |_| false,
-            bad,
-            deaths,
-            log,
-            fell,
-            up_since,
-            held,
-            retired_before,
+            bad: None,
+            deaths: 0,
+            log: Vec::new(),
+            fell: BTreeMap::new(),
+            up_since: BTreeMap::new(),
+            held: BTreeMap::new(),
+            retired_before: BTreeMap::new(),
         };
-        (0..operators).for_each(|at| world.refresh(at));
+        for operator in 0..operators {
+            world.refresh(operator);
+        }
         world
     }
 
@@ -165,6 +164,7 @@ impl<S: Store> World<S> {
                 self.lead(at);
             }
         }
+
         let done = self.kube.step(self.now, &mut self.chance);
         for pod in &done.deleted {
             self.judge_disruption(pod);
@@ -173,6 +173,7 @@ impl<S: Store> World<S> {
         for pod in done.started {
             self.start(&pod);
         }
+
         self.nodes.step(self.now, &mut self.chance);
         for (pod, view) in &mut self.kube.pods {
             view.ready &= self.nodes.is_up(pod);
@@ -191,8 +192,8 @@ impl<S: Store> World<S> {
         let Some(disk) = self.kube.claims.get(pod).map(|claim| claim.uid.clone()) else { return };
         // The kubelet may still mount the previous configuration.
         let late = self.weather.rough && self.chance.percent(50);
-        let told = if late { &self.retired_before } else { &self.kube.retired };
-        let retired = told.get(pod).copied();
+        let configuration = if late { &self.retired_before } else { &self.kube.retired };
+        let retired = configuration.get(pod).copied();
         if self.nodes.start(pod, &disk, retired, self.now) {
             self.kube.pods.get_mut(pod).expect("it started").comes_up();
         }
@@ -200,7 +201,9 @@ impl<S: Store> World<S> {
 
     /// Runs so many seconds.
     pub fn run(&mut self, seconds: u64) {
-        (0..seconds).for_each(|_| self.step());
+        for _ in 0..seconds {
+            self.step();
+        }
     }
 
     /// Runs until everything is as the spec wants it.
@@ -218,9 +221,9 @@ impl<S: Store> World<S> {
         let observed = self.observe(0);
         let waits = plan(&self.wanted, &observed, &self.leaders[0].memory).waits;
         let last = self.log.len().saturating_sub(40);
-        let told = self.log[last..].join("\n");
+        let last_lines = self.log[last..].join("\n");
         panic!(
-            "seed {}: not settled after {within} s: {why}\nwaits: {waits:?}\nturn {:?}\n{told}",
+            "seed {}: not settled after {within} s: {why}\nwaits: {waits:?}\nturn {:?}\n{last_lines}",
             self.seed, self.kube.slot
         );
     }

@@ -9,7 +9,7 @@ use dynamo_operator_planner::{
 };
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 
-use crate::{Chance, Store, Told};
+use crate::{Chance, RingChange, RingReport, Store};
 
 /// The nodes of one cluster.
 #[derive(Debug, Clone, Default)]
@@ -44,25 +44,30 @@ pub struct Nodes {
     pub incarnations: u64,
 }
 
+/// The disk of one volume claim.
 #[derive(Debug, Clone, Default)]
 pub struct Disk {
     pub incarnation: u64,
     /// The partitions that it has completely.
-    pub whole: BTreeSet<usize>,
+    pub complete: BTreeSet<usize>,
 }
 
+/// A ring change under way.
 #[derive(Debug, Clone)]
 pub struct Change {
     pub id: u64,
     pub joins: BTreeSet<PodId>,
     pub leaves: BTreeSet<PodId>,
     pub removes: BTreeSet<PodId>,
+    /// The members afterwards, with their weights.
     pub after: BTreeMap<PodId, u32>,
     pub replicas_after: Vec<Vec<PodId>>,
-    pub left: u64,
+    /// How many seconds of progress it still needs.
+    pub seconds_left: u64,
     pub cancelled: bool,
 }
 
+/// The replicas of each partition in a ring of these members.
 fn ring_of(n: u32, members: &BTreeMap<PodId, u32>) -> Vec<Vec<PodId>> {
     let member = |(pod, weight): (&PodId, &u32)| Member {
         id: NodeId::initial("c", &pod.to_string()),
@@ -103,18 +108,19 @@ impl Nodes {
     }
 
     /// Whether the node has the whole partition.
-    pub fn has_whole(&self, pod: &PodId, partition: usize) -> bool {
-        self.up.get(pod).is_some_and(|disk| self.disks[disk].whole.contains(&partition))
+    pub fn is_complete(&self, pod: &PodId, partition: usize) -> bool {
+        self.up.get(pod).is_some_and(|disk| self.disks[disk].complete.contains(&partition))
     }
 
-    fn lacks(&self, pod: &PodId) -> usize {
+    /// For how many of its partitions a node is not complete.
+    fn incomplete_partitions(&self, pod: &PodId) -> usize {
         let replicas = self.replicas.iter().enumerate().filter(|(_, replicas)| replicas.contains(pod));
-        replicas.filter(|(partition, _)| !self.has_whole(pod, *partition)).count()
+        replicas.filter(|(partition, _)| !self.is_complete(pod, *partition)).count()
     }
 
     /// Whether the node serves requests.
     pub fn serves(&self, pod: &PodId) -> bool {
-        self.is_up(pod) && self.lacks(pod) == 0
+        self.is_up(pod) && self.incomplete_partitions(pod) == 0
     }
 
     /// Starts a process on a disk. Returns false if it refuses to, because that incarnation left.
@@ -122,18 +128,20 @@ impl Nodes {
         let new = !self.disks.contains_key(disk);
         if new {
             self.incarnations += 1;
+
+            // The first disk of a founder is complete, because there was no data before it.
             let first = self.members.contains_key(pod) && !self.down_since.contains_key(pod);
             let replica = |(partition, replicas): (usize, &Vec<PodId>)| replicas.contains(pod).then_some(partition);
-            let whole =
+            let complete =
                 if first { self.replicas.iter().enumerate().filter_map(replica).collect() } else { BTreeSet::new() };
-            self.disks.insert(disk.clone(), Disk { incarnation: self.incarnations, whole });
+            self.disks.insert(disk.clone(), Disk { incarnation: self.incarnations, complete });
         }
         let incarnation = self.disks[disk].incarnation;
         if retired.is_some_and(|last| last >= incarnation) {
             let needed = self.members.contains_key(pod) || self.leavers.contains_key(pod);
             assert!(!needed, "{pod} is told to empty a disk that is needed");
             self.incarnations += 1;
-            self.disks.insert(disk.clone(), Disk { incarnation: self.incarnations, whole: BTreeSet::new() });
+            self.disks.insert(disk.clone(), Disk { incarnation: self.incarnations, complete: BTreeSet::new() });
         } else if self.gone.contains(&(pod.clone(), incarnation)) && !self.leavers.contains_key(pod) {
             return false;
         }
@@ -152,7 +160,7 @@ impl Nodes {
         }
     }
 
-    fn majority(&self) -> bool {
+    fn has_majority(&self) -> bool {
         let up = self.members.keys().filter(|pod| self.is_up(pod)).count();
         2 * up > self.members.len()
     }
@@ -161,29 +169,30 @@ impl Nodes {
     pub fn step(&mut self, now: u64, chance: &mut Chance) {
         self.fill(chance);
         self.hand_over(now);
-        if self.majority() {
-            self.go_on(now);
+        if self.has_majority() {
+            self.advance_change(now);
         }
     }
 
     /// Whether enough other replicas of a partition are up and complete.
     fn has_sources(&self, partition: usize, without: &PodId) -> bool {
         let replicas = &self.replicas[partition];
-        let others = replicas.iter().filter(|pod| *pod != without && self.has_whole(pod, partition)).count();
+        let others = replicas.iter().filter(|pod| *pod != without && self.is_complete(pod, partition)).count();
         others >= (self.sources() as usize).min(replicas.len().saturating_sub(1)).max(1)
     }
 
+    /// Lets each incomplete replica that has enough sources become complete, with some probability.
     fn fill(&mut self, chance: &mut Chance) {
         let mut filled = Vec::new();
         for (partition, replicas) in self.replicas.iter().enumerate() {
-            for pod in replicas.iter().filter(|pod| self.is_up(pod) && !self.has_whole(pod, partition)) {
+            for pod in replicas.iter().filter(|pod| self.is_up(pod) && !self.is_complete(pod, partition)) {
                 if self.has_sources(partition, pod) && chance.percent(40) {
                     filled.push((self.up[pod].clone(), partition));
                 }
             }
         }
         for (disk, partition) in filled {
-            self.disks.get_mut(&disk).expect("it is there").whole.insert(partition);
+            self.disks.get_mut(&disk).expect("it is there").complete.insert(partition);
         }
     }
 
@@ -194,31 +203,34 @@ impl Nodes {
         self.version += u64::from(self.leavers.len() != before);
     }
 
-    fn can_go_on(&self, change: &Change) -> Result<(), String> {
+    /// Whether a change can make progress now, or what blocks it.
+    fn can_advance(&self, change: &Change) -> Result<(), String> {
         let mut moving = change.joins.iter().chain(&change.leaves);
         if let Some(pod) = moving.find(|pod| !self.is_up(pod)) {
             return Err(format!("{pod} is down"));
         }
         for (partition, replicas) in self.replicas.iter().enumerate() {
             let mut gained = change.replicas_after[partition].iter().filter(|pod| !replicas.contains(pod));
-            if let Some(pod) = gained.find(|pod| !self.is_up(pod)).filter(|_| !change.cancelled) {
+            if !change.cancelled
+                && let Some(pod) = gained.find(|pod| !self.is_up(pod))
+            {
                 return Err(format!("{pod} is to have partition {partition}, and is down"));
             }
-            let whole = replicas.iter().filter(|pod| self.has_whole(pod, partition)).count();
-            if whole < (self.sources() as usize).min(replicas.len()) && !(self.n == 2 && whole > 0) {
+            let complete = replicas.iter().filter(|pod| self.is_complete(pod, partition)).count();
+            if complete < (self.sources() as usize).min(replicas.len()) && !(self.n == 2 && complete > 0) {
                 return Err(format!("too few whole homes of {partition}"));
             }
         }
         Ok(())
     }
 
-    fn go_on(&mut self, now: u64) {
+    fn advance_change(&mut self, now: u64) {
         let Some(mut change) = self.change.clone() else { return };
-        if self.can_go_on(&change).is_err() {
+        if self.can_advance(&change).is_err() {
             return;
         }
-        change.left = change.left.saturating_sub(1);
-        if change.left > 0 {
+        change.seconds_left = change.seconds_left.saturating_sub(1);
+        if change.seconds_left > 0 {
             self.change = Some(change);
             return;
         }
@@ -244,7 +256,7 @@ impl Nodes {
         for (partition, replicas) in self.replicas.iter().enumerate() {
             for pod in replicas.iter().filter(|pod| !old[partition].contains(pod)) {
                 if let Some(disk) = self.up.get(pod) {
-                    self.disks.get_mut(disk).expect("it is there").whole.insert(partition);
+                    self.disks.get_mut(disk).expect("it is there").complete.insert(partition);
                 }
             }
         }
@@ -252,7 +264,7 @@ impl Nodes {
 
     /// Like `RingAdmin.Apply`.
     pub fn apply(&mut self, version: u64, edits: &[Edit], chance: &mut Chance) -> Result<(), String> {
-        if version != self.version || self.change.is_some() || !self.majority() {
+        if version != self.version || self.change.is_some() || !self.has_majority() {
             return Err("the ring has moved on, or nobody answers".to_owned());
         }
         let mut joins = BTreeSet::new();
@@ -288,6 +300,7 @@ impl Nodes {
                 }
             }
         }
+
         if after == self.members {
             return Ok(());
         }
@@ -296,9 +309,10 @@ impl Nodes {
         }
         self.version += 1;
         let id = self.version;
-        let left = 3 + chance.below(20);
+        let seconds_left = 3 + chance.below(20);
         let replicas_after = ring_of(self.n, &after);
-        self.change = Some(Change { id, joins, leaves, removes, after, replicas_after, left, cancelled: false });
+        self.change =
+            Some(Change { id, joins, leaves, removes, after, replicas_after, seconds_left, cancelled: false });
         Ok(())
     }
 
@@ -307,7 +321,7 @@ impl Nodes {
         let change = self.change.as_mut().filter(|change| change.id == id && !change.cancelled);
         let change = change.ok_or("there is no such change")?;
         change.cancelled = true;
-        change.left = change.left.min(4);
+        change.seconds_left = change.seconds_left.min(4);
         let joins = std::mem::take(&mut change.joins);
         change.leaves.clear();
         self.version += 1;
@@ -345,7 +359,7 @@ impl Nodes {
         let mut nodes = BTreeMap::new();
         for (pod, disk) in &self.up {
             let incarnation = self.disks[disk].incarnation;
-            let refilling = self.lacks(pod) as u32;
+            let refilling = self.incomplete_partitions(pod) as u32;
             let hints = if self.members.contains_key(pod) { self.hints(now) } else { 0 };
             nodes.insert(pod.clone(), NodeView { up: true, incarnation, refilling, hints, ..NodeView::default() });
         }
@@ -359,12 +373,12 @@ impl Nodes {
             joins: change.joins.clone(),
             leaves: change.leaves.clone(),
             cancelled: change.cancelled,
-            blocked_by: self.can_go_on(change).err().into_iter().collect(),
+            blocked_by: self.can_advance(change).err().into_iter().collect(),
         });
         Some(RingView {
             version: self.version,
             epoch: self.epoch,
-            confirmed: self.majority(),
+            confirmed: self.has_majority(),
             members: self.members.clone(),
             replicas: self.replicas.iter().cloned().collect(),
             change,
@@ -400,19 +414,13 @@ impl Store for Nodes {
         Nodes::stop(self, pod, now);
     }
 
-    fn told(&self, _: usize, now: u64) -> Option<Told> {
+    fn ring_report(&self, _: usize, now: u64) -> Option<RingReport> {
         let proofs = self.up.keys().filter_map(|pod| Some((pod.clone(), self.proof(pod)?)));
-        Some(Told { ring: self.view(now), proofs: proofs.collect() })
+        Some(RingReport { ring: self.view(now), proofs: proofs.collect() })
     }
 
-    fn apply(
-        &mut self,
-        _: usize,
-        (version, edits, _): (u64, &[Edit], bool),
-        _: u64,
-        chance: &mut Chance,
-    ) -> Result<(), String> {
-        Nodes::apply(self, version, edits, chance)
+    fn apply(&mut self, _: usize, change: RingChange<'_>, _: u64, chance: &mut Chance) -> Result<(), String> {
+        Nodes::apply(self, change.version, change.edits, chance)
     }
 
     fn cancel(&mut self, _: usize, id: u64, now: u64) -> Result<(), String> {
@@ -456,8 +464,8 @@ impl Store for Nodes {
         Nodes::serves(self, pod)
     }
 
-    fn has_whole(&self, _: &PodId, disk: &Uid, partition: usize) -> bool {
-        self.disks.get(disk).is_some_and(|disk| disk.whole.contains(&partition))
+    fn is_complete(&self, _: &PodId, disk: &Uid, partition: usize) -> bool {
+        self.disks.get(disk).is_some_and(|disk| disk.complete.contains(&partition))
     }
 
     fn has_run(&self, pod: &PodId) -> bool {

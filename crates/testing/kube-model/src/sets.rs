@@ -56,7 +56,7 @@ pub struct SetStatus {
     pub ready: u32,
     /// The number of pods of the update revision that are not being deleted.
     pub updated: u32,
-    /// The template of the current revision. `None`: the controller has not looked yet.
+    /// The template of the current revision. `None`: the controller has not reconciled it yet.
     pub present: Option<String>,
 }
 
@@ -78,7 +78,7 @@ impl Kube {
         if self.sets.contains_key(name) {
             return false;
         }
-        let made = Set {
+        let created = Set {
             uid: self.fresh(),
             version: self.fresh(),
             generation: 1,
@@ -89,7 +89,7 @@ impl Kube {
             storage_bytes,
             status: SetStatus::default(),
         };
-        self.sets.insert(name.to_owned(), made);
+        self.sets.insert(name.to_owned(), created);
         true
     }
 
@@ -128,14 +128,14 @@ impl Kube {
         self.adopt(name, &set.uid);
         let found = self.owned(&set.uid);
         let present = set.status.present.clone().unwrap_or_else(|| set.template.clone());
-        if self.fill(name, &set, &present) {
+        if self.create_pods(name, &set, &present) {
             let too_many = found.iter().filter(|(pod, view)| pod.ordinal >= set.replicas && view.gone_at.is_none());
             for (pod, _) in too_many {
                 self.stop_pod(pod, now, chance, done);
             }
             self.roll(name, &set, now, chance, done);
         }
-        self.tell(name, &set, &found, present);
+        self.update_status(name, &set, &found, present);
     }
 
     fn stop_pod(&mut self, pod: &PodId, now: u64, chance: &mut Chance, done: &mut Done) {
@@ -153,14 +153,14 @@ impl Kube {
 
     /// Creates missing pods: one first, then twice as many each time. Returns false if one can't be created. The pods
     /// after that batch are not tried then.
-    fn fill(&mut self, name: &str, set: &Set, present: &str) -> bool {
+    fn create_pods(&mut self, name: &str, set: &Set, present: &str) -> bool {
         let mut next = 0;
         let mut at_once = 1;
         while next < set.replicas {
             let batch = next..(next + at_once).min(set.replicas);
             next = batch.end;
             at_once *= 2;
-            let failed = batch.filter(|ordinal| !self.make(PodId::new(name, *ordinal), set, present)).count();
+            let failed = batch.filter(|ordinal| !self.ensure_pod(PodId::new(name, *ordinal), set, present)).count();
             if failed > 0 {
                 return false;
             }
@@ -168,28 +168,37 @@ impl Kube {
         true
     }
 
-    /// Makes sure that a pod exists, and also its claim if the pod never ran.
-    fn make(&mut self, pod: PodId, set: &Set, present: &str) -> bool {
-        let there = self.pods.get(&pod).map(|view| (view.owner.as_ref() == Some(&set.uid), view.ran));
-        if there == Some((true, true)) {
+    /// Makes sure that a pod exists, and also its claim if the pod never ran. Returns false if that is not possible.
+    fn ensure_pod(&mut self, pod: PodId, set: &Set, present: &str) -> bool {
+        let existing = self.pods.get(&pod);
+        let exists = existing.is_some();
+        let is_ours = existing.is_some_and(|view| view.owner.as_ref() == Some(&set.uid));
+        if is_ours && existing.is_some_and(|view| view.ran) {
             return true;
         }
-        let claim = self.claims.get(&pod).map(|claim| claim.deleting);
-        if claim == Some(true) {
-            return false;
+
+        match self.claims.get(&pod) {
+            Some(claim) if claim.deleting => return false,
+            Some(_) => {}
+            None => {
+                let claim = Claim {
+                    uid: self.fresh(),
+                    version: self.fresh(),
+                    size_bytes: set.storage_bytes,
+                    mark: None,
+                    deleting: false,
+                    held: false,
+                    host: None,
+                };
+                self.claims.insert(pod.clone(), claim);
+            }
         }
-        if claim.is_none() {
-            let uid = self.fresh();
-            let version = self.fresh();
-            let size_bytes = set.storage_bytes;
-            let (mark, deleting, held, host) = Default::default();
-            self.claims.insert(pod.clone(), Claim { uid, version, size_bytes, mark, deleting, held, host });
+        if exists {
+            return is_ours;
         }
-        if let Some((ours, _)) = there {
-            return ours;
-        }
+
         let template = if pod.ordinal < set.partition { present } else { &set.template };
-        let made = Pod {
+        let created = Pod {
             uid: self.fresh(),
             owner: Some(set.uid.clone()),
             zone: set.zone.clone(),
@@ -200,10 +209,11 @@ impl Kube {
             ready: false,
             gone_at: None,
         };
-        self.pods.insert(pod, made);
+        self.pods.insert(pod, created);
         true
     }
 
+    /// Deletes the highest outdated pod from the partition on, if all pods above it are ready.
     fn roll(&mut self, name: &str, set: &Set, now: u64, chance: &mut Chance, done: &mut Done) {
         for ordinal in (set.partition.min(set.replicas)..set.replicas).rev() {
             let pod = PodId::new(name, ordinal);
@@ -219,7 +229,7 @@ impl Kube {
 
     /// Updates the status from the pods that were found. The controller sees its own changes only at the next
     /// reconcile.
-    fn tell(&mut self, name: &str, set: &Set, found: &BTreeMap<PodId, Pod>, present: String) {
+    fn update_status(&mut self, name: &str, set: &Set, found: &BTreeMap<PodId, Pod>, present: String) {
         let count = |holds: &dyn Fn(&Pod) -> bool| found.values().filter(|pod| holds(pod)).count() as u32;
         let replicas = count(&|_| true);
         let ready = count(&|pod| pod.ready);

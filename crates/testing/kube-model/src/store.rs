@@ -1,4 +1,4 @@
-//! The interface to the store's nodes: processes that run on disks, a ring that operators can look at and change, and
+//! The interface to the store's nodes: processes that run on disks, a ring that operators can read and change, and
 //! the true state by which the judge decides.
 //!
 //! The planner's tests implement it with a model, and the simulator with the real protocol. Nodes take time to answer,
@@ -11,11 +11,22 @@ use dynamo_test_support::chance::Chance;
 
 /// The nodes' answer to an operator.
 #[derive(Debug, Clone, Default)]
-pub struct Told {
+pub struct RingReport {
     /// The ring. `None`: no node answers.
     pub ring: Option<RingView>,
     /// The proofs of decommission of the nodes that the ring does not involve.
     pub proofs: BTreeMap<PodId, ProofView>,
+}
+
+/// A change of the ring that an operator requests.
+#[derive(Debug, Clone, Copy)]
+pub struct RingChange<'a> {
+    /// The version of the ring configuration for which it was planned.
+    pub version: u64,
+    /// What changes.
+    pub edits: &'a [Edit],
+    /// Whether the ring may have fewer zones than N afterwards.
+    pub fewer_zones: bool,
 }
 
 /// The result of a ring change that an operator requested.
@@ -56,23 +67,17 @@ pub trait Store {
     /// Tells a process to stop.
     fn stop(&mut self, pod: &PodId, now: u64);
 
-    /// Begins an operator's look at the ring.
-    fn reconcile(&mut self, _operator: usize, _now: u64) {}
+    /// Begins an operator's read of the ring.
+    fn begin_ring_read(&mut self, _operator: usize, _now: u64) {}
 
-    /// The result of the operator's last reconcile. `None`: there is no response yet.
-    fn told(&self, operator: usize, now: u64) -> Option<Told>;
+    /// The result of the operator's last read of the ring. `None`: there is no response yet.
+    fn ring_report(&self, operator: usize, now: u64) -> Option<RingReport>;
 
     /// Requests a ring change, like `RingAdmin.Apply`.
     ///
     /// # Errors
     /// The request is refused at once.
-    fn apply(
-        &mut self,
-        operator: usize,
-        change: (u64, &[Edit], bool),
-        now: u64,
-        chance: &mut Chance,
-    ) -> Result<(), String>;
+    fn apply(&mut self, operator: usize, change: RingChange<'_>, now: u64, chance: &mut Chance) -> Result<(), String>;
 
     /// Cancels a ring change, like `RingAdmin.Cancel`.
     ///
@@ -81,7 +86,7 @@ pub trait Store {
     fn cancel(&mut self, operator: usize, id: u64, now: u64) -> Result<(), String>;
 
     /// The result of the last ring change that the operator requested.
-    fn asked(&mut self, _operator: usize, _now: u64) -> ChangeResult {
+    fn change_result(&mut self, _operator: usize, _now: u64) -> ChangeResult {
         ChangeResult::Done
     }
 
@@ -116,13 +121,13 @@ pub trait Store {
     fn serves(&self, pod: &PodId) -> bool;
 
     /// Whether a disk has everything of a partition.
-    fn has_whole(&self, pod: &PodId, disk: &Uid, partition: usize) -> bool;
+    fn is_complete(&self, pod: &PodId, disk: &Uid, partition: usize) -> bool;
 
     /// Whether a node has ever run and been complete.
     fn has_run(&self, pod: &PodId) -> bool;
 
-    /// Called when an operator did harm. `told` says what led there.
-    fn harmed(&self, _harm: Harm, told: String) {
-        panic!("{told}");
+    /// Called when an operator did harm. `report` says what led there.
+    fn harmed(&self, _harm: Harm, report: String) {
+        panic!("{report}");
     }
 }

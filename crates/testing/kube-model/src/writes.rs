@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use dynamo_operator_planner::{Action, Mark, PARKED, PodId, ZoneWanted};
 
-use crate::{Store, World, kube::Kube, sets::Set};
+use crate::{RingChange, Store, World, kube::Kube, sets::Set};
 
 type WriteResult = Result<(), String>;
 
@@ -14,6 +14,7 @@ fn conflict() -> String {
 }
 
 impl Kube {
+    /// A StatefulSet, if it still has this version.
     fn set(&self, name: &str, version: &str) -> Result<&Set, String> {
         self.sets.get(name).filter(|set| set.version == version).ok_or_else(conflict)
     }
@@ -35,8 +36,8 @@ impl<S: Store> World<S> {
             self.writes += 1;
         }
         self.carried.push((action.clone(), outcome.is_ok()));
-        let told = format!("{:>5} {action:?} {outcome:?}", self.now);
-        self.log.push(told);
+        let line = format!("{:>5} {action:?} {outcome:?}", self.now);
+        self.log.push(line);
         outcome
     }
 
@@ -72,20 +73,23 @@ impl<S: Store> World<S> {
                 self.kube.slot.version = Some(self.kube.fresh());
             }
             Action::ReleaseSlot { version, id } => {
-                let stands = self.kube.slot.current.as_ref().is_some_and(|slot| slot.id == *id);
-                if self.kube.slot.version.as_ref() != Some(version) || !stands {
+                let is_held = self.kube.slot.current.as_ref().is_some_and(|slot| slot.id == *id);
+                if self.kube.slot.version.as_ref() != Some(version) || !is_held {
                     return Err(conflict());
                 }
                 self.kube.slot.current = None;
                 self.kube.slot.version = Some(self.kube.fresh());
             }
             Action::ChangeRing { version, edits, fewer_zones, .. } => {
-                self.nodes.apply(operator, (*version, edits, *fewer_zones), self.now, &mut self.chance)?;
+                let change = RingChange { version: *version, edits, fewer_zones: *fewer_zones };
+                self.nodes.apply(operator, change, self.now, &mut self.chance)?;
             }
             Action::CancelChange { id } => self.nodes.cancel(operator, *id, self.now)?,
             Action::Certificates(_) => return Err("no authorities here".to_owned()),
-            Action::MarkClaim { .. } | Action::DeleteClaim { .. } | Action::GrowClaim { .. } => self.claim(action)?,
-            _ => self.set_or_pod(action)?,
+            Action::MarkClaim { .. } | Action::DeleteClaim { .. } | Action::GrowClaim { .. } => {
+                self.write_claim(action)?
+            }
+            _ => self.write_set_or_pod(action)?,
         }
         Ok(())
     }
@@ -97,7 +101,7 @@ impl<S: Store> World<S> {
         specs.into_iter().any(|spec| spec.zones.as_ref().is_some_and(|zones| !names(zones)))
     }
 
-    fn set_or_pod(&mut self, action: &Action) -> WriteResult {
+    fn write_set_or_pod(&mut self, action: &Action) -> WriteResult {
         match action {
             Action::CreateSet { set, zone, replicas, template, storage_bytes } => {
                 if !self.kube.create_set(set, zone, *replicas, template, *storage_bytes) {
@@ -128,13 +132,15 @@ impl<S: Store> World<S> {
                 self.kube.edit_set(set, |set| set.replicas = 0);
                 // The spec asks for this loss of the quorum.
                 let pods: Vec<PodId> = self.kube.pods.keys().filter(|pod| pod.set == *set).cloned().collect();
-                pods.iter().for_each(|pod| self.kill(pod));
+                for pod in &pods {
+                    self.kill(pod);
+                }
             }
             Action::DeleteSet { set, uid, version, orphan } => {
                 let view = self.kube.set(set, version)?;
                 assert_eq!(view.uid, *uid);
-                let goes = |pod: &&PodId| !orphan && pod.set == *set;
-                let pods: Vec<PodId> = self.kube.pods.keys().filter(goes).cloned().collect();
+                let is_deleted = |pod: &&PodId| !orphan && pod.set == *set;
+                let pods: Vec<PodId> = self.kube.pods.keys().filter(is_deleted).cloned().collect();
                 assert!(
                     *orphan || view.replicas == 0 || self.is_unwanted(set),
                     "a StatefulSet that is needed is deleted"
@@ -173,7 +179,7 @@ impl<S: Store> World<S> {
         Ok(())
     }
 
-    fn claim(&mut self, action: &Action) -> WriteResult {
+    fn write_claim(&mut self, action: &Action) -> WriteResult {
         let fresh = self.kube.fresh();
         match action {
             Action::MarkClaim { pod, version, mark, .. } => {

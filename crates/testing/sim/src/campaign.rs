@@ -11,7 +11,7 @@ use crate::{
     coverage::Coverage,
     history::Violation,
     plan::Plan,
-    run::{Telling, Variant, run},
+    run::{TraceMode, Variant, run},
     scenario::Scenario,
 };
 
@@ -71,7 +71,7 @@ impl Campaign {
     }
 
     /// Makes the runs. After each one it calls `done` with the numbers of passed and failed runs.
-    pub fn go(&self, done: impl Fn(u64, u64) + Sync) -> Tally {
+    pub fn run_all(&self, done: impl Fn(u64, u64) + Sync) -> Tally {
         let next = AtomicU64::new(self.first);
         let stop = AtomicBool::new(false);
         let tally = Mutex::new(Tally::default());
@@ -79,11 +79,11 @@ impl Campaign {
         let worker = || {
             loop {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
-                let late = self.time_max.is_some_and(|most| began.elapsed() >= most);
-                if seed >= self.end || late || stop.load(Ordering::Relaxed) {
+                let is_late = self.time_max.is_some_and(|limit| began.elapsed() >= limit);
+                if seed >= self.end || is_late || stop.load(Ordering::Relaxed) {
                     return;
                 }
-                let failed = self.one(seed, &tally);
+                let failed = self.run_seed(seed, &tally);
                 if failed && self.stop_at_failure {
                     stop.store(true, Ordering::Relaxed);
                 }
@@ -102,9 +102,9 @@ impl Campaign {
     }
 
     /// Makes one run and adds its result. A run that panics has failed. Returns true if it failed.
-    fn one(&self, seed: u64, tally: &Mutex<Tally>) -> bool {
+    fn run_seed(&self, seed: u64, tally: &Mutex<Tally>) -> bool {
         let plan = self.plan(seed);
-        let outcome = std::panic::catch_unwind(|| run(&plan, Telling::No, self.variant));
+        let outcome = std::panic::catch_unwind(|| run(&plan, TraceMode::No, self.variant));
         let mut tally = tally.lock();
         let violation = match outcome {
             Ok(report) => {
@@ -115,7 +115,7 @@ impl Campaign {
                 tally.coverage.merge(&report.coverage);
                 report.violation
             }
-            Err(panic) => Some(Violation::new("panic", None, words_of(&*panic))),
+            Err(panic) => Some(Violation::new("panic", None, panic_message(&*panic))),
         };
         match violation {
             None => tally.passed += 1,
@@ -129,7 +129,7 @@ impl Campaign {
 }
 
 /// The message of a panic.
-pub(crate) fn words_of(panic: &(dyn std::any::Any + Send)) -> String {
+pub(crate) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     text.unwrap_or("a panic without words").to_owned()
 }

@@ -11,19 +11,20 @@ use dynamo_wire::{
 };
 
 use crate::{
-    check::types::Sighting,
+    check::types::TypedRead,
     coverage::cover,
     guarantee::guarantee_of,
     history::{Guarantee, ReadRecord, Seen, WriteId, WriteOutcome, WriteRecord, value_of},
     message::{About, ClientReply, ClientRequest},
-    network::Fate,
+    network::Delivery,
     plan::{OpKind, PlannedOp},
     type_client,
     world::{Event, Kernel, Power, say},
 };
 
 /// How long a client waits for a response, microseconds. Some clients are patient, and some are not.
-const TIMEOUT_US: [u64; 2] = [6_000_000, 1_500_000];
+const PATIENT_TIMEOUT_US: u64 = 6_000_000;
+const IMPATIENT_TIMEOUT_US: u64 = 1_500_000;
 /// How often a client tries an operation.
 const TRIES: u32 = 4;
 /// The pause between two tries, microseconds.
@@ -38,8 +39,9 @@ struct Context {
 }
 
 /// The client's current operation.
-struct Current {
+struct OpenOperation {
     op: PlannedOp,
+    /// Whether it has reached its write. An update and a delete read first.
     writing: bool,
     tries: u32,
     write: Option<WriteId>,
@@ -51,8 +53,9 @@ pub struct Client {
     index: u8,
     ops: Vec<PlannedOp>,
     next: usize,
-    current: Option<Current>,
+    current: Option<OpenOperation>,
     contexts: BTreeMap<u16, Context>,
+    /// Rises when a request is sent and when it ends, so that late responses and timeouts are ignored.
     attempt: u32,
 }
 
@@ -85,13 +88,17 @@ impl Client {
             let Some(op) = self.ops.get(self.next) else { return };
             self.next += 1;
             let writing = matches!(op.what, OpKind::Put | OpKind::BlindPut);
-            self.current = Some(Current { op: *op, writing, tries: 0, write: None, began_us: kernel.now });
+            self.current = Some(OpenOperation { op: *op, writing, tries: 0, write: None, began_us: kernel.now });
         }
         self.send(kernel);
     }
 
+    fn is_patient(&self) -> bool {
+        self.index.is_multiple_of(2)
+    }
+
     fn timeout(&self) -> u64 {
-        TIMEOUT_US[usize::from(self.index) % TIMEOUT_US.len()]
+        if self.is_patient() { PATIENT_TIMEOUT_US } else { IMPATIENT_TIMEOUT_US }
     }
 
     fn send(&mut self, kernel: &mut Kernel) {
@@ -107,9 +114,10 @@ impl Client {
         } else {
             say!(kernel, "client-{} gets key-{key} at node-{node}", self.index);
             let (bucket, key) = names(key, kernel);
-            match kernel.shape.plan.typed {
-                true => Operation::Fetch(FetchRequest { bucket, key, r: 0 }),
-                false => Operation::Get(GetRequest { bucket, key, r: 0 }),
+            if kernel.shape.plan.typed {
+                Operation::Fetch(FetchRequest { bucket, key, r: 0 })
+            } else {
+                Operation::Get(GetRequest { bucket, key, r: 0 })
             }
         };
         let about = About { key, write: current.write };
@@ -123,19 +131,22 @@ impl Client {
         let attempt = self.attempt;
         let endpoint = kernel.shape.nodes() + client;
         kernel.after(self.timeout(), Event::ClientTimeout { client, attempt });
-        let Fate::Arrives { after_us, .. } = kernel.network.datagram(endpoint, node) else { return };
+        let Delivery::Arrives { after_us, .. } = kernel.network.datagram(endpoint, node) else { return };
         match kernel.powers[usize::from(node)] {
             Power::On => kernel.after(after_us, Event::Request { node, request: Box::new(request) }),
-            Power::Down => kernel.after(2 * after_us, Event::NobodyThere { client, attempt }),
+            Power::Down => kernel.after(2 * after_us, Event::ConnectionRefused { client, attempt }),
             Power::Off => {}
         }
     }
 
     /// Creates a new write, for the checkers and for the node.
-    fn new_write(&self, current: &Current, node: u8, kernel: &mut Kernel) -> (WriteId, Operation) {
+    fn new_write(&self, current: &OpenOperation, node: u8, kernel: &mut Kernel) -> (WriteId, Operation) {
         let key = current.op.key;
-        let context = self.contexts.get(&key).filter(|_| current.op.what != OpKind::BlindPut).cloned();
-        let Context { sealed, seen } = context.unwrap_or(Context { sealed: Bytes::new(), seen: Seen::from([]) });
+        let Context { sealed, seen } = match self.contexts.get(&key) {
+            Some(context) if current.op.what != OpKind::BlindPut => context.clone(),
+            _ => Context { sealed: Bytes::new(), seen: Seen::from([]) },
+        };
+
         // For the checkers of plain writes, an update has no value and replaces none.
         let is_typed = kernel.shape.plan.typed;
         let delete = is_typed || current.op.what == OpKind::Delete;
@@ -143,8 +154,7 @@ impl Client {
             cover!("client.retried_write");
         }
         // An impatient client may give up before the promised answer.
-        let patient = self.timeout() == TIMEOUT_US[0];
-        let guarantee = if patient { guarantee_of(kernel, self.index, node, key) } else { Guarantee::None };
+        let guarantee = if self.is_patient() { guarantee_of(kernel, self.index, node, key) } else { Guarantee::None };
         let write = kernel.history.begin_write(WriteRecord {
             client: self.index,
             key,
@@ -166,6 +176,7 @@ impl Client {
             let r = if settings.strict { 0 } else { settings.r.min(settings.w).into() };
             return (write, Operation::Update(Box::new(UpdateRequest { bucket, key, context: sealed, r, ..changes })));
         }
+
         let what = if delete { "deletes" } else { "puts" };
         say!(kernel, "client-{} {what} write {write} of key-{key} at node-{node}, having seen {seen:?}", self.index);
         let (bucket, key) = names(key, kernel);
@@ -184,14 +195,16 @@ impl Client {
         }
         self.attempt += 1;
         match response {
-            Ok(ClientResponse::Get(GetResponse { values, context })) => self.got(&values, &covered, context, kernel),
-            Ok(ClientResponse::Fetched(fetched)) => self.fetched(*fetched, &covered, kernel),
-            Ok(ClientResponse::Written { context, .. }) => self.written(context, kernel),
-            Err(refused) => self.refused(refused.code, kernel),
+            Ok(ClientResponse::Get(GetResponse { values, context })) => {
+                self.on_values(&values, &covered, context, kernel)
+            }
+            Ok(ClientResponse::Fetched(value)) => self.on_fetched(*value, &covered, kernel),
+            Ok(ClientResponse::Written { context, .. }) => self.on_written(context, kernel),
+            Err(refused) => self.on_refused(refused.code, kernel),
         }
     }
 
-    fn got(&mut self, values: &[Bytes], deletes: &[WriteId], sealed: Bytes, kernel: &mut Kernel) {
+    fn on_values(&mut self, values: &[Bytes], deletes: &[WriteId], sealed: Bytes, kernel: &mut Kernel) {
         let Some(current) = &mut self.current else { return };
         let key = current.op.key;
         let mut found = deletes.to_vec();
@@ -209,19 +222,19 @@ impl Client {
         let began_us = current.began_us;
         let ended_us = kernel.now;
         kernel.history.reads.push(ReadRecord { client, key, began_us, ended_us, found: seen.clone(), strange });
-        self.go_on(Context { sealed, seen }, !values.is_empty(), kernel);
+        self.end_read(Context { sealed, seen }, !values.is_empty(), kernel);
     }
 
-    fn fetched(&mut self, Fetched { value, context, exists }: Fetched, covered: &[WriteId], kernel: &mut Kernel) {
-        let Some(Current { op, began_us, .. }) = self.current else { return };
+    fn on_fetched(&mut self, Fetched { value, context, exists }: Fetched, covered: &[WriteId], kernel: &mut Kernel) {
+        let Some(OpenOperation { op, began_us, .. }) = self.current else { return };
         say!(kernel, "client-{} finds {value:?} in key-{}", self.index, op.key);
-        let sighting = Sighting { value, covered: covered.into(), began_us, ended_us: kernel.now };
-        kernel.typed(op.key).sightings.push(sighting);
-        self.go_on(Context { sealed: context, seen: covered.into() }, exists, kernel);
+        let typed_read = TypedRead { value, covered: covered.into(), began_us, ended_us: kernel.now };
+        kernel.typed(op.key).typed_reads.push(typed_read);
+        self.end_read(Context { sealed: context, seen: covered.into() }, exists, kernel);
     }
 
     /// Keeps the context of a read, and makes the write that follows it.
-    fn go_on(&mut self, context: Context, exists: bool, kernel: &mut Kernel) {
+    fn end_read(&mut self, context: Context, exists: bool, kernel: &mut Kernel) {
         let Some(current) = &mut self.current else { return };
         let writes_now = current.op.what == OpKind::Update || (current.op.what == OpKind::Delete && exists);
         self.contexts.insert(current.op.key, context);
@@ -233,7 +246,7 @@ impl Client {
         self.finish(kernel);
     }
 
-    fn written(&mut self, sealed: Bytes, kernel: &mut Kernel) {
+    fn on_written(&mut self, sealed: Bytes, kernel: &mut Kernel) {
         let Some(current) = &self.current else { return };
         let key = current.op.key;
         let write = current.write.expect("a write was begun");
@@ -247,7 +260,7 @@ impl Client {
         self.finish(kernel);
     }
 
-    fn refused(&mut self, refused: ErrorCode, kernel: &mut Kernel) {
+    fn on_refused(&mut self, refused: ErrorCode, kernel: &mut Kernel) {
         let Some(current) = &self.current else { return };
         say!(kernel, "client-{} is refused: {refused:?}", self.index);
         let is_full = refused == ErrorCode::TooManySiblings
@@ -274,7 +287,7 @@ impl Client {
     }
 
     /// The host reports that no process listens there.
-    pub fn on_nobody(&mut self, attempt: u32, kernel: &mut Kernel) {
+    pub fn on_connection_refused(&mut self, attempt: u32, kernel: &mut Kernel) {
         if attempt == self.attempt && self.current.is_some() {
             cover!("client.refused_connection");
             self.attempt += 1;
@@ -308,7 +321,7 @@ impl Client {
 }
 
 /// The node for a try. The first try goes to the planned node or to a replica, and further tries to the next nodes.
-fn node_of(current: &Current, kernel: &Kernel) -> u8 {
+fn node_of(current: &OpenOperation, kernel: &Kernel) -> u8 {
     let nodes = kernel.shape.nodes();
     match current.op.via {
         Some(node) => ((u32::from(node) + current.tries) % u32::from(nodes)) as u8,

@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConsumerPlan {
-    /// Which of them.
+    /// Whether it is a copy or a trigger.
     pub story: Story,
     /// When the application stops writing, milliseconds.
     pub stop_ms: u32,
-    /// Whether its table lies behind the model of AWS.
+    /// Whether the application's table lies behind the model of AWS.
     pub old_is_aws: bool,
-    /// The same for the table to which it moves.
+    /// Whether the table to which it moves lies behind the model of AWS.
     pub new_is_aws: bool,
     /// Of a thousand writes of a copy, how many lose their connection, and arrive late.
     pub lost_writes: u32,

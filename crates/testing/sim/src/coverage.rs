@@ -301,8 +301,8 @@ thread_local! {
 impl Coverage {
     /// Adds the counts of another run.
     pub fn merge(&mut self, other: &Self) {
-        for (mine, others) in self.0.iter_mut().zip(&other.0) {
-            *mine += others;
+        for (total, count) in self.0.iter_mut().zip(&other.0) {
+            *total += count;
         }
     }
 
@@ -327,7 +327,7 @@ pub(crate) const fn index_of(name: &str) -> usize {
     let mut at = 0;
     while at < COUNT {
         let branch = if at < BRANCHES.len() { BRANCHES[at] } else { FAULT_BRANCHES[at - BRANCHES.len()] };
-        if same(branch.0.as_bytes(), name.as_bytes()) {
+        if are_equal(branch.0.as_bytes(), name.as_bytes()) {
             return at;
         }
         at += 1;
@@ -335,7 +335,7 @@ pub(crate) const fn index_of(name: &str) -> usize {
     panic!("the branch is not in the list of branches");
 }
 
-const fn same(one: &[u8], other: &[u8]) -> bool {
+const fn are_equal(one: &[u8], other: &[u8]) -> bool {
     if one.len() != other.len() {
         return false;
     }

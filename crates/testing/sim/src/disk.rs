@@ -18,7 +18,16 @@ use parking_lot::Mutex;
 use crate::chance::Chance;
 
 type Map = BTreeMap<Bytes, Bytes>;
-type Undo = Vec<(Space, Bytes, Option<Bytes>)>;
+/// What a batch has replaced, in the order of its changes.
+type Undo = Vec<OldValue>;
+
+#[derive(Clone)]
+struct OldValue {
+    space: Space,
+    key: Bytes,
+    /// `None` if the key did not exist.
+    value: Option<Bytes>,
+}
 
 const SPACES: usize = Space::ALL.len();
 
@@ -36,7 +45,9 @@ struct State {
     synced: u64,
     /// If a sync is under way: the last batch that it covers.
     sync_covers: Option<u64>,
+    /// A commit or a sync has failed. All further ones fail until the engine is reopened.
     broken: bool,
+    /// Faults that last until the plan ends them. See the setters of [`SimDisk`].
     full: bool,
     at_reserve: bool,
     failing: bool,
@@ -61,14 +72,7 @@ impl SimDisk {
         let unsynced = state.unsynced.len() as u64;
         let kept = chance.between(0, unsynced);
         for _ in kept..unsynced {
-            let undo = state.unsynced.pop_back().expect("as many as counted");
-            for (space, key, old) in undo.into_iter().rev() {
-                match old {
-                    Some(old) => state.spaces[index(space)].insert(key, old),
-                    None => state.spaces[index(space)].remove(&key),
-                };
-            }
-            state.committed -= 1;
+            state.undo_last_batch();
         }
         state.restarted();
         self.damage_history(state.committed);
@@ -79,12 +83,13 @@ impl SimDisk {
     fn damage_history(&self, salt: u64) {
         self.history.edit(|files| {
             files.retain(|number, bytes| {
+                // A hash stands in for a random number, so the damage draws nothing from the disk's stream.
                 let random = (salt ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
                 let at = (random >> 16) as usize % bytes.len().max(1);
                 match random >> 61 {
                     0 => return false,
                     1 => bytes.truncate(at),
-                    2 => bytes.get_mut(at).into_iter().for_each(|byte| *byte ^= 1),
+                    2 if !bytes.is_empty() => bytes[at] ^= 1,
                     _ => {}
                 }
                 true
@@ -108,13 +113,8 @@ impl SimDisk {
     /// A copy of what would be left after a power failure now.
     pub fn image(&self) -> Image {
         let mut copy = self.state.lock().clone();
-        while let Some(undo) = copy.unsynced.pop_back() {
-            for (space, key, old) in undo.into_iter().rev() {
-                match old {
-                    Some(old) => copy.spaces[index(space)].insert(key, old),
-                    None => copy.spaces[index(space)].remove(&key),
-                };
-            }
+        while !copy.unsynced.is_empty() {
+            copy.undo_last_batch();
         }
         Image(copy.spaces)
     }
@@ -171,9 +171,7 @@ impl SimDisk {
     pub fn damage(&self, space: Space, key: &[u8]) -> bool {
         let mut state = self.state.lock();
         let Some(value) = state.spaces[index(space)].get_mut(key) else { return false };
-        let mut bytes = value.to_vec();
-        bytes.iter_mut().for_each(|byte| *byte = !*byte);
-        *value = Bytes::from(bytes);
+        *value = value.iter().map(|byte| !byte).collect();
         true
     }
 
@@ -203,6 +201,18 @@ impl SimDisk {
 }
 
 impl State {
+    fn undo_last_batch(&mut self) {
+        let undo = self.unsynced.pop_back().expect("only an unsynced batch is undone");
+        for OldValue { space, key, value } in undo.into_iter().rev() {
+            let map = &mut self.spaces[index(space)];
+            match value {
+                Some(value) => map.insert(key, value),
+                None => map.remove(&key),
+            };
+        }
+        self.committed -= 1;
+    }
+
     fn restarted(&mut self) {
         self.unsynced.clear();
         self.synced = self.committed;
@@ -261,9 +271,9 @@ fn page(map: &Map, scan: &Scan<'_>) -> Page {
     page
 }
 
-struct View([Map; SPACES]);
+struct Snapshot([Map; SPACES]);
 
-impl Reading for View {
+impl Reading for Snapshot {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         Ok(self.0[index(space)].get(key).cloned())
     }
@@ -290,7 +300,7 @@ impl Engine for SimDisk {
                 Some(value) => map.insert(change.key.clone(), value),
                 None => map.remove(&change.key),
             };
-            undo.push((change.space, change.key, old));
+            undo.push(OldValue { space: change.space, key: change.key, value: old });
         }
         state.unsynced.push_back(undo);
         state.committed += 1;
@@ -304,7 +314,7 @@ impl Engine for SimDisk {
     }
 
     fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
-        Ok(Box::new(View(self.state.lock().spaces.clone())))
+        Ok(Box::new(Snapshot(self.state.lock().spaces.clone())))
     }
 
     fn reopen(&self) -> Result<(), EngineError> {

@@ -167,8 +167,8 @@ impl Fault {
             | Self::Clock { node, .. } => *node < nodes,
             Self::Clone { node, of } => node.max(of) < &nodes && node != of,
             Self::Move { places } => {
-                let again = |at: usize| places[..at].contains(&places[at]);
-                places.len() == usize::from(nodes) && !(0..places.len()).any(again)
+                let is_repeated = |at: usize| places[..at].contains(&places[at]);
+                places.len() == usize::from(nodes) && !(0..places.len()).any(is_repeated)
             }
             Self::Overload { percent, doors: listeners } => {
                 *percent > 0 && listeners.iter().max().is_some_and(|node| *node < nodes)

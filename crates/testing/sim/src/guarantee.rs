@@ -24,6 +24,7 @@ pub fn guarantee_of(kernel: &Kernel, client: u8, node: u8, key: u16) -> Guarante
         return Guarantee::None;
     }
     let Some(clique) = clique_of(kernel, node) else { return Guarantee::None };
+
     let bucket = shape.bucket_of(key);
     let view = kernel.newest();
     let partition = shape.partition(key);
@@ -31,13 +32,15 @@ pub fn guarantee_of(kernel: &Kernel, client: u8, node: u8, key: u16) -> Guarante
     let replicas = view.replicas(partition);
     let reached = |nodes: &[u8]| nodes.iter().filter(|one| clique.contains(*one)).count();
     let w = usize::from(bucket.w);
-    let outsider = !walk.contains(&node);
-    match (bucket.strict, reached(replicas) >= w) {
-        (true, true) => Guarantee::Succeeds,
-        (true, false) => Guarantee::FailsAtOnce,
-        (false, _) if reached(walk) + usize::from(outsider) >= w => Guarantee::Succeeds,
-        (false, _) => Guarantee::None,
+    if reached(replicas) >= w {
+        return Guarantee::Succeeds;
     }
+    if bucket.strict {
+        return Guarantee::FailsAtOnce;
+    }
+    // In a sloppy bucket the fallbacks count too, and so does a coordinator outside the ring.
+    let is_outsider = !walk.contains(&node);
+    if reached(walk) + usize::from(is_outsider) >= w { Guarantee::Succeeds } else { Guarantee::None }
 }
 
 /// The group of live nodes that reach this one. None if they do not all reach each other, or if another live node
@@ -46,8 +49,8 @@ fn clique_of(kernel: &Kernel, node: u8) -> Option<Vec<u8>> {
     let live: Vec<u8> = (0..kernel.shape.nodes()).filter(|one| kernel.is_on(*one)).collect();
     let reaches = |one: u8, other: u8| one == other || kernel.network.connected(one, other);
     let (clique, others): (Vec<u8>, Vec<u8>) = live.iter().partition(|one| reaches(node, **one));
-    let whole = clique.iter().all(|one| clique.iter().all(|other| reaches(*one, *other)));
-    let half = |one: u8, other: u8| !kernel.network.is_cut(one, other) || !kernel.network.is_cut(other, one);
-    let apart = clique.iter().all(|one| others.iter().all(|other| !half(*one, *other)));
-    (whole && apart).then_some(clique)
+    let is_connected = clique.iter().all(|one| clique.iter().all(|other| reaches(*one, *other)));
+    let is_cut_both_ways = |one: u8, other: u8| kernel.network.is_cut(one, other) && kernel.network.is_cut(other, one);
+    let is_isolated = clique.iter().all(|one| others.iter().all(|other| is_cut_both_ways(*one, *other)));
+    (is_connected && is_isolated).then_some(clique)
 }

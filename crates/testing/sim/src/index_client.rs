@@ -10,7 +10,7 @@ use crate::{
 
 /// The attributes that are keys of an index. The index `by_g` shows all attributes, and `by_h` only the keys.
 pub const ATTRIBUTES: [&str; 2] = ["g", "h"];
-/// Few values, so that items often return to a place that they have had.
+/// Few values, so that items often return to an index key that they have had.
 const VALUES: u64 = 5;
 
 fn attribute(name: &str) -> Json {
@@ -26,9 +26,12 @@ fn index(name: &str, projection: &str) -> Json {
     json!({ "IndexName": format!("by_{name}"), "KeySchema": keys(name), "Projection": projection })
 }
 
+/// Builds the request of a call, without the table's name.
 pub fn compose(call: ApiCall, chance: &mut Chance) -> (Operation, Json) {
     let key = json!({ "S": format!("item-{}", call.item) });
-    let [one, other] = [(); 2].map(|()| json!({ "S": format!("value-{}", chance.below(VALUES)) }));
+    // Each call draws all three values, whether or not it uses them.
+    let one = json!({ "S": format!("value-{}", chance.below(VALUES)) });
+    let other = json!({ "S": format!("value-{}", chance.below(VALUES)) });
     let number = json!({ "N": chance.below(1 << 48).to_string() });
     match call.what {
         CallKind::CreateTagged => {

@@ -34,7 +34,7 @@ pub enum KnownBad {
     TwoRegisters,
     /// A node has links only to the members of the ring that it knows.
     LinksOnlyInOwnRing,
-    /// An operator treats each unwanted node as gone, and waits for no receipt.
+    /// An operator treats each unwanted node as gone, and waits for no proof of decommission.
     NoReceipt,
     /// An operator treats a ring change as done once it has begun.
     PodsBeforeTheRing,
@@ -58,7 +58,7 @@ pub enum KnownBad {
     Consumers(Rule),
     /// A node gives a watermark without asking the partitions for their logs.
     WatermarkIgnoresLogs,
-    /// It delivers the logs, and does not wait for the locks of acknowledged transactions.
+    /// A node gives a watermark without waiting for the locks of acknowledged transactions.
     WatermarkIgnoresLocks,
 }
 
@@ -66,15 +66,15 @@ pub enum KnownBad {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(not(feature = "known-bad"), allow(dead_code, reason = "only the list of variants makes them"))]
 pub enum BadRegions {
-    /// Rule 1: an origin is only the log's time, and may be below that of the item that it replaces.
+    /// Rule 1: a write timestamp is only the log's time, and may be below that of the item that it replaces.
     OriginByClock,
     /// Rule 1: a write that changes nothing is not sent.
     SameNotSent,
     /// Rule 2: a received write does not reach the indexes.
     ReceivedNotLogged,
-    /// Rule 3: the floor follows the clock, whatever the links report.
+    /// Rule 3: the low watermark follows the clock, whatever the links report.
     FloorByAge,
-    /// Rule 3: a partition takes writes up to its floor.
+    /// Rule 3: a partition takes writes up to its low watermark.
     FloorIgnored,
     /// Rule 4: an expiry is an ordinary deletion.
     ExpiryIsDeletion,
@@ -92,7 +92,7 @@ pub enum BadRegions {
     SettingsAsWhole,
     /// Rule 8: the watermark follows the rounds, whatever the link has sent.
     CompleteWhenPromised,
-    /// Rule 9: the regions do not remember each other's floors.
+    /// Rule 9: the regions do not remember each other's low watermarks.
     OldDisksSend,
     /// Rule 10: a table opens when it loses its last other region, also with half of its copy.
     PartialOpens,
@@ -194,9 +194,9 @@ pub enum BadTable {
     CopiesFromTheFuture,
     /// The history has no checksums, so a follower takes a damaged key for the one that has changed.
     HistoryUnchecked,
-    /// A leader trusts the receipt of a write that was taken back.
+    /// A leader trusts the idempotency record of a write that was taken back.
     AnyReceiptCounts,
-    /// Only the leader keeps the receipt of a write.
+    /// Only the leader keeps the idempotency record of a write.
     ReceiptsNotSent,
     /// Expiry deletes an item that a client has written since it was read.
     ExpiryUnconditional,
@@ -204,7 +204,7 @@ pub enum BadTable {
     ExpiryByOwnClock,
     /// A node follows each jump of its clock at once.
     JumpBelievedAtOnce,
-    /// A leader that has not heard most clocks dates a change just behind the one before it, and nothing doubts that.
+    /// A leader that has not heard from most clocks dates a change just after the last one, with no uncertainty.
     MinorityHasNoTime,
     /// The deletion of a table marks no partition.
     NoDropMarkers,
@@ -248,7 +248,7 @@ pub enum BadTable {
     OneReading,
     /// A request that meets a lock removes it, whatever the decision is.
     ResolverDecidesAlone,
-    /// A coordinator acts on its own wish, whatever the decision is.
+    /// A coordinator commits or aborts as it intended, whatever the decision is.
     CoordinatorDecidesAlone,
     /// An item that is only checked does not stay locked.
     ChecksUnlocked,

@@ -12,24 +12,26 @@ pub struct KubernetesPlan {
     /// How many operators there are. Each believes that it is the only one.
     pub operators: u8,
     /// The events with their times.
-    pub deeds: Vec<TimedDeed>,
+    #[serde(rename = "deeds")]
+    pub events: Vec<TimedKubernetesEvent>,
 }
 
 /// An event and its time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct TimedDeed {
+pub struct TimedKubernetesEvent {
     /// When it happens, milliseconds.
     pub at_ms: u32,
     /// The event.
-    pub deed: Deed,
+    #[serde(rename = "deed")]
+    pub event: KubernetesEvent,
 }
 
 /// Something that people do to the resource or its objects, or that happens to them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Deed {
-    /// Somebody changes the number of nodes.
+pub enum KubernetesEvent {
+    /// A person changes the number of nodes.
     Scale {
         /// The new number.
         replicas: u32,
@@ -108,7 +110,7 @@ pub enum Deed {
     },
 }
 
-impl Deed {
+impl KubernetesEvent {
     /// Whether the event is possible in a cluster with this many nodes and operators.
     pub(crate) fn fits(&self, nodes: u8, operators: u8) -> bool {
         match self {

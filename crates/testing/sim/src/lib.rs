@@ -53,6 +53,6 @@ pub use campaign::{Campaign, Failure, Tally};
 use dynamo_history as history;
 pub use history::Violation;
 pub use plan::Plan;
-pub use run::{Report, Telling, Variant, run};
+pub use run::{Report, TraceMode, Variant, run};
 pub use scenario::Scenario;
 pub use shrink::{Shrunk, shrink};

@@ -22,19 +22,16 @@ use crate::{
 const RETRANSMIT_US: u64 = 200_000;
 
 /// The path from one endpoint to another.
-struct Way {
+struct Path {
     /// How many faults cut it now.
     cuts: u8,
-    slow_us: u32,
-    loss: u32,
-    duplicate: u32,
-    reorder: u32,
+    degradation: Degradation,
     chance: Chance,
 }
 
-/// What is wrong with a path, apart from cuts.
+/// What is wrong with a path, apart from cuts. The fields are those of [`Fault::Bad`](crate::fault::Fault::Bad).
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Badness {
+pub struct Degradation {
     pub slow_us: u32,
     pub loss: u32,
     pub duplicate: u32,
@@ -54,14 +51,14 @@ pub struct Stream {
     /// Requests that the server has begun, and whose replies the client has not read.
     pub unanswered: u32,
     /// No message arrives at the server, or at the client, before these times. This keeps the order.
-    pub there_at: u64,
-    pub back_at: u64,
-    pub waiting_there: VecDeque<Box<PeerRequest>>,
-    pub waiting_back: VecDeque<Box<ReplicaReply>>,
+    pub last_request_at: u64,
+    pub last_reply_at: u64,
+    pub stalled_requests: VecDeque<Box<PeerRequest>>,
+    pub stalled_replies: VecDeque<Box<ReplicaReply>>,
 }
 
 /// What happens to a datagram.
-pub enum Fate {
+pub enum Delivery {
     Lost,
     Arrives { after_us: u64, again_after_us: Option<u64> },
 }
@@ -74,7 +71,7 @@ pub struct Network {
     jitter_us: u64,
     zone_us: u64,
     zones: u8,
-    ways: Vec<Way>,
+    paths: Vec<Path>,
     streams: Vec<Stream>,
     /// When anything last changed on which the promised answers depend.
     pub changed_us: u64,
@@ -84,12 +81,9 @@ impl Network {
     pub fn new(plan: &Plan) -> Self {
         let nodes = usize::from(plan.cluster.nodes);
         let endpoints = nodes + plan.clients.len();
-        let way = |at: usize| Way {
+        let path = |at: usize| Path {
             cuts: 0,
-            slow_us: 0,
-            loss: 0,
-            duplicate: 0,
-            reorder: 0,
+            degradation: Degradation::default(),
             chance: Chance::new(plan.seed, For::Link, at as u64),
         };
         Self {
@@ -99,18 +93,18 @@ impl Network {
             jitter_us: plan.network.jitter_us.into(),
             zone_us: plan.network.zone_us.into(),
             zones: plan.cluster.zones,
-            ways: (0..endpoints * endpoints).map(way).collect(),
+            paths: (0..endpoints * endpoints).map(path).collect(),
             streams: (0..nodes * nodes * 2).map(|_| Stream::default()).collect(),
             changed_us: 0,
         }
     }
 
-    fn way(&mut self, from: u8, to: u8) -> &mut Way {
-        &mut self.ways[usize::from(from) * self.endpoints + usize::from(to)]
+    fn path(&mut self, from: u8, to: u8) -> &mut Path {
+        &mut self.paths[usize::from(from) * self.endpoints + usize::from(to)]
     }
 
     pub fn is_cut(&self, from: u8, to: u8) -> bool {
-        self.ways[usize::from(from) * self.endpoints + usize::from(to)].cuts > 0
+        self.paths[usize::from(from) * self.endpoints + usize::from(to)].cuts > 0
     }
 
     /// Whether both directions are open.
@@ -120,24 +114,19 @@ impl Network {
 
     /// Cuts a path.
     pub fn cut(&mut self, from: u8, to: u8) {
-        let way = self.way(from, to);
-        way.cuts += 1;
+        let path = self.path(from, to);
+        path.cuts += 1;
     }
 
     /// Ends one cut of a path. Returns true if the path is open now.
     pub fn mend(&mut self, from: u8, to: u8) -> bool {
-        let way = self.way(from, to);
-        way.cuts -= 1;
-        way.cuts == 0
+        let path = self.path(from, to);
+        path.cuts -= 1;
+        path.cuts == 0
     }
 
-    pub fn set_bad(&mut self, from: u8, to: u8, bad: Badness) {
-        let Badness { slow_us, loss, duplicate, reorder } = bad;
-        let way = self.way(from, to);
-        way.slow_us = slow_us;
-        way.loss = loss;
-        way.duplicate = duplicate;
-        way.reorder = reorder;
+    pub fn degrade(&mut self, from: u8, to: u8, degradation: Degradation) {
+        self.path(from, to).degradation = degradation;
     }
 
     fn latency(&mut self, from: u8, to: u8) -> u64 {
@@ -145,13 +134,13 @@ impl Network {
         let is_far = usize::from(from.max(to)) < self.nodes && from % self.zones != to % self.zones;
         let base = self.latency_us + if is_far { self.zone_us } else { 0 };
         let jitter = self.jitter_us;
-        let way = self.way(from, to);
+        let path = self.path(from, to);
         // The square of an even distribution: most values are near the minimum, and some are three times the mean.
-        let chance = way.chance.below(1 << 16);
+        let chance = path.chance.below(1 << 16);
         let extra = (jitter * 3 * ((chance * chance) >> 16)) >> 16;
         // Sometimes a queue on the path is full.
-        let spike = if way.chance.permille(2) { way.chance.below(30_000) } else { 0 };
-        base + extra + spike + u64::from(way.slow_us)
+        let spike = if path.chance.permille(2) { path.chance.below(30_000) } else { 0 };
+        base + extra + spike + u64::from(path.degradation.slow_us)
     }
 
     /// The time of a round trip, as a handshake needs it.
@@ -159,17 +148,19 @@ impl Network {
         self.latency(from, to) + self.latency(to, from)
     }
 
-    pub fn datagram(&mut self, from: u8, to: u8) -> Fate {
+    /// Decides whether and when a datagram arrives. One that is duplicated arrives a second time.
+    pub fn datagram(&mut self, from: u8, to: u8) -> Delivery {
         let after_us = self.latency(from, to);
-        let way = self.way(from, to);
-        if way.cuts > 0 || way.chance.permille(way.loss) {
-            return Fate::Lost;
+        let path = self.path(from, to);
+        if path.cuts > 0 || path.chance.permille(path.degradation.loss) {
+            return Delivery::Lost;
         }
-        let overtaken = if way.chance.permille(way.reorder) { way.chance.below(500_000) } else { 0 };
-        let again = way.chance.permille(way.duplicate).then(|| after_us + way.chance.below(2_000_000));
-        Fate::Arrives { after_us: after_us + overtaken, again_after_us: again }
+        let overtaken = if path.chance.permille(path.degradation.reorder) { path.chance.below(500_000) } else { 0 };
+        let again = path.chance.permille(path.degradation.duplicate).then(|| after_us + path.chance.below(2_000_000));
+        Delivery::Arrives { after_us: after_us + overtaken, again_after_us: again }
     }
 
+    /// The number of a stream. [`Network::ends`] is the inverse.
     pub fn stream_number(&self, client: u8, server: u8, class: Class) -> u16 {
         ((usize::from(client) * self.nodes + usize::from(server)) * 2 + class as usize) as u16
     }
@@ -196,8 +187,8 @@ impl Network {
             return false;
         }
         stream.generation += 1;
-        stream.waiting_there.clear();
-        stream.waiting_back.clear();
+        stream.stalled_requests.clear();
+        stream.stalled_replies.clear();
         stream.open = false;
         stream.ending = false;
         stream.unanswered = 0;
@@ -206,23 +197,27 @@ impl Network {
 
     /// Whether a message in an open stream is late. While it is sent again, it delays all messages behind it.
     pub fn is_backed_up(&self, now: u64) -> bool {
-        self.streams.iter().any(|stream| stream.open && stream.there_at.max(stream.back_at) > now)
+        self.streams.iter().any(|stream| stream.open && stream.last_request_at.max(stream.last_reply_at) > now)
     }
 
     /// The arrival time of a message that is put into a stream now.
-    pub fn stream_arrival(&mut self, number: u16, back: bool, now: u64) -> u64 {
+    pub fn stream_arrival(&mut self, number: u16, is_reply: bool, now: u64) -> u64 {
         let (client, server, _) = self.ends(number);
-        let (from, to) = if back { (server, client) } else { (client, server) };
+        let (from, to) = if is_reply { (server, client) } else { (client, server) };
         let mut after = self.latency(from, to);
-        let way = self.way(from, to);
+        let path = self.path(from, to);
+
+        // As in TCP, a lost packet is sent again, and the timeout doubles each time.
         let mut timeout = RETRANSMIT_US;
-        while way.chance.permille(way.loss) && timeout < 16 * RETRANSMIT_US {
+        while path.chance.permille(path.degradation.loss) && timeout < 16 * RETRANSMIT_US {
             after += timeout;
             timeout *= 2;
         }
+
+        // The message can't overtake an earlier one.
         let stream = self.stream(number);
-        let before = if back { &mut stream.back_at } else { &mut stream.there_at };
-        *before = (now + after).max(*before);
-        *before
+        let last_arrival = if is_reply { &mut stream.last_reply_at } else { &mut stream.last_request_at };
+        *last_arrival = (now + after).max(*last_arrival);
+        *last_arrival
     }
 }

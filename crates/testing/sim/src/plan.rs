@@ -79,9 +79,9 @@ pub struct ClusterPlan {
     pub spares: u8,
     /// The number of zones.
     pub zones: u8,
-    /// N.
+    /// N, the number of replicas of each key.
     pub replication: u8,
-    /// Q.
+    /// Q, the number of partitions.
     pub partitions: u32,
     /// What an acknowledgement promises (§6.1).
     pub durability: DurabilityPlan,
@@ -94,8 +94,8 @@ pub struct ClusterPlan {
     #[serde(default = "collect_every_ms")]
     pub collect_every_ms: u32,
     /// How often a node is asked whether its ring is the newest, milliseconds. The nodes take turns. 0: never.
-    #[serde(default)]
-    pub looks_every_ms: u32,
+    #[serde(rename = "looks_every_ms", default)]
+    pub quorum_read_every_ms: u32,
 }
 
 /// The default for plans that do not set it.
@@ -162,7 +162,14 @@ pub enum OpKind {
 impl Plan {
     /// Whether a node's wall clock is wrong at some time.
     pub(crate) fn has_wrong_clock(&self) -> bool {
-        self.faults.iter().any(|fault| matches!(fault.what, crate::fault::Fault::Clock { .. }))
+        self.faults.iter().any(|fault| matches!(fault.what, Fault::Clock { .. }))
+    }
+
+    /// Keeps the table, and removes the requests of its own clients.
+    pub(crate) fn clear_table_requests(&mut self) {
+        if let Some(table) = &mut self.table {
+            table.requests.clear();
+        }
     }
 
     /// Whether it has calls about this DynamoDB table.
@@ -237,58 +244,81 @@ impl Plan {
 
     /// Checks what a run relies on.
     fn check(&self) -> Result<(), String> {
-        let nodes = self.cluster.nodes;
-        let known = |node: u8| node < nodes;
-        if nodes > 64
-            || nodes <= self.cluster.spares
-            || self.cluster.zones == 0
-            || self.buckets.is_empty()
-            || self.keys == 0
-        {
+        self.check_sizes()?;
+        self.check_clients()?;
+        self.check_regions()?;
+        self.check_backups()?;
+        self.check_events()
+    }
+
+    fn check_sizes(&self) -> Result<(), String> {
+        let ClusterPlan { nodes, spares, zones, .. } = self.cluster;
+        if nodes > 64 || nodes <= spares || zones == 0 || self.buckets.is_empty() || self.keys == 0 {
             return Err("a run has 1 to 64 nodes, a zone, a bucket and a key".into());
         }
         if self.value_bytes < 8 || self.clients.len() > 64 {
             return Err("values have at least 8 bytes, and there are at most 64 clients".into());
         }
+        Ok(())
+    }
+
+    fn check_clients(&self) -> Result<(), String> {
+        let exists = |node: u8| node < self.cluster.nodes;
         let mut operations = self.clients.iter().flatten();
-        if operations.any(|op| op.key >= self.keys || op.via.is_some_and(|node| !known(node))) {
+        if operations.any(|op| op.key >= self.keys || op.via.is_some_and(|node| !exists(node))) {
             return Err("an operation on a key or at a node that there is not".into());
         }
         if let Some(TablePlan { items, requests, .. }) = &self.table
-            && (items % 2 == 1 || requests.iter().any(|request| request.item >= *items || !known(request.via)))
+            && (items % 2 == 1 || requests.iter().any(|request| request.item >= *items || !exists(request.via)))
         {
             return Err("a table needs an even number of items, and requests to items and nodes that exist".into());
         }
-        if self.calls.iter().any(|call| self.table.is_none() || !known(call.via)) {
+        if self.calls.iter().any(|call| self.table.is_none() || !exists(call.via)) {
             return Err("a call of the API needs a table, and a node that exists".into());
         }
         if self.consumer.is_some() && (self.table.is_none() || self.regions.is_some()) {
             return Err("a copy or a trigger needs a table, and no regions".into());
         }
-        if let Some(RegionsPlan { others, acts, .. }) = &self.regions {
-            others.iter().try_for_each(Plan::check)?;
-            let is_wrong =
-                |act: &Act| usize::from(act.region) > others.len() || (act.region, act.what) == (0, ActKind::Destroy);
-            if self.table.is_none() || acts.iter().any(is_wrong) {
-                return Err("a region needs a table, and an act needs a region that exists".into());
-            }
+        Ok(())
+    }
+
+    fn check_regions(&self) -> Result<(), String> {
+        let Some(RegionsPlan { others, acts, .. }) = &self.regions else { return Ok(()) };
+        for other in others {
+            other.check()?;
         }
-        let exists = |backup: &PlannedBackup| match backup.buckets.iter().max() {
+        // Region 0 is the plan's own cluster, which is never replaced.
+        let is_wrong =
+            |act: &Act| usize::from(act.region) > others.len() || (act.region == 0 && act.what == ActKind::Destroy);
+        if self.table.is_none() || acts.iter().any(is_wrong) {
+            return Err("a region needs a table, and an act needs a region that exists".into());
+        }
+        Ok(())
+    }
+
+    fn check_backups(&self) -> Result<(), String> {
+        let has_source = |backup: &PlannedBackup| match backup.buckets.iter().max() {
             Some(last) => usize::from(*last) < self.buckets.len(),
             None => self.table.is_some(),
         };
-        if !self.backups.iter().all(exists) {
+        if !self.backups.iter().all(has_source) {
             return Err("a backup names a bucket or a table that does not exist".into());
         }
-        let endpoints = nodes + self.clients.len() as u8;
+        Ok(())
+    }
+
+    /// Checks the ring changes, the events in Kubernetes and the faults.
+    fn check_events(&self) -> Result<(), String> {
+        let nodes = self.cluster.nodes;
         if self.edits.iter().any(|edit| edit.via >= nodes || !edit.edit.fits(nodes)) {
             return Err("an edit of a node that there is not".into());
         }
-        if let Some(KubernetesPlan { operators, deeds }) = &self.kubernetes
-            && (*operators == 0 || deeds.iter().any(|deed| !deed.deed.fits(nodes, *operators)))
+        if let Some(KubernetesPlan { operators, events }) = &self.kubernetes
+            && (*operators == 0 || events.iter().any(|timed| !timed.event.fits(nodes, *operators)))
         {
             return Err("a deed that concerns a node or an operator that there is not".into());
         }
+        let endpoints = nodes + self.clients.len() as u8;
         if self.faults.iter().any(|fault| !fault.what.fits(nodes, endpoints)) {
             return Err("a fault of a node that there is not".into());
         }

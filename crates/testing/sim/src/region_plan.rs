@@ -22,7 +22,7 @@ pub struct RegionsPlan {
     /// Whether a person follows the runbook in the end, until all regions share the table.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_runbook: bool,
-    /// None waits for another.
+    /// What happens in the regions, by time. No act waits for another.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub acts: Vec<Act>,
 }
@@ -31,13 +31,13 @@ pub struct RegionsPlan {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Act {
-    /// When, milliseconds.
+    /// When it happens, milliseconds.
     pub at_ms: u32,
-    /// Where.
+    /// The region in which it happens.
     pub region: u8,
-    /// What.
+    /// The kind of act.
     pub what: ActKind,
-    /// The item, the other region, or the partition.
+    /// The item, the other region, or the partition, depending on the kind.
     pub about: u16,
 }
 
@@ -49,9 +49,9 @@ pub enum ActKind {
     Create,
     /// Puts an item with a new value.
     Put,
-    /// The same through a node that has not heard that its region is leaving.
+    /// Puts an item through a node that has not heard that its region is leaving.
     StalePut,
-    /// Puts one that expires in a second.
+    /// Puts an item that expires in a second.
     Lease,
     /// Deletes an item.
     Delete,

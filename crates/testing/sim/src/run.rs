@@ -3,7 +3,7 @@
 use dynamo_version::{Payload, SiblingSet};
 
 use crate::{
-    check::{Distance, check_losses, types::Sighting},
+    check::{Distance, check_losses, types::TypedRead},
     consumers,
     coverage::{self, Coverage, cover},
     history::{Ending, Evidence, History, Terms, Violation, check, tables},
@@ -37,7 +37,7 @@ pub struct Report {
 
 /// What to do with the trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Telling {
+pub enum TraceMode {
     /// Make none.
     No,
     /// Keep it in the report.
@@ -59,14 +59,15 @@ impl Variant {
 }
 
 /// Runs a plan to its end, and checks the result.
-pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
-    let trace = match telling {
-        Telling::No => Trace::Off,
-        Telling::Kept => Trace::Kept(Default::default()),
-        Telling::Printed => Trace::Printed,
+pub fn run(plan: &Plan, trace_mode: TraceMode, variant: Option<Variant>) -> Report {
+    let trace = match trace_mode {
+        TraceMode::No => Trace::Off,
+        TraceMode::Kept => Trace::Kept(Default::default()),
+        TraceMode::Printed => Trace::Printed,
     };
     // Drops the counts of an earlier run on this thread that ended in a panic.
-    drop(coverage::take());
+    coverage::take();
+
     let mut world = World::new(plan.clone(), trace, variant.map(|variant| variant.0));
     let mut regions = Regions::new(&world);
     let mut of_consumer = None;
@@ -75,11 +76,19 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
         (None, Some(consumer)) => of_consumer = consumers::run(&mut world, consumer),
         (None, None) => world.run(),
     }
+
+    // These checks let the cluster run on, so their order is part of the run.
     let unsettled = world.settle();
+    let is_settled = unsettled.is_none();
     let of_consumer = of_consumer.filter(|found| !(found.is_excused_by_loss && world.kernel.losses.were_accepted()));
-    let of_regions = regions.filter(|_| unsettled.is_none()).and_then(|mut regions| regions.finish(&mut world));
-    let unanswered = world.last_table_requests(unsettled.is_none());
-    let of_calls = world.check_api(unsettled.is_none());
+    let of_regions = match regions {
+        Some(mut regions) if is_settled => regions.finish(&mut world),
+        _ => None,
+    };
+    let unanswered = world.last_table_requests(is_settled);
+    let of_calls = world.check_api(is_settled);
+
+    // The remaining checks only read the disks and the histories. Accepted losses are taken out of those first.
     let endings: Vec<Ending> = (0..plan.keys).map(|key| ending(&world, key)).collect();
     let terms = plan.terms();
     let quarantine = world.quarantine();
@@ -100,11 +109,12 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
         .or(slow)
         .or(unsettled)
         .or(unanswered);
-    let (writes, reads) = clients.successes();
-    // The last sighting of each key is its end.
-    let reads = reads + world.kernel.typed_keys.values().map(|key| key.sightings.len() as u64 - 1).sum::<u64>();
-    let acknowledged = writes + history.acknowledged() as u64;
-    let reads = reads + history.reads.len() as u64;
+
+    let (table_writes, table_reads) = clients.successes();
+    // The last entry of each key is its final state, which no client has read.
+    let typed_key_reads: u64 = world.kernel.typed_keys.values().map(|key| key.typed_reads.len() as u64 - 1).sum();
+    let acknowledged = table_writes + history.acknowledged() as u64;
+    let reads = table_reads + typed_key_reads + history.reads.len() as u64;
     if let Some(violation) = &violation {
         let now = world.kernel.now;
         let line = format!("!!! {violation}");
@@ -127,6 +137,8 @@ fn count_excuses(terms: &Terms, history: &mut History, endings: &[Ending]) {
     if endings.iter().any(|ending| ending.siblings > usize::from(terms.siblings_max) + usize::from(terms.nodes)) {
         cover!("put.siblings_of_two_sides");
     }
+
+    // The check runs once without the lost copies, to see whether a read has needed them as its excuse.
     if !history.lost_copies.is_empty() {
         let lost_copies = std::mem::take(&mut history.lost_copies);
         if check(&Evidence::new(terms, history, endings)).is_some_and(|found| found.checker == "strict") {
@@ -145,13 +157,14 @@ fn joined(world: &World, key: u16) -> SiblingSet {
     joined
 }
 
+/// Runs the checker `types` on a key, if it holds a set, a map or a counter.
 fn check_typed(world: &mut World, key: u16) -> Option<Violation> {
     let data_type = world.kernel.shape.bucket_of(key).data_type?;
     let set = joined(world, key);
     let value = dynamo_bucket_requests::types::value_of(data_type, &set);
     let kernel = &mut world.kernel;
     let covered = kernel.covered(key, set.causality());
-    kernel.typed(key).sightings.push(Sighting { value, covered, began_us: u64::MAX, ended_us: u64::MAX });
+    kernel.typed(key).typed_reads.push(TypedRead { value, covered, began_us: u64::MAX, ended_us: u64::MAX });
     kernel.typed_keys[&key].check(key, &kernel.shape.plan, &kernel.history)
 }
 

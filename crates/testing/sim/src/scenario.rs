@@ -44,7 +44,7 @@ impl Scenario {
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.edits.sort_by_key(|edit| edit.at_ms);
         if let Some(kubernetes) = &mut plan.kubernetes {
-            kubernetes.deeds.sort_by_key(|deed| deed.at_ms);
+            kubernetes.events.sort_by_key(|event| event.at_ms);
         }
         plan
     }

@@ -1,10 +1,10 @@
 //! Makes a failing run smaller. It removes faults, clients and operations as long as the same checker still fails.
 
 use crate::{
-    campaign::words_of,
+    campaign::panic_message,
     history::Violation,
     plan::Plan,
-    run::{Telling, Variant, run},
+    run::{TraceMode, Variant, run},
 };
 
 /// A failing run that was made smaller.
@@ -24,17 +24,17 @@ pub fn shrink(plan: &Plan, violation: &Violation, variant: Option<Variant>, runs
     let mut shrinker = Shrinker { best, variant, runs_max };
     loop {
         let before = shrinker.size();
-        shrinker.faults();
-        shrinker.edits();
-        shrinker.deeds();
-        shrinker.backups();
-        shrinker.operations();
-        shrinker.table_requests();
-        shrinker.calls();
-        shrinker.regions();
+        shrinker.shrink_list(|plan| Some(&mut plan.faults));
+        shrinker.shrink_list(|plan| Some(&mut plan.edits));
+        shrinker.shrink_list(|plan| Some(&mut plan.kubernetes.as_mut()?.events));
+        shrinker.shrink_list(|plan| Some(&mut plan.backups));
+        shrinker.shrink_clients();
+        shrinker.shrink_list(|plan| Some(&mut plan.table.as_mut()?.requests));
+        shrinker.shrink_list(|plan| Some(&mut plan.calls));
+        shrinker.shrink_regions();
         shrinker.end_sooner();
-        shrinker.shorter_faults();
-        if shrinker.size() == before || shrinker.spent() {
+        shrinker.shorten_faults();
+        if shrinker.size() == before || shrinker.is_out_of_runs() {
             return shrinker.best;
         }
     }
@@ -47,24 +47,25 @@ struct Shrinker {
 }
 
 impl Shrinker {
+    /// Three measures of the plan, to see whether a pass has made it smaller.
     fn size(&self) -> (usize, usize, u32) {
         let plan = &self.best.plan;
-        let deeds = plan.kubernetes.as_ref().map_or(0, |kubernetes| kubernetes.deeds.len());
-        (plan.faults.len() + plan.edits.len() + plan.backups.len() + deeds, plan.operations(), plan.run_ms)
+        let events = plan.kubernetes.as_ref().map_or(0, |kubernetes| kubernetes.events.len());
+        (plan.faults.len() + plan.edits.len() + plan.backups.len() + events, plan.operations(), plan.run_ms)
     }
 
-    fn spent(&self) -> bool {
+    fn is_out_of_runs(&self) -> bool {
         self.best.runs >= self.runs_max
     }
 
     /// Keeps a smaller plan if the same checker still fails.
-    fn keeps(&mut self, plan: Plan) -> bool {
-        if self.spent() {
+    fn try_plan(&mut self, plan: Plan) -> bool {
+        if self.is_out_of_runs() {
             return false;
         }
         self.best.runs += 1;
-        let outcome = std::panic::catch_unwind(|| run(&plan, Telling::No, self.variant).violation);
-        let violation = outcome.unwrap_or_else(|panic| Some(Violation::new("panic", None, words_of(&*panic))));
+        let outcome = std::panic::catch_unwind(|| run(&plan, TraceMode::No, self.variant).violation);
+        let violation = outcome.unwrap_or_else(|panic| Some(Violation::new("panic", None, panic_message(&*panic))));
         match violation {
             Some(violation) if violation.checker == self.best.violation.checker => {
                 self.best = Shrunk { plan, violation, runs: self.best.runs };
@@ -74,80 +75,39 @@ impl Shrinker {
         }
     }
 
-    fn faults(&mut self) {
-        self.chunks(|plan| plan.faults.len(), |plan, from, to| drop(plan.faults.drain(from..to)));
-    }
-
-    fn edits(&mut self) {
-        self.chunks(|plan| plan.edits.len(), |plan, from, to| drop(plan.edits.drain(from..to)));
-    }
-
-    fn backups(&mut self) {
-        self.chunks(|plan| plan.backups.len(), |plan, from, to| drop(plan.backups.drain(from..to)));
-    }
-
-    fn deeds(&mut self) {
-        let count = |plan: &Plan| plan.kubernetes.as_ref().map_or(0, |kubernetes| kubernetes.deeds.len());
-        self.chunks(count, |plan, from, to| {
-            if let Some(kubernetes) = &mut plan.kubernetes {
-                kubernetes.deeds.drain(from..to);
-            }
-        });
-    }
-
-    fn operations(&mut self) {
+    /// Removes all operations of each client, or else as many as possible.
+    fn shrink_clients(&mut self) {
         for client in 0..self.best.plan.clients.len() {
             let mut without = self.best.plan.clone();
             without.clients[client].clear();
-            if self.best.plan.clients[client].is_empty() || self.keeps(without) {
+            if self.best.plan.clients[client].is_empty() || self.try_plan(without) {
                 continue;
             }
-            self.chunks(|plan| plan.clients[client].len(), |plan, from, to| drop(plan.clients[client].drain(from..to)));
+            self.shrink_list(|plan| Some(&mut plan.clients[client]));
         }
     }
 
-    fn table_requests(&mut self) {
-        let count = |plan: &Plan| plan.table.as_ref().map_or(0, |table| table.requests.len());
-        self.chunks(count, |plan, from, to| {
-            if let Some(table) = &mut plan.table {
-                table.requests.drain(from..to);
-            }
-        });
-    }
-
-    fn calls(&mut self) {
-        self.chunks(|plan| plan.calls.len(), |plan, from, to| drop(plan.calls.drain(from..to)));
-    }
-
-    fn regions(&mut self) {
-        for other in 0..self.best.plan.regions.as_ref().map_or(0, |regions| regions.others.len()) {
-            self.chunks(
-                |plan| plan.regions.as_ref().map_or(0, |regions| regions.others[other].faults.len()),
-                |plan, from, to| {
-                    plan.regions.iter_mut().for_each(|regions| drop(regions.others[other].faults.drain(from..to)))
-                },
-            );
+    fn shrink_regions(&mut self) {
+        let others = self.best.plan.regions.as_ref().map_or(0, |regions| regions.others.len());
+        for other in 0..others {
+            self.shrink_list(|plan| Some(&mut plan.regions.as_mut()?.others[other].faults));
         }
-        self.chunks(
-            |plan| plan.regions.as_ref().map_or(0, |regions| regions.acts.len()),
-            |plan, from, to| plan.regions.iter_mut().for_each(|regions| drop(regions.acts.drain(from..to))),
-        );
+        self.shrink_list(|plan| Some(&mut plan.regions.as_mut()?.acts));
     }
 
-    /// Removes parts of a list, large ones first.
-    fn chunks(&mut self, length: impl Fn(&Plan) -> usize, take: impl Fn(&mut Plan, usize, usize)) {
-        let mut chunk = length(&self.best.plan);
-        while chunk > 0 && !self.spent() {
+    /// Removes parts of one of the plan's lists: first all of it, then halves, then quarters, and so on.
+    fn shrink_list<T>(&mut self, list_in: impl Fn(&mut Plan) -> Option<&mut Vec<T>>) {
+        let length = |plan: &mut Plan| list_in(plan).map_or(0, |list| list.len());
+        let mut chunk = length(&mut self.best.plan);
+        while chunk > 0 {
             let mut from = 0;
-            while from < length(&self.best.plan) {
-                let to = (from + chunk).min(length(&self.best.plan));
+            while from < length(&mut self.best.plan) && !self.is_out_of_runs() {
+                let to = (from + chunk).min(length(&mut self.best.plan));
                 let mut without = self.best.plan.clone();
-                take(&mut without, from, to);
-                if !self.keeps(without) {
+                list_in(&mut without).expect("the list has entries").drain(from..to);
+                // After a removal, the next part has moved to `from`.
+                if !self.try_plan(without) {
                     from = to;
-                }
-                if self.spent() {
-                    return;
                 }
             }
             chunk /= 2;
@@ -158,24 +118,25 @@ impl Shrinker {
     fn end_sooner(&mut self) {
         let mut plan = self.best.plan.clone();
         let last = plan.clients.iter().flatten().map(|op| op.at_ms).chain(plan.faults.iter().map(|fault| fault.at_ms));
-        let deeds = plan.kubernetes.iter().flat_map(|kubernetes| &kubernetes.deeds).map(|deed| deed.at_ms);
+        let events = plan.kubernetes.iter().flat_map(|kubernetes| &kubernetes.events).map(|event| event.at_ms);
         let requests = plan.table.iter().flat_map(|table| &table.requests).map(|request| request.at_ms);
         let last = last.chain(plan.backups.iter().map(|backup| backup.at_ms));
         let last = last.chain(plan.calls.iter().map(|call| call.at_ms));
         let last = last.chain(plan.regions.iter().flat_map(|regions| &regions.acts).map(|act| act.at_ms));
-        let last = last.chain(plan.edits.iter().map(|edit| edit.at_ms)).chain(deeds).chain(requests).max();
+        let last = last.chain(plan.edits.iter().map(|edit| edit.at_ms)).chain(events).chain(requests).max();
         plan.run_ms = plan.run_ms.min(last.unwrap_or(0) + 2_000);
         if plan.run_ms < self.best.plan.run_ms {
-            self.keeps(plan);
+            self.try_plan(plan);
         }
     }
 
-    fn shorter_faults(&mut self) {
+    /// Halves the duration of each fault as often as possible.
+    fn shorten_faults(&mut self) {
         for fault in 0..self.best.plan.faults.len() {
-            while self.best.plan.faults[fault].for_ms > 100 && !self.spent() {
+            while self.best.plan.faults[fault].for_ms > 100 && !self.is_out_of_runs() {
                 let mut plan = self.best.plan.clone();
                 plan.faults[fault].for_ms /= 2;
-                if !self.keeps(plan) {
+                if !self.try_plan(plan) {
                     break;
                 }
             }

@@ -21,8 +21,7 @@ const TIMEOUT_US: u64 = 1_500_000;
 
 pub struct StreamClient {
     follower: Follower,
-    /// The reader's open call, and when it began.
-    open: Option<(usize, u64)>,
+    open: Option<OpenCall>,
     /// In the order in which the reader got them.
     pub records: Vec<Json>,
     /// Whether the reader's last step was to pause, or to stop at the stream's end.
@@ -36,6 +35,12 @@ pub struct StreamClient {
     /// When a client first tried to switch a stream off.
     pub disabled_us: Option<u64>,
     ends: ShardEnds,
+}
+
+/// The call for which the reader waits.
+struct OpenCall {
+    number: usize,
+    began_us: u64,
 }
 
 /// Compares where the reader's shards end with where the catalog says so. It is only for the coverage.
@@ -62,7 +67,9 @@ impl ShardEnds {
         let shards = response["StreamDescription"]["Shards"].as_array().into_iter().flatten();
         let listed = shards.filter_map(|shard| shard["SequenceNumberRange"]["EndingSequenceNumber"].as_str());
         self.listed.extend(listed.filter_map(parse));
-        if let Some(records) = response["Records"].as_array().filter(|_| response["NextShardIterator"].is_null()) {
+        if response["NextShardIterator"].is_null()
+            && let Some(records) = response["Records"].as_array()
+        {
             let last = records.last().and_then(|record| record["dynamodb"]["SequenceNumber"].as_str());
             self.read.extend(last.or(self.reads_after.as_deref()).and_then(parse));
         }
@@ -76,16 +83,26 @@ impl ShardEnds {
 
 impl Default for StreamClient {
     fn default() -> Self {
-        let follower = Follower::new(Bookmark::new(TAGGED), Start::Oldest);
-        let (open, records, is_idle, has_ended, problem, puts, enabled_us, disabled_us) = Default::default();
-        let ends = ShardEnds::default();
-        Self { follower, open, records, is_idle, has_ended, problem, puts, enabled_us, disabled_us, ends }
+        Self {
+            follower: Follower::new(Bookmark::new(TAGGED), Start::Oldest),
+            open: None,
+            records: Vec::new(),
+            is_idle: false,
+            has_ended: false,
+            problem: None,
+            puts: BTreeMap::new(),
+            enabled_us: BTreeMap::new(),
+            disabled_us: None,
+            ends: ShardEnds::default(),
+        }
     }
 }
 
 impl StreamClient {
     pub fn note_write(&mut self, number: usize, body: &Json) {
-        self.puts.extend(body.get("Item").map(|item| (number, item.clone())));
+        if let Some(item) = body.get("Item") {
+            self.puts.insert(number, item.clone());
+        }
     }
 
     /// From when on the reader's stream must have each write.
@@ -114,34 +131,45 @@ impl StreamClient {
                 self.disabled_us.get_or_insert(now_us);
                 Some((Operation::UpdateTable, json!({ "StreamSpecification": { "StreamEnabled": false } })))
             }
-            _ if self.problem.is_some() || self.open.is_some_and(|(_, since_us)| now_us < since_us + TIMEOUT_US) => {
-                None
-            }
-            _ => {
-                let step = self.follower.next_step();
-                self.open = None;
-                self.is_idle = step == NextStep::Pause;
-                self.has_ended = step == NextStep::End;
-                let NextStep::Call(operation, mut body) = step else { return None };
-                if operation == Operation::GetRecords {
-                    body["Limit"] = (*chance.pick(&[2, 1000])).into();
-                }
-                self.open = Some((number, now_us));
-                self.ends.on_call(&body);
-                Some((operation, body))
-            }
+            _ => self.next_read(number, chance, now_us),
         }
     }
 
+    /// The reader's next call, unless it has failed, waits for a response, pauses or has ended.
+    fn next_read(&mut self, number: usize, chance: &mut Chance, now_us: u64) -> Option<(Operation, Json)> {
+        let is_waiting = self.open.as_ref().is_some_and(|open| now_us < open.began_us + TIMEOUT_US);
+        if self.problem.is_some() || is_waiting {
+            return None;
+        }
+
+        let step = self.follower.next_step();
+        self.open = None;
+        self.is_idle = step == NextStep::Pause;
+        self.has_ended = step == NextStep::End;
+        let NextStep::Call(operation, mut body) = step else { return None };
+        if operation == Operation::GetRecords {
+            body["Limit"] = (*chance.pick(&[2, 1000])).into();
+        }
+        self.open = Some(OpenCall { number, began_us: now_us });
+        self.ends.on_call(&body);
+        Some((operation, body))
+    }
+
+    /// Takes the result of any call about the table. Each description shows whether its stream is enabled.
     pub fn answer(&mut self, number: usize, result: &Result<Bytes, ApiError>, now_us: u64) {
         let response =
             result.as_ref().map(|response| serde_json::from_slice::<Json>(response).expect("an answer is JSON"));
         for table in response.iter().flat_map(|response| [&response["Table"], &response["TableDescription"]]) {
-            if let Some(arn) = table["LatestStreamArn"].as_str().filter(|_| table["TableStatus"] == "ACTIVE") {
+            if table["TableStatus"] == "ACTIVE"
+                && let Some(arn) = table["LatestStreamArn"].as_str()
+            {
                 self.enabled_us.entry(arn.to_owned()).or_insert(now_us);
             }
         }
-        if self.open.take_if(|(open, _)| *open == number).is_none() || result.as_ref().is_err_and(ApiError::may_pass) {
+
+        // After a transient error the reader repeats its call.
+        let is_readers_call = self.open.take_if(|open| open.number == number).is_some();
+        if !is_readers_call || result.as_ref().is_err_and(ApiError::may_pass) {
             return;
         }
         if let Ok(reply) = &response {

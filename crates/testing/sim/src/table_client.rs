@@ -1,6 +1,9 @@
 //! The clients of the table: turns planned requests into real ones, and their results into a history.
 //!
 //! A client sits on its coordinator's host. So the history has the shortest times that any client could see.
+//!
+//! A number, the *caller*, names each attempt. It is the index of the request in the history, plus [`RETRY_CALLER`]
+//! for each retry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +31,8 @@ const PARTITIONS_USED: u16 = 4;
 const TRANSFER_CALLER: u64 = 1 << 60;
 /// A write is left out while its item has this many open ones at its coordinator, or in all. This bounds the checker's
 /// search.
-const OPEN_WRITES_MAX: (usize, usize) = (2, 7);
+const OPEN_WRITES_PER_NODE_MAX: usize = 2;
+const OPEN_WRITES_MAX: usize = 7;
 
 /// What each retry adds to the caller of a write.
 const RETRY_CALLER: u64 = 1 << 32;
@@ -43,7 +47,7 @@ const LATE_CALLER: u64 = 1 << 40;
 /// What the clients have done and seen.
 pub struct TableClients {
     pub history: Vec<Operation>,
-    /// The unanswered requests, by their place in the history.
+    /// The unanswered requests, by their index in the history.
     open: BTreeMap<usize, TableRequest>,
     /// The version and value that each item had in its last response.
     seen: BTreeMap<u16, (LogPosition, i64)>,
@@ -51,20 +55,19 @@ pub struct TableClients {
     repeatable: BTreeMap<u64, Request>,
     /// The first attempts that are held back, by their caller.
     held: BTreeMap<u64, Request>,
-    /// The places of all writes that may be repeated in the history.
+    /// The indexes of all writes that may be repeated in the history.
     retried: BTreeSet<usize>,
-    /// The places of the earlier attempts that may count by themselves.
+    /// The indexes of the earlier attempts that may count by themselves.
     repeats: Vec<usize>,
     chance: Chance,
 }
 
 impl TableClients {
     pub fn new(seed: u64) -> Self {
-        let (history, open, seen) = Default::default();
         Self {
-            history,
-            open,
-            seen,
+            history: Vec::new(),
+            open: BTreeMap::new(),
+            seen: BTreeMap::new(),
             repeatable: BTreeMap::new(),
             held: BTreeMap::new(),
             retried: BTreeSet::new(),
@@ -86,13 +89,15 @@ impl TableClients {
         open.map(|(at, _)| &self.history[*at]).filter(|operation| operation.command != Command::EventualGet)
     }
 
+    /// Whether the item has too many open writes for another one.
     fn is_crowded(&self, planned: &TableRequest, now: u64) -> bool {
         let counts = |operation: &Operation| {
             operation.item == planned.item && operation.command.is_write() && operation.ended_us > now
         };
-        let open = || self.open.iter().filter(|(at, _)| counts(&self.history[**at]));
-        open().filter(|(_, request)| request.via == planned.via).count() >= OPEN_WRITES_MAX.0
-            || self.open_writes(planned.item, now) >= OPEN_WRITES_MAX.1
+        let is_open_here =
+            |(at, request): &(&usize, &TableRequest)| request.via == planned.via && counts(&self.history[**at]);
+        self.open.iter().filter(is_open_here).count() >= OPEN_WRITES_PER_NODE_MAX
+            || self.open_writes(planned.item, now) >= OPEN_WRITES_MAX
     }
 
     fn open_writes(&self, item: u16, now: u64) -> usize {
@@ -124,6 +129,7 @@ impl TableClients {
         (command, Action::Write { key, mutation })
     }
 
+    /// What a response means for the checker. The client remembers the item's version for its next conditional write.
     fn outcome_of(&mut self, operation: Operation, response: Response) -> TableCallOutcome {
         let (version, value) = match (response, operation.command) {
             (Response::Item(item), _) => item.map(|item| (item.version, number_in(&item.value))).unzip(),
@@ -131,6 +137,8 @@ impl TableClients {
                 let find = |item| -> Value {
                     items.iter().find(|(key, _)| *key == key_of(item)).map(|(_, item)| number_in(&item.value))
                 };
+
+                // A query also reads the other item of its partition key.
                 let item = operation.item ^ 1;
                 self.history.push(Operation { item, outcome: TableCallOutcome::Done(find(item)), ..operation });
                 return TableCallOutcome::Done(find(operation.item));
@@ -165,11 +173,15 @@ pub fn number_in(value: &[u8]) -> i64 {
     String::from_utf8_lossy(value).parse().expect("clients write only numbers")
 }
 
-/// Behind the plan's items comes one for each partition, which the end of the run writes.
+/// The partition of an item. Behind the plan's items comes one for each partition, which the end of the run writes.
 pub fn partition_of(item: u16, shape: &Shape) -> u16 {
     let items = shape.plan.table.as_ref().map_or(0, |table| table.items);
-    let partitions = shape.plan.cluster.partitions;
-    item.checked_sub(items).unwrap_or(item / 2 % PARTITIONS_USED * (partitions as u16 / PARTITIONS_USED))
+    if item >= items {
+        return item - items;
+    }
+    // The pairs of items take turns among a few partitions, which are spread evenly over the ring.
+    let stride = shape.plan.cluster.partitions as u16 / PARTITIONS_USED;
+    item / 2 % PARTITIONS_USED * stride
 }
 
 impl Kernel {
@@ -185,6 +197,7 @@ impl Kernel {
         if command.is_write() && clients.is_crowded(&planned, now) {
             return None;
         }
+
         let caller = clients.history.len();
         let partition = partition_of(item, &self.shape);
         let outcome = TableCallOutcome::Unknown;
@@ -192,15 +205,17 @@ impl Kernel {
         clients.history.push(Operation { item, command, outcome, began_us: now, ended_us });
         clients.open.insert(caller, planned);
         say!(self, "node-{} begins request {caller} to item-{item} in p{partition}: {command:?}", planned.via);
+
         let table = TableId::of_bucket(TABLE);
         let consistent = command != Command::EventualGet;
         let request = Request { partition, table, consistent, action };
         if !command.is_write() || self.retries().is_none() {
             return Some((caller as u64, request));
         }
+
         self.table_clients.retried.insert(caller);
         let (caller, request) = self.table_attempt(caller as u64, request);
-        // The retry of an addition always writes, so it leaves a receipt.
+        // The retry of an addition always writes, so it leaves an idempotency record.
         let may_be_late = matches!(command, Command::Add(_)) && self.retries() == Some(Retries::Once);
         if !may_be_late || !self.table_clients.chance.permille(LATE_PERMILLE) {
             return Some((caller, request));
@@ -214,12 +229,16 @@ impl Kernel {
     /// No client repeats a write after the plan's end.
     fn retries(&self) -> Option<Retries> {
         let plan = &self.shape.plan;
-        plan.table.as_ref()?.retries.filter(|_| self.now < u64::from(plan.run_ms) * 1000)
+        if self.now >= plan.run_us() {
+            return None;
+        }
+        plan.table.as_ref()?.retries
     }
 
+    /// Makes a write repeatable: gives it its idempotency key, and schedules its retry.
     fn table_attempt(&mut self, caller: u64, request: Request) -> (u64, Request) {
         self.table_clients.repeatable.insert(caller, request.clone());
-        // In case its coordinator is lost.
+        // Without a response, the client repeats the write at its deadline.
         self.after(DEADLINE_US, Event::TableRetry(caller));
         let signed_s = (EPOCH_MS / 1000 + self.now / 1_000_000) as u32;
         let invocation = Invocation::new((caller % RETRY_CALLER).into(), caller >= RETRY_CALLER, signed_s);
@@ -231,12 +250,17 @@ impl Kernel {
         if let Some(caller) = attempt.checked_sub(LATE_CALLER) {
             return self.late_attempt(caller);
         }
-        let retries = self.retries().filter(|_| attempt / RETRY_CALLER < RETRIES_MAX)?;
+        if attempt / RETRY_CALLER >= RETRIES_MAX {
+            return None;
+        }
+        let retries = self.retries()?;
         let clients = &mut self.table_clients;
         let request = clients.repeatable.remove(&attempt)?;
         let at = (attempt % RETRY_CALLER) as usize;
+
+        // The earlier attempt may take effect by itself, so it stays in the history as a write of unknown outcome.
         if retries == Retries::AtLeastOnce {
-            if clients.open_writes(clients.history[at].item, self.now) >= OPEN_WRITES_MAX.1 {
+            if clients.open_writes(clients.history[at].item, self.now) >= OPEN_WRITES_MAX {
                 return None;
             }
             clients.repeats.push(clients.history.len());
@@ -247,6 +271,7 @@ impl Kernel {
         Some(self.table_attempt(attempt + RETRY_CALLER, request))
     }
 
+    /// A first attempt that was held back reaches a node.
     fn late_attempt(&mut self, caller: u64) -> Option<(u64, Request)> {
         self.retries()?;
         let clients = &mut self.table_clients;
@@ -281,7 +306,10 @@ impl Kernel {
     /// Records a request's result.
     pub fn table_reply(&mut self, caller: u64, result: Result<Response, Error>) {
         if caller == TRANSFER_CALLER {
-            return result.into_iter().for_each(|_| cover!("table.transferred_amount"));
+            if result.is_ok() {
+                cover!("table.transferred_amount");
+            }
+            return;
         }
         let at = (caller % RETRY_CALLER) as usize;
         if self.table_clients.retried.contains(&at) && !self.ends_attempts(caller, &result) {
@@ -297,6 +325,7 @@ impl Kernel {
             Err(_) => TableCallOutcome::Refused,
         };
         clients.history[at] = operation;
+
         let node = planned.via;
         let item = planned.item;
         let Some(error) = error else {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct TablePlan {
     /// How many items there are. Two share a partition key, and they use at most four partitions.
     pub items: u16,
-    /// The requests, by time. None waits for another.
+    /// The requests, by time. No request waits for another.
     pub requests: Vec<TableRequest>,
     /// Set if clients repeat their writes, as SDKs do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,7 +53,7 @@ pub enum RequestKind {
     EventualGet,
     /// A consistent read of all items of the partition key.
     Query,
-    /// The same, eventually consistent.
+    /// An eventually consistent read of all items of the partition key.
     EventualQuery,
     /// Sets the value.
     Put,

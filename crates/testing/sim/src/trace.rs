@@ -34,7 +34,9 @@ impl Trace {
                 lines.push_back(line);
             }
             // It is no error if the reader has gone, as with `| head`.
-            Self::Printed => drop(writeln!(std::io::stdout(), "{line}")),
+            Self::Printed => {
+                writeln!(std::io::stdout(), "{line}").ok();
+            }
         }
     }
 

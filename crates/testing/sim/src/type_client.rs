@@ -24,15 +24,20 @@ pub fn changes(op: PlannedOp, write: WriteId, read: Option<&[WriteId]>, kernel: 
         Attempt { has_context: read.is_some(), read: read.unwrap_or_default().into(), ..Attempt::default() };
     let one = Some(*chance.pick(NAMES));
     let other = Some(*chance.pick(NAMES));
-    match (op.what, data_type == Some(DataType::Counter), chance.below(10)) {
+    let is_counter = data_type == Some(DataType::Counter);
+    match (op.what, is_counter, chance.below(10)) {
         // Every other counter is never deleted, so its sum is exact.
         (OpKind::Delete, true, _) if op.key % 2 == 1 => attempt.clears = true,
         (_, true, _) => attempt.increment = chance.between(1, 3) as i64,
         (OpKind::Delete, _, ..5) | (OpKind::Put, _, 0) => attempt.clears = true,
         (OpKind::Delete, ..) | (_, _, ..3) => attempt.remove = one,
-        (_, _, 3) => (attempt.remove, attempt.put) = (one, other),
+        (_, _, 3) => {
+            attempt.remove = one;
+            attempt.put = other;
+        }
         _ => attempt.put = one,
     }
+
     let bytes = |name: u8| Bytes::from(vec![name]);
     let mut request = UpdateRequest { clear: attempt.clears, ..UpdateRequest::default() };
     request.increment = Some(attempt.increment).filter(|amount| *amount > 0);
@@ -41,6 +46,7 @@ pub fn changes(op: PlannedOp, write: WriteId, read: Option<&[WriteId]>, kernel: 
         Some(DataType::Set) => request.add.extend(attempt.put.map(bytes)),
         _ => request.put.extend(attempt.put.map(|name| (char::from(name).into(), write.to_string().into()))),
     }
+
     say!(kernel, "write {write} is {attempt:?}");
     kernel.typed(op.key).attempts.insert(write, attempt);
     request

@@ -1,7 +1,7 @@
 //! Checks that the checkers can fail. Each known-bad variant of the protocol is caught within a number of seeds, by a
 //! scenario that the correct protocol passes with the same seeds.
 
-use dynamo_sim::{Campaign, Plan, Scenario, Tally, Telling, Variant, run};
+use dynamo_sim::{Campaign, Plan, Scenario, Tally, TraceMode, Variant, run};
 
 /// The variant, the scenario, the number of seeds, and the checkers of which one must notice it.
 const CAUGHT: &[(&str, &str, u64, &[&str])] = &[
@@ -153,7 +153,7 @@ fn campaign(scenario: &str, seeds: u64, variant: Option<Variant>) -> Tally {
         variant,
         stop_at_failure: variant.is_some(),
     };
-    campaign.go(|_, _| {})
+    campaign.run_all(|_, _| {})
 }
 
 #[test]
@@ -176,13 +176,14 @@ fn every_variant_of_tables_and_backups_is_caught_by_its_checker() {
         let scenario = Scenario::named(scenario).expect("there is such a scenario");
         let (_, variant) = Variant::all().find(|(known, _)| *known == name).expect("there is such a variant");
         let mut plans = (seed..seed + SEEDS_MAX).map(|seed| scenario.plan(seed));
-        let plan = plans
-            .find(|plan| run(plan, Telling::No, Some(variant)).violation.is_some_and(|found| found.checker == checker));
+        let plan = plans.find(|plan| {
+            run(plan, TraceMode::No, Some(variant)).violation.is_some_and(|found| found.checker == checker)
+        });
         let plan = plan.unwrap_or_else(|| panic!("{name}: {checker} does not notice it"));
         if plan.seed != seed {
             eprintln!("{name} in {}: seed {seed} has drifted, and {} shows it now", scenario.name, plan.seed);
         }
-        assert_eq!(run(&plan, Telling::No, None).violation, None, "{}, seed {}", scenario.name, plan.seed);
+        assert_eq!(run(&plan, TraceMode::No, None).violation, None, "{}, seed {}", scenario.name, plan.seed);
     }
 }
 
@@ -196,7 +197,7 @@ fn a_cut_by_silence_loses_writes_at_aws_and_in_a_cluster_without_a_majority() {
     for is_meant in [is_at_aws, loses_two_nodes] {
         let mut plans = (0..SEEDS_MAX).map(|seed| scenario.plan(seed)).filter(is_meant);
         assert!(plans.any(|plan| {
-            run(&plan, Telling::No, variant).violation.is_some_and(|violation| violation.checker == "cut")
+            run(&plan, TraceMode::No, variant).violation.is_some_and(|violation| violation.checker == "cut")
         }));
     }
 }

@@ -18,15 +18,15 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
 
 /// All acknowledged writes that are lost, with their keys.
 pub fn lost<'a>(evidence: &'a Evidence<'_>) -> impl Iterator<Item = (u16, WriteId)> + 'a {
-    let keys = evidence.keys().filter(|_| !evidence.terms.may_lose);
+    let keys = if evidence.terms.may_lose { 0..0 } else { evidence.keys() };
     keys.filter(|key| !evidence.bucket(*key).last_write_wins).flat_map(move |key| {
-        let safe = evidence.covered_by(key, &evidence.ending(key).standing);
+        let surviving = evidence.covered_by(key, &evidence.ending(key).standing);
         let acknowledged = |write: &WriteId| {
             let record = evidence.history.write(*write);
             record.outcome == WriteOutcome::Acknowledged && !record.delete
         };
         let lost = evidence.writes(key).iter().copied().filter(acknowledged);
-        lost.filter(move |write| safe.binary_search(write).is_err()).map(move |write| (key, write))
+        lost.filter(move |write| surviving.binary_search(write).is_err()).map(move |write| (key, write))
     })
 }
 

@@ -1,9 +1,10 @@
 //! No dot names two writes (§4.4).
 
 use super::{Evidence, Violation};
+use crate::history::MintedTwice;
 
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
-    let (key, dot, first, second) = evidence.history.minted_twice.first()?;
+    let MintedTwice { key, dot, first, second } = evidence.history.minted_twice.first()?;
     let what = format!("writes {first} and {second} have one name: {dot:?}");
     Some(Violation::new("dots", Some(*key), what))
 }

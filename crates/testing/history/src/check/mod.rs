@@ -79,7 +79,7 @@ impl<'a> Evidence<'a> {
         Self { terms, history, endings, by_key: history.by_key(terms.keys) }
     }
 
-    fn keys(&self) -> impl Iterator<Item = u16> {
+    fn keys(&self) -> std::ops::Range<u16> {
         0..self.terms.keys
     }
 

@@ -5,7 +5,10 @@ use super::{Evidence, Violation};
 use crate::history::{WriteId, WriteOutcome};
 
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
-    strange(evidence).or_else(|| refused(evidence)).or_else(|| from_nowhere(evidence)).or_else(|| back(evidence))
+    foreign_value(evidence)
+        .or_else(|| refused_write(evidence))
+        .or_else(|| early_read(evidence))
+        .or_else(|| revived(evidence))
 }
 
 fn violation(key: u16, what: String) -> Option<Violation> {
@@ -13,7 +16,7 @@ fn violation(key: u16, what: String) -> Option<Violation> {
 }
 
 /// Finds a value that belongs to no write of its key.
-fn strange(evidence: &Evidence<'_>) -> Option<Violation> {
+fn foreign_value(evidence: &Evidence<'_>) -> Option<Violation> {
     let read = evidence.history.reads.iter().find(|read| !read.strange.is_empty());
     if let Some(read) = read {
         let value = read.strange[0].escape_ascii();
@@ -24,15 +27,15 @@ fn strange(evidence: &Evidence<'_>) -> Option<Violation> {
 }
 
 /// Finds a write that was made although its client was told that nothing was written.
-fn refused(evidence: &Evidence<'_>) -> Option<Violation> {
-    let told =
+fn refused_write(evidence: &Evidence<'_>) -> Option<Violation> {
+    let was_made_anyway =
         |write: &crate::history::WriteRecord| write.outcome == WriteOutcome::NotWritten && write.minted.is_some();
-    let (id, write) = evidence.history.writes.iter().enumerate().find(|(_, write)| told(write))?;
+    let (id, write) = evidence.history.writes.iter().enumerate().find(|(_, write)| was_made_anyway(write))?;
     violation(write.key, format!("write {id} was made, though client-{} was told that it was not", write.client))
 }
 
 /// Finds a value that was read before it was written.
-fn from_nowhere(evidence: &Evidence<'_>) -> Option<Violation> {
+fn early_read(evidence: &Evidence<'_>) -> Option<Violation> {
     let history = evidence.history;
     let unmade = |write: &WriteId, by: u64| history.write(*write).minted.is_none_or(|minted| minted.at_us > by);
     let read = history.reads.iter().find(|read| read.found.iter().any(|write| unmade(write, read.ended_us)))?;
@@ -40,7 +43,7 @@ fn from_nowhere(evidence: &Evidence<'_>) -> Option<Violation> {
 }
 
 /// Finds a value that remains although an acknowledged write had replaced it.
-fn back(evidence: &Evidence<'_>) -> Option<Violation> {
+fn revived(evidence: &Evidence<'_>) -> Option<Violation> {
     let history = evidence.history;
     if evidence.terms.may_lose {
         return None;
@@ -50,9 +53,9 @@ fn back(evidence: &Evidence<'_>) -> Option<Violation> {
         let acknowledged = |write: &&WriteId| history.write(**write).outcome == WriteOutcome::Acknowledged;
         evidence.writes(key).iter().filter(acknowledged).find_map(|replacing| {
             let replaced = |write: &&WriteId| **write != *replacing && history.follows(*replacing, **write);
-            let back = standing.iter().find(replaced)?;
+            let revived = standing.iter().find(replaced)?;
             let how = if history.write(*replacing).delete { "deleted" } else { "replaced" };
-            violation(key, format!("write {back} is back: it was {how} by {replacing}, which was acknowledged"))
+            violation(key, format!("write {revived} is back: it was {how} by {replacing}, which was acknowledged"))
         })
     })
 }

@@ -6,13 +6,13 @@ use crate::history::{Restored, WriteId};
 
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     let history = evidence.history;
-    let guarantees = |restored: &&Restored| {
+    let has_overlapping_quorums = |restored: &&Restored| {
         let bucket = evidence.bucket(restored.key);
         let n = evidence.terms.replication;
         let (r, w) = bucket.quorums(n);
         bucket.strict && r + w > n && !evidence.terms.may_lose
     };
-    history.restored.iter().filter(guarantees).find_map(|&Restored { key, began_us, ended_us }| {
+    history.restored.iter().filter(has_overlapping_quorums).find_map(|&Restored { key, began_us, ended_us }| {
         let later_reads = history.reads.iter().filter(|read| read.key == key && read.began_us > ended_us);
         let mut shown = later_reads.flat_map(|read| read.found.iter()).chain(&evidence.ending(key).standing);
         let is_old = |write: &&WriteId| {

@@ -8,20 +8,20 @@ use crate::history::{History, WriteId};
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     let history = evidence.history;
     let read = history.reads.iter().find_map(|read| {
-        let (earlier, later) = pair(history, &read.found)?;
+        let (earlier, later) = causal_pair(history, &read.found)?;
         let what = format!("client-{} was given {earlier} beside {later}, which replaced it", read.client);
         Some(Violation::new("siblings", Some(read.key), what))
     });
     read.or_else(|| {
         evidence.keys().find_map(|key| {
-            let (earlier, later) = pair(history, &evidence.ending(key).standing)?;
+            let (earlier, later) = causal_pair(history, &evidence.ending(key).standing)?;
             Some(Violation::new("siblings", Some(key), format!("{earlier} stands beside {later}, which replaced it")))
         })
     })
 }
 
 /// Finds two writes of which the later one follows the earlier one.
-fn pair(history: &History, found: &[WriteId]) -> Option<(WriteId, WriteId)> {
+fn causal_pair(history: &History, found: &[WriteId]) -> Option<(WriteId, WriteId)> {
     let pairs = found.iter().enumerate().flat_map(|(at, one)| found[at + 1..].iter().map(move |other| (*one, *other)));
     pairs
         .map(|(one, other)| (one.min(other), one.max(other)))

@@ -10,20 +10,20 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
         return None;
     }
     let history = evidence.history;
-    let guarantees = |key: u16| {
+    let has_overlapping_quorums = |key: u16| {
         let bucket = evidence.bucket(key);
         let n = evidence.terms.replication;
         let (r, w) = bucket.quorums(n);
         bucket.strict && !bucket.last_write_wins && r + w > n
     };
-    history.reads.iter().filter(|read| guarantees(read.key)).find_map(|read| {
-        let before = |id: &&u32| {
+    history.reads.iter().filter(|read| has_overlapping_quorums(read.key)).find_map(|read| {
+        let is_promised = |id: &&u32| {
             let write = history.write(**id);
             !write.delete
                 && write.is_acknowledged_before(read.began_us)
                 && !history.has_lost_a_copy(**id, read.ended_us)
         };
-        let mut expected = evidence.writes(read.key).iter().filter(before).peekable();
+        let mut expected = evidence.writes(read.key).iter().filter(is_promised).peekable();
         expected.peek()?;
         let past = evidence.covered_by(read.key, &read.found);
         let missed = expected.find(|write| past.binary_search(write).is_err())?;

@@ -45,7 +45,7 @@ pub enum Command {
     Add(i64),
 }
 
-/// What the client heard.
+/// The result that the client got.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TableCallOutcome {
     /// The request succeeded, and the item had this value afterwards.
@@ -96,7 +96,9 @@ impl std::fmt::Display for Operation {
 /// The first violation in the first item that has one.
 pub fn check(operations: &[Operation]) -> Option<Violation> {
     let mut by_item: BTreeMap<u16, Vec<Operation>> = BTreeMap::new();
-    operations.iter().for_each(|operation| by_item.entry(operation.item).or_default().push(*operation));
+    for operation in operations {
+        by_item.entry(operation.item).or_default().push(*operation);
+    }
     by_item.into_iter().find_map(|(item, operations)| {
         let (checker, what) = check_item(&without_plain_reads(operations))?;
         Some(Violation::new(checker, None, format!("item-{item}: {what}")))
@@ -115,14 +117,19 @@ fn without_plain_reads(mut operations: Vec<Operation>) -> Vec<Operation> {
     operations
 }
 
+/// Returns the name of the checker that one item's history violates, and what is wrong.
 fn check_item(operations: &[Operation]) -> Option<(&'static str, String)> {
     let stuck = first_unexplained(operations)?;
+
+    // A relaxed history explains the violation if its search gets beyond the request at which this one is stuck.
     let explains = |changed: &[Operation]| first_unexplained(changed).is_none_or(|next| next.ended_us > stuck.ended_us);
     let mut consistent = operations.to_vec();
     consistent.retain(|operation| operation.command != Command::EventualGet);
     if explains(&consistent) {
         return Some(("dirty-read", format!("a read has shown a value that was never chosen: see {stuck}")));
     }
+
+    // Lets one failed write after the other take effect at any later time.
     let failed = operations
         .iter()
         .enumerate()

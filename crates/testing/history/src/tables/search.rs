@@ -11,6 +11,7 @@ use super::{Command, Operation, TableCallOutcome, Value};
 /// The limits for guesses in a row. Only the search without a limit can show that no order exists.
 const GUESSES_MAX: [u8; 3] = [1, 2, 4];
 
+/// One way in which the history so far may have gone.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct State {
     value: Value,
@@ -30,14 +31,20 @@ pub(super) fn first_unexplained(operations: &[Operation]) -> Option<Operation> {
 
 fn search(operations: &[Operation], guesses_max: Option<u8>) -> Option<Operation> {
     let mut states = vec![State::default()];
-    for (_, ends, at) in moments(operations) {
-        if !ends {
-            states.iter_mut().for_each(|state| state.pending.push(at));
+    for Moment { is_end, at, .. } in moments(operations) {
+        if !is_end {
+            for state in &mut states {
+                state.pending.push(at);
+            }
             continue;
         }
+
+        // At its end a request has taken effect. Only one of unknown outcome may be dropped instead.
         states = reachable(states, operations, guesses_max);
         if operations[at].outcome == TableCallOutcome::Unknown {
-            states.iter_mut().for_each(|state| state.pending.retain(|other| *other != at));
+            for state in &mut states {
+                state.pending.retain(|other| *other != at);
+            }
         }
         states.retain(|state| !state.pending.contains(&at));
         if states.is_empty() {
@@ -47,18 +54,28 @@ fn search(operations: &[Operation], guesses_max: Option<u8>) -> Option<Operation
     None
 }
 
-/// The beginnings and ends, by time. An eventually consistent read may take effect at any time before its end.
-fn moments(operations: &[Operation]) -> BTreeSet<(u64, bool, usize)> {
-    let both = |(at, operation): (usize, &Operation)| {
+/// The beginning or the end of a request. At equal times, beginnings come first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Moment {
+    time_us: u64,
+    is_end: bool,
+    /// The index of the request.
+    at: usize,
+}
+
+/// The moments of all requests that were not refused, by time.
+fn moments(operations: &[Operation]) -> BTreeSet<Moment> {
+    let mut moments = BTreeSet::new();
+    for (at, operation) in operations.iter().enumerate() {
+        if operation.outcome == TableCallOutcome::Refused {
+            continue;
+        }
+        // An eventually consistent read may take effect at any time before its end.
         let began_us = if operation.command == Command::EventualGet { 0 } else { operation.began_us };
-        [(began_us, false, at), (operation.ended_us, true, at)]
-    };
-    operations
-        .iter()
-        .enumerate()
-        .filter(|(_, operation)| operation.outcome != TableCallOutcome::Refused)
-        .flat_map(both)
-        .collect()
+        moments.insert(Moment { time_us: began_us, is_end: false, at });
+        moments.insert(Moment { time_us: operation.ended_us, is_end: true, at });
+    }
+    moments
 }
 
 /// All states to which the pending requests can lead.
@@ -80,6 +97,8 @@ fn reachable(mut next: Vec<State>, operations: &[Operation], guesses_max: Option
         if found.contains(&state) {
             continue;
         }
+
+        // Each pending write that can take effect now leads to another state.
         next.extend(state.pending.iter().filter_map(|at| {
             let value = apply(&operations[*at], state.value)?;
             let guesses = match (operations[*at].outcome, guesses_max) {

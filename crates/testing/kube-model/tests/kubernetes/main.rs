@@ -76,7 +76,7 @@ impl Case {
             self.model.act(act);
             if let Some(written) = self.real.act(act).await {
                 let written = Snapshot { set: Some(written), ..Snapshot::default() };
-                let model = self.model.look().since(&self.before.0).set;
+                let model = self.model.snapshot().since(&self.before.0).set;
                 let real = written.since(&self.before.1).set;
                 assert_eq!(model, real, "{}: (the model, reality) just after the last of {:?}", self.name, self.done);
             }
@@ -85,29 +85,29 @@ impl Case {
         self.compare(&acts).await;
     }
 
-    /// Waits until the real side is like the model. It must still be so after its controller was made to look again.
+    /// Waits until the real side is like the model. It must still be so after its controller was made to reconcile.
     async fn compare(&mut self, acts: &[Act]) {
-        let now = self.model.look();
+        let now = self.model.snapshot();
         let expected = now.since(&self.before.0);
         let mut found = None;
-        for looked in 1..real::LOOKS {
-            let look = self.real.tend().await;
-            let told = look.since(&self.before.1);
-            if told == expected && found.as_ref() == Some(&look) {
-                self.before = (now, look);
+        for polls in 1..real::POLLS_MAX {
+            let snapshot = self.real.poll().await;
+            let actual = snapshot.since(&self.before.1);
+            if actual == expected && found.as_ref() == Some(&snapshot) {
+                self.before = (now, snapshot);
                 return;
             }
-            if told == expected || looked % 10 == 0 {
+            if actual == expected || polls % 10 == 0 {
                 self.real.nudge().await;
             } else {
                 real::pause().await;
             }
-            found = (told == expected).then_some(look);
+            found = (actual == expected).then_some(snapshot);
         }
-        let told = self.real.tend().await.since(&self.before.1);
+        let actual = self.real.poll().await.since(&self.before.1);
         panic!(
             "{}: after {:?}, the last of these acts: {acts:?}\nthe model: {expected:#?}\nthe real controller: \
-             {told:#?}",
+             {actual:#?}",
             self.name, self.done
         );
     }
@@ -151,10 +151,12 @@ fn what_is_written_can_be_done() {
     for (name, acts) in written::all() {
         let mut model = Model::new(name, 0, false);
         for (number, act) in acts.iter().enumerate() {
-            assert!(fits(act, &model), "{name}: {act:?}, act {number}, changes nothing: {:#?}", model.look());
+            assert!(fits(act, &model), "{name}: {act:?}, act {number}, changes nothing: {:#?}", model.snapshot());
             let mut acts = vec![act.clone()];
             while !acts.is_empty() {
-                acts.iter().filter(|act| **act != Act::Kubelets).for_each(|act| model.act(act));
+                for act in acts.iter().filter(|act| **act != Act::Kubelets) {
+                    model.act(act);
+                }
                 model.rest();
                 acts = if *act == Act::Kubelets { model.chores() } else { vec![] };
             }

@@ -13,7 +13,7 @@ const ZONE: &str = "a";
 const HOST: &str = "a0";
 /// Time stands still, so a pod's deletion ends only when the test says so.
 const NOW: u64 = 1;
-/// After so many steps without a change, the controller has looked for sure: it looks in four of five steps.
+/// After so many steps without a change, the controller has surely reconciled: it does so in four of five steps.
 const STILL: u32 = 30;
 
 /// A cluster with one machine and at most one StatefulSet.
@@ -119,24 +119,24 @@ impl Model {
     pub fn rest(&mut self) {
         let mut still = 0;
         for _ in 0..1000 {
-            let before = self.look();
+            let before = self.snapshot();
             if self.is_newest {
                 newest::step(&mut self.kube, &self.name, NOW, &mut self.chance);
             } else {
                 self.kube.step(NOW, &mut self.chance);
             }
-            still = if self.look() == before { still + 1 } else { 0 };
+            still = if self.snapshot() == before { still + 1 } else { 0 };
             if still == STILL {
                 return;
             }
         }
-        panic!("{}: the model comes to no rest: {:#?}", self.name, self.look());
+        panic!("{}: the model comes to no rest: {:#?}", self.name, self.snapshot());
     }
 
-    pub fn look(&self) -> Snapshot {
+    pub fn snapshot(&self) -> Snapshot {
         let set = self.set();
         let pods = self.kube.pods.iter().map(|(id, pod)| {
-            let look = PodSnapshot {
+            let snapshot = PodSnapshot {
                 uid: pod.uid.clone(),
                 owner: Owner::of(pod.owner.as_ref(), set.map(|set| &set.uid)),
                 template: pod.template.clone(),
@@ -145,11 +145,11 @@ impl Model {
                 ready: pod.ready,
                 is_going: pod.gone_at.is_some(),
             };
-            (id.ordinal, look)
+            (id.ordinal, snapshot)
         });
         let claims = self.kube.claims.iter().map(|(id, claim)| {
-            let look = ClaimSnapshot { uid: claim.uid.clone(), bytes: claim.size_bytes, is_going: claim.deleting };
-            (id.ordinal, look)
+            let snapshot = ClaimSnapshot { uid: claim.uid.clone(), bytes: claim.size_bytes, is_going: claim.deleting };
+            (id.ordinal, snapshot)
         });
         Snapshot { set: set.map(set_snapshot), pods: pods.collect(), claims: claims.collect() }
     }

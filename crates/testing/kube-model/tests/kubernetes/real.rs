@@ -36,15 +36,15 @@ pub struct Real {
     templates: BTreeMap<String, String>,
     /// Whether there is a machine for pods.
     machine: bool,
-    /// How often an edit without meaning made the controller look again.
+    /// How often an edit without meaning made the controller reconcile.
     nudges: u64,
 }
 
-/// Waits between two looks. [`LOOKS`] is the number of looks after which a test gives up.
+/// Waits between two polls. [`POLLS_MAX`] is the number of polls after which a test gives up.
 pub async fn pause() {
     tokio::time::sleep(Duration::from_millis(40)).await;
 }
-pub const LOOKS: u32 = 1500;
+pub const POLLS_MAX: u32 = 1500;
 
 impl Real {
     pub fn new(name: &str, client: &Client) -> Self {
@@ -157,7 +157,7 @@ impl Real {
         let policy = if orphan { PropagationPolicy::Orphan } else { PropagationPolicy::Background };
         let how = DeleteParams { propagation_policy: Some(policy), ..DeleteParams::default() };
         self.sets.delete(&self.name, &how).await.unwrap();
-        for _ in 0..LOOKS {
+        for _ in 0..POLLS_MAX {
             if self.sets.get_opt(&self.name).await.unwrap().is_none() {
                 return;
             }
@@ -184,10 +184,10 @@ impl Real {
     }
 
     /// Does what a scheduler and kubelets do at once, and returns the state before that.
-    pub async fn tend(&mut self) -> Snapshot {
-        let look = self.look().await;
-        for (ordinal, pod) in &look.pods {
-            let free = look.claims.get(ordinal).is_some_and(|claim| !claim.is_going);
+    pub async fn poll(&mut self) -> Snapshot {
+        let snapshot = self.snapshot().await;
+        for (ordinal, pod) in &snapshot.pods {
+            let free = snapshot.claims.get(ordinal).is_some_and(|claim| !claim.is_going);
             if pod.is_going && pod.ready {
                 // The pod may be gone in the meantime.
                 let _ = self.status(*ordinal, false).await;
@@ -199,10 +199,10 @@ impl Real {
                     self.pods.create_subresource("binding", &self.pod(*ordinal), &put, &binding).await;
             }
         }
-        look
+        snapshot
     }
 
-    /// Makes the controller look again, and waits until it has. By itself it would try again only after a while, and
+    /// Makes the controller reconcile, and waits until it has. By itself it would try again only after a while, and
     /// changes of claims do not wake it.
     pub async fn nudge(&mut self) {
         if self.sets.get_opt(&self.name).await.unwrap().is_none() {
@@ -210,7 +210,7 @@ impl Real {
         }
         self.nudges += 1;
         self.edit(json!({ "revisionHistoryLimit": 10 + self.nudges % 2 })).await;
-        for _ in 0..LOOKS {
+        for _ in 0..POLLS_MAX {
             let set = self.sets.get(&self.name).await.unwrap();
             if is_seen(&set) {
                 return;
@@ -220,7 +220,7 @@ impl Real {
         panic!("{}: the controller does not look at its StatefulSet", self.name);
     }
 
-    async fn look(&mut self) -> Snapshot {
+    async fn snapshot(&mut self) -> Snapshot {
         // Read the claims first: a pod gets a machine only if its claim exists.
         let claims = self.claims.list(&self.of_ours()).await.unwrap().items;
         let pods = self.pods.list(&self.of_ours()).await.unwrap().items;

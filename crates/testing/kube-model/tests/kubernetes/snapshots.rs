@@ -60,19 +60,19 @@ pub struct ClaimSnapshot {
 }
 
 impl Snapshot {
-    /// Replaces each uid by whether it is the same as in an earlier look.
+    /// Replaces each uid by whether it is the same as in an earlier snapshot.
     pub fn since(&self, before: &Snapshot) -> Snapshot {
-        let mut look = self.clone();
-        if let Some(set) = &mut look.set {
+        let mut snapshot = self.clone();
+        if let Some(set) = &mut snapshot.set {
             set.uid = kept(&set.uid, before.set.as_ref().map(|set| &set.uid));
         }
-        for (ordinal, pod) in &mut look.pods {
+        for (ordinal, pod) in &mut snapshot.pods {
             pod.uid = kept(&pod.uid, before.pods.get(ordinal).map(|pod| &pod.uid));
         }
-        for (ordinal, claim) in &mut look.claims {
+        for (ordinal, claim) in &mut snapshot.claims {
             claim.uid = kept(&claim.uid, before.claims.get(ordinal).map(|claim| &claim.uid));
         }
-        look
+        snapshot
     }
 }
 

@@ -1,6 +1,6 @@
-//! A replica that counts as complete has each write wholly or not at all.
+//! The checker `atomic`: a complete replica has all items of a write or none of them.
 //!
-//! Clients move amounts between the accounts of a partition, each time in one write. So they always add up to 0.
+//! Clients move amounts between the accounts of a partition, each time in one write. So the accounts add up to 0.
 
 use bytes::Bytes;
 use dynamo_item::{Action, Key, LogPosition, Mutation, PageSize, Request, Response, TableId};
@@ -28,9 +28,10 @@ pub fn audit(partition: u16) -> Request {
     request(partition, Action::Scan { after: None, size: PageSize { items: u32::MAX, bytes: u32::MAX } })
 }
 
-/// What is missing or too much in the accounts that an audit of one disk has found, if that disk counts as complete.
+/// The sum of the accounts that an audit of one disk has found, if it is not 0 although the replica is complete.
 pub fn imbalance(TableOutcome { state, detail }: &TableOutcome) -> Option<i64> {
     let Detail::Served { result: Ok(Response::Page { items, .. }), .. } = detail else { return None };
     let sum = items.iter().map(|(_, item)| number_in(&item.value)).sum();
-    (sum != 0 && state.complete == state.applied && state.complete != LogPosition::default()).then_some(sum)
+    let is_complete = state.complete == state.applied && state.complete != LogPosition::default();
+    (is_complete && sum != 0).then_some(sum)
 }

@@ -10,12 +10,12 @@ pub struct Buckets {
     /// By name and generation.
     served: BTreeMap<(String, u64), Bucket>,
     /// The creations under way, by request.
-    asked: BTreeMap<u64, Bucket>,
+    requested: BTreeMap<u64, Bucket>,
 }
 
 impl Buckets {
-    /// A node goes by this table. Returns what is wrong with it.
-    pub fn served(&mut self, table: &BucketTable) -> Option<String> {
+    /// A node serves these buckets. Returns a violation if another node has served one with other settings.
+    pub fn on_served(&mut self, table: &BucketTable) -> Option<String> {
         for bucket in table.iter() {
             let first = self.served.entry((bucket.name.clone(), bucket.generation)).or_insert_with(|| bucket.clone());
             if !first.same_settings(bucket) {
@@ -25,13 +25,14 @@ impl Buckets {
         None
     }
 
-    pub fn asked(&mut self, request: u64, bucket: Bucket) {
-        self.asked.insert(request, bucket);
+    /// An administrator requests the creation of a bucket.
+    pub fn on_request(&mut self, request: u64, bucket: Bucket) {
+        self.requested.insert(request, bucket);
     }
 
-    /// A request has ended. Returns what is wrong with that.
-    pub fn answered(&mut self, request: u64, is_acknowledged: bool) -> Option<String> {
-        let bucket = self.asked.remove(&request)?;
+    /// A request has ended. Returns a violation if it was acknowledged and no node serves its bucket.
+    pub fn on_response(&mut self, request: u64, is_acknowledged: bool) -> Option<String> {
+        let bucket = self.requested.remove(&request)?;
         let is_served = self.served.values().any(|served| served.same_settings(&bucket));
         (is_acknowledged && !is_served).then(|| format!("{bucket:?} was acknowledged, and no node serves it"))
     }

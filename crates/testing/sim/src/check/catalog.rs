@@ -4,40 +4,48 @@ use dynamo_history::tables::TableCallOutcome;
 
 use crate::{api_client::Called, api_plan::CallKind, history::Violation};
 
-/// `last` are the reads at the end of the run.
+/// The checker `catalog`. `last` are the reads at the end of the run.
 pub fn check_catalog(calls: &[Called], last: &[Called]) -> Option<Violation> {
-    let all = |what| calls.iter().filter(move |called| called.call.what == what);
-    let done = |what| all(what).filter(|called| matches!(called.outcome, TableCallOutcome::Done(_)));
-    // From then on each table exists. Each call that deletes one has ended before.
-    let deleted_by = all(CallKind::DeleteScratch).map(|called| called.ended_us).max().unwrap_or(0);
-    let creations = done(CallKind::CreateNumbers).chain(done(CallKind::CreateSessions));
-    let creations = creations.chain(done(CallKind::CreateScratch).filter(|called| called.began_us > deleted_by));
-    let exists_for = |called: &Called| {
-        let table = called.call.what.table();
-        creations.clone().any(|creation| creation.call.what.table() == table && creation.ended_us < called.began_us)
+    let what = match calls.iter().chain(last).find(|called| called.no_table && must_find_table(calls, called)) {
+        Some(called) => format!("{} exists, and {:?} does not find it", called.call.what.table(), called.call),
+        None => last.iter().find_map(|read| check_last_read(calls, read))?,
     };
-    let missing = calls.iter().chain(last).find(|called| called.no_table && exists_for(called));
-    let missing =
-        missing.map(|called| format!("{} exists, and {:?} does not find it", called.call.what.table(), called.call));
-    let what = missing.or_else(|| {
-        last.iter().find_map(|read| {
-            let item = read.call.item;
-            let put = || done(CallKind::PutScratch).filter(|put| put.call.item == item);
-            let recreated_after =
-                |put: &Called| done(CallKind::CreateScratch).any(|called| put.ended_us < called.began_us);
-            match (read.call.what, read.outcome) {
-                (CallKind::DescribeScratch, TableCallOutcome::Done(None)) => {
-                    Some("the deletion of scratch never ends".into())
-                }
-                (CallKind::GetScratch, TableCallOutcome::Done(None)) if put().any(exists_for) => {
-                    Some(format!("item {item} was put after the last creation of scratch, and is gone"))
-                }
-                (CallKind::GetScratch, TableCallOutcome::Done(Some(_))) if put().any(recreated_after) => {
-                    Some(format!("item {item} of a deleted table is in the new one"))
-                }
-                _ => None,
-            }
-        })
-    });
-    what.map(|what| Violation::new("catalog", None, what))
+    Some(Violation::new("catalog", None, what))
+}
+
+fn successful(calls: &[Called], kind: CallKind) -> impl Iterator<Item = &Called> {
+    calls.iter().filter(move |called| called.call.what == kind && matches!(called.outcome, TableCallOutcome::Done(_)))
+}
+
+/// Whether a call began after its table was created for good.
+fn must_find_table(calls: &[Called], called: &Called) -> bool {
+    // Only `scratch` is ever deleted. A creation of it counts if it began after all attempts to delete it had ended.
+    let deletions = calls.iter().filter(|other| other.call.what == CallKind::DeleteScratch);
+    let last_deletion_us = deletions.map(|deletion| deletion.ended_us).max().unwrap_or(0);
+    let mut creations = successful(calls, CallKind::CreateNumbers)
+        .chain(successful(calls, CallKind::CreateSessions))
+        .chain(successful(calls, CallKind::CreateScratch).filter(|creation| creation.began_us > last_deletion_us));
+
+    let table = called.call.what.table();
+    creations.any(|creation| creation.call.what.table() == table && creation.ended_us < called.began_us)
+}
+
+/// Compares a read of `scratch` at the end of the run with the puts of its item.
+fn check_last_read(calls: &[Called], read: &Called) -> Option<String> {
+    let item = read.call.item;
+    let puts = || successful(calls, CallKind::PutScratch).filter(|put| put.call.item == item);
+    let is_in_last_table = |put: &Called| must_find_table(calls, put);
+    let is_in_deleted_table =
+        |put: &Called| successful(calls, CallKind::CreateScratch).any(|creation| put.ended_us < creation.began_us);
+
+    match (read.call.what, read.outcome) {
+        (CallKind::DescribeScratch, TableCallOutcome::Done(None)) => Some("the deletion of scratch never ends".into()),
+        (CallKind::GetScratch, TableCallOutcome::Done(None)) if puts().any(is_in_last_table) => {
+            Some(format!("item {item} was put after the last creation of scratch, and is gone"))
+        }
+        (CallKind::GetScratch, TableCallOutcome::Done(Some(_))) if puts().any(is_in_deleted_table) => {
+            Some(format!("item {item} of a deleted table is in the new one"))
+        }
+        _ => None,
+    }
 }

@@ -13,7 +13,9 @@ const SETTLED_US: u64 = 2_000_000;
 
 /// When the requests to buckets have reached their nodes, by client and attempt.
 #[derive(Default)]
-pub struct Distance(BTreeMap<(u8, u32), u64>);
+pub struct Distance {
+    arrived_us: BTreeMap<(u8, u32), u64>,
+}
 
 /// How long a round trip between two sites takes, if the plan promises to avoid it.
 fn round_trip_us(plan: &Plan) -> Option<u64> {
@@ -22,16 +24,17 @@ fn round_trip_us(plan: &Plan) -> Option<u64> {
 }
 
 impl Distance {
-    pub fn on_request(&mut self, plan: &Plan, request: (u8, u32), now_us: u64) {
+    /// A client's request reaches its node.
+    pub fn on_request(&mut self, plan: &Plan, client: u8, attempt: u32, now_us: u64) {
         if now_us >= BEGIN_US && round_trip_us(plan).is_some() {
-            self.0.insert(request, now_us);
+            self.arrived_us.insert((client, attempt), now_us);
         }
     }
 
-    pub fn on_response(&mut self, plan: &Plan, request: (u8, u32), now_us: u64) -> Option<String> {
-        let took_us = now_us - self.0.remove(&request)?;
-        (took_us >= round_trip_us(plan)?)
-            .then(|| format!("a request of client-{} takes {} ms", request.0, took_us / 1000))
+    /// The response reaches the client. Returns a violation if it took as long as a round trip between sites.
+    pub fn on_response(&mut self, plan: &Plan, client: u8, attempt: u32, now_us: u64) -> Option<String> {
+        let took_us = now_us - self.arrived_us.remove(&(client, attempt))?;
+        (took_us >= round_trip_us(plan)?).then(|| format!("a request of client-{client} takes {} ms", took_us / 1000))
     }
 
     /// The first eventually consistent read of a settled item that has waited.

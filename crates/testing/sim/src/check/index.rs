@@ -14,18 +14,28 @@ pub fn check_indexes([description, table, by_g, by_h]: [&Json; 4]) -> Option<Str
     };
     ATTRIBUTES.into_iter().zip([by_g, by_h]).find_map(|(key, page)| {
         let index = indexes.iter().find(|index| index["IndexName"] == format!("by_{key}"))?;
-        let Some(entries) = items(page).filter(|_| index["IndexStatus"] == "ACTIVE") else {
-            return Some(format!("by_{key} is {} in a settled cluster, or can't be read", index["IndexStatus"]));
-        };
-        let project = |item: &Json| if key == "g" { item.clone() } else { json!({ "h": item["h"], "k": item["k"] }) };
-        let expected: BTreeSet<_> =
-            table.iter().filter(|item| !item[key].is_null()).map(|item| text(project(item))).collect();
-        let found: BTreeSet<_> = entries.into_iter().map(text).collect();
-        let missing = expected.difference(&found).next().map(|entry| format!("by_{key} lacks {entry}"));
-        missing.or_else(|| found.difference(&expected).next().map(|entry| format!("by_{key} has the ghost {entry}")))
+        match items(page) {
+            Some(entries) if index["IndexStatus"] == "ACTIVE" => compare(key, &table, entries),
+            _ => Some(format!("by_{key} is {} in a settled cluster, or can't be read", index["IndexStatus"])),
+        }
     })
 }
 
+/// Compares the entries of the index on the attribute `key` with the table's items.
+fn compare(key: &str, table: &[Json], entries: Vec<Json>) -> Option<String> {
+    // `by_g` shows all attributes, and `by_h` only the keys.
+    let project = |item: &Json| if key == "g" { item.clone() } else { json!({ "h": item["h"], "k": item["k"] }) };
+    let indexed = table.iter().filter(|item| !item[key].is_null());
+    let expected: BTreeSet<_> = indexed.map(|item| text(project(item))).collect();
+    let found: BTreeSet<_> = entries.into_iter().map(text).collect();
+
+    if let Some(entry) = expected.difference(&found).next() {
+        return Some(format!("by_{key} lacks {entry}"));
+    }
+    found.difference(&expected).next().map(|entry| format!("by_{key} has the ghost {entry}"))
+}
+
+/// A text that is equal for equal items.
 fn text(mut item: Json) -> String {
     item.sort_all_objects();
     item.to_string()

@@ -25,6 +25,7 @@ use crate::{
 /// What has happened to the disks, and what administrators have accepted.
 #[derive(Default)]
 pub struct Losses {
+    /// The incarnation of each node at its last start. It is a time in milliseconds.
     incarnations: BTreeMap<u8, u64>,
     /// The nodes whose disks are replaced, and not yet refilled and admitted.
     lost: BTreeSet<u8>,
@@ -36,27 +37,39 @@ pub struct Losses {
     /// Nodes that got an old copy of their disk, with its incarnation.
     old_copies: BTreeSet<(u8, u64)>,
     old_copy_served: bool,
+    /// Whether a node has reported the loss of the ring's register, which has not been recovered since.
     votes_lost: bool,
-    /// The versions that no member knew at a recovery, each with the recovered one.
-    forgotten: Vec<(Rc<View>, Rc<View>)>,
+    forgotten: Vec<ForgottenRing>,
+    /// How many faults are under way.
     faults: u32,
     /// For each accepted partition, the time before which its writes may be missing, microseconds.
     excused: BTreeMap<u16, u64>,
     last_accepted: Option<PossibleLoss>,
 }
 
+/// A version of the ring configuration that no member knew when the register was recovered.
+struct ForgottenRing {
+    view: Rc<View>,
+    /// The version with which the register went on.
+    recovered: Rc<View>,
+}
+
 impl Losses {
+    /// A node starts. If its incarnation has changed, it has lost its disk.
     pub fn started(&mut self, node: u8, incarnation: u64, is_member: bool) {
         if self.incarnations.insert(node, incarnation).is_some_and(|before| before != incarnation) {
             self.lost.insert(node);
             self.lost_together.push(self.lost.clone());
-            self.lost_members.extend(is_member.then_some(node));
+            if is_member {
+                self.lost_members.insert(node);
+            }
             self.most_lost_members = self.most_lost_members.max(self.lost_members.len());
         }
     }
 
-    pub fn put_back(&mut self, node: u8, incarnation: Option<u64>) {
-        self.old_copies.extend(incarnation.map(|incarnation| (node, incarnation)));
+    /// A node's disk is replaced by an old copy, which has this incarnation.
+    pub fn put_back(&mut self, node: u8, incarnation: u64) {
+        self.old_copies.insert((node, incarnation));
     }
 
     /// The node acts as if its disk were no old copy.
@@ -65,12 +78,13 @@ impl Losses {
     }
 
     /// Whether so many of these nodes had lost their disks at the same time.
-    fn took(&self, nodes: &[u8], least: usize) -> bool {
+    fn lost_at_least(&self, nodes: &[u8], least: usize) -> bool {
         self.lost_together.iter().any(|lost| nodes.iter().filter(|node| lost.contains(node)).count() >= least)
     }
 
-    pub fn took_most_of(&self, replicas: &[u8]) -> bool {
-        self.took(replicas, replicas.len() / 2 + 1)
+    /// Whether a majority of these nodes had lost their disks at the same time.
+    pub fn lost_majority_of(&self, replicas: &[u8]) -> bool {
+        self.lost_at_least(replicas, replicas.len() / 2 + 1)
     }
 
     pub fn is_lost(&self, node: u8) -> bool {
@@ -82,6 +96,7 @@ impl Losses {
         self.lost_members.remove(&node);
     }
 
+    /// Notes that a fault begins or ends.
     pub fn fault(&mut self, begins: bool) {
         self.faults = if begins { self.faults + 1 } else { self.faults - 1 };
     }
@@ -101,20 +116,20 @@ impl Losses {
 
     pub fn votes_recovered<'a>(&mut self, recovered: &Rc<View>, forgotten: impl Iterator<Item = &'a Rc<View>>) {
         self.votes_lost = false;
-        self.forgotten.extend(forgotten.map(|view| (view.clone(), recovered.clone())));
+        self.forgotten.extend(forgotten.map(|view| ForgottenRing { view: view.clone(), recovered: recovered.clone() }));
     }
 
     pub fn forgotten(&self, version: u64) -> Option<&Rc<View>> {
-        self.forgotten.iter().map(|(view, _)| view).find(|view| view.version == version)
+        self.forgotten.iter().map(|ring| &ring.view).find(|view| view.version == version)
     }
 
     /// Whether most of a partition's replicas in a forgotten ring have lost their disks, or were forgotten with it.
     fn forgot_most_of(&self, partition: Partition) -> bool {
-        self.forgotten.iter().any(|(view, recovered)| {
+        self.forgotten.iter().any(|ForgottenRing { view, recovered }| {
             let replicas = view.replicas(partition);
             let (members, new): (Vec<u8>, Vec<u8>) =
                 replicas.iter().partition(|id| recovered.walk(partition).contains(id));
-            self.took(&members, (replicas.len() / 2 + 1).saturating_sub(new.len()))
+            self.lost_at_least(&members, (replicas.len() / 2 + 1).saturating_sub(new.len()))
         })
     }
 
@@ -126,6 +141,7 @@ impl Losses {
         })
     }
 
+    /// An administrator accepts a loss. That excuses the writes to its partitions from before it was noticed.
     pub fn accepted(&mut self, loss: &PossibleLoss) {
         self.last_accepted = Some(loss.clone());
         // A node's clock counts whole milliseconds from its start.
@@ -137,20 +153,22 @@ impl Losses {
     }
 }
 
-/// A node reports a loss.
+/// Checks that the loss which a node reports can have happened.
 pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
     cover!("loss.reported");
     let losses = &kernel.losses;
     let is_lost =
-        |partition: &u16| kernel.views().any(|view| losses.took_most_of(view.replicas(Partition(*partition))));
-    let safe =
+        |partition: &u16| kernel.views().any(|view| losses.lost_majority_of(view.replicas(Partition(*partition))));
+    let survived =
         loss.partitions.iter().find(|partition| !is_lost(partition) && !losses.forgot_most_of(Partition(**partition)));
-    let has_lost_half = |members: &[u8]| losses.took(members, members.len().div_ceil(2));
+
+    let has_lost_half = |members: &[u8]| losses.lost_at_least(members, members.len().div_ceil(2));
     let has_votes = loss.ring && !kernel.views().any(|view| has_lost_half(view.walk(Partition(0))));
-    match safe {
+
+    match survived {
         Some(_) if losses.old_copy_served => cover!("loss.old_copy"),
-        Some(safe) => {
-            kernel.broken("losses", format!("node-{node} reports p{safe}, and a majority of it has survived"))
+        Some(survived) => {
+            kernel.broken("losses", format!("node-{node} reports p{survived}, and a majority of it has survived"))
         }
         None => {}
     }
@@ -166,25 +184,26 @@ pub fn check_losses(kernel: &mut Kernel, endings: &[Ending], quarantine: &[i64])
         return;
     }
     excuse_keys(kernel, endings);
+
     let mut by_item: BTreeMap<u16, Vec<Operation>> = BTreeMap::new();
-    kernel
-        .table_clients
-        .history
-        .drain(..)
-        .for_each(|operation| by_item.entry(operation.item).or_default().push(operation));
+    for operation in kernel.table_clients.history.drain(..) {
+        by_item.entry(operation.item).or_default().push(operation);
+    }
     for (item, mut operations) in by_item {
         if let Some(before_us) = kernel.losses.excused.get(&partition_of(item, &kernel.shape)).copied() {
             check_quarantine(kernel, &operations, quarantine);
-            operations = after(operations, before_us);
+            operations = history_after_loss(operations, before_us);
         }
         kernel.table_clients.history.extend(operations);
     }
 }
 
+/// Drops the reads of buckets that a loss may have affected, and makes the outcome of such writes unknown.
 fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
     let shape = kernel.shape.clone();
     let losses = &kernel.losses;
     let terms = shape.plan.terms();
+
     // A sloppy write may have been only at fallbacks. The report says that this holds for all partitions. Without a
     // report it is a documented limit.
     let w = usize::from(terms.replication) / 2 + 1;
@@ -193,21 +212,31 @@ fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
         cover!("loss.rejoins_excuse_nothing");
     }
     let last_loss_us = losses.incarnations.values().max().map(|ms| (ms.saturating_sub(EPOCH_MS) + 1) * 1000);
-    let sloppy = losses.excused.values().max().copied().max(last_loss_us.filter(|_| unreported));
-    let excused = |key: u16| match shape.bucket_of(key).strict {
-        true => losses.excused.get(&shape.partition(key).0).copied(),
-        false => sloppy,
+    let mut sloppy_before_us = losses.excused.values().max().copied();
+    if unreported {
+        sloppy_before_us = sloppy_before_us.max(last_loss_us);
+    }
+
+    // The time before which a key's writes may be missing.
+    let excused = |key: u16| {
+        if shape.bucket_of(key).strict {
+            losses.excused.get(&shape.partition(key).0).copied()
+        } else {
+            sloppy_before_us
+        }
     };
     if lost(&Evidence::new(&terms, &kernel.history, endings)).any(|(key, _)| excused(key).is_some()) {
         cover!("loss.write_lost");
     }
+
     // Former replicas that have lost their fences take strict writes until they hear of the present ring. They hand
     // them over later, so these writes must not be lost, but a read may miss them.
     let unfenced = |key: &u16| {
         let replicas: Vec<&[u8]> = kernel.views().map(|view| view.replicas(shape.partition(*key))).collect();
-        replicas.iter().any(|former| Some(former) != replicas.last() && losses.took_most_of(former))
+        replicas.iter().any(|former| Some(former) != replicas.last() && losses.lost_majority_of(former))
     };
     let unfenced: BTreeSet<u16> = (0..shape.plan.keys).filter(unfenced).collect();
+
     kernel.history.reads.retain(|read| excused(read.key).is_none() && !unfenced.contains(&read.key));
     for write in &mut kernel.history.writes {
         if write.outcome == WriteOutcome::Acknowledged && Some(write.began_us) < excused(write.key) {
@@ -218,24 +247,25 @@ fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
 }
 
 /// An item's requests after a loss. They begin with one that ran alone and shows the item's value, as a write of it.
-fn after(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
+fn history_after_loss(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
     operations.retain(|operation| operation.command != Command::EventualGet);
     let ran_alone = |one: &Operation| {
         operations.iter().filter(|other| other.began_us <= one.ended_us && other.ended_us >= one.began_us).count() == 1
     };
-    let first = operations.iter().filter(|operation| operation.began_us > loss_us && ran_alone(operation)).find_map(
-        |operation| {
-            let TableCallOutcome::Done(value) = operation.outcome else { return None };
-            Some(Operation { command: Command::Set(value), ..*operation })
-        },
-    );
+    let mut candidates = operations.iter().filter(|operation| operation.began_us > loss_us && ran_alone(operation));
+    let first = candidates.find_map(|operation| {
+        let TableCallOutcome::Done(value) = operation.outcome else { return None };
+        Some(Operation { command: Command::Set(value), ..*operation })
+    });
     let Some(first) = first else { return Vec::new() };
+
     operations.retain(|operation| operation.began_us > first.ended_us);
     operations.insert(0, first);
     operations
 }
 
-/// With a single rolled-back disk, another replica had each acknowledged write.
+/// Checks that an item's last write is in a replica's quarantine if it is lost. This holds if only one disk was lost at
+/// a time, because another replica then had each acknowledged write.
 fn check_quarantine(kernel: &mut Kernel, operations: &[Operation], quarantine: &[i64]) {
     let may_write = |operation: &&Operation| {
         operation.command.is_write()

@@ -17,6 +17,7 @@ pub struct Seals {
     /// request.
     newest: u64,
     faults: u32,
+    /// When a fault last began or ended.
     fault_us: u64,
 }
 
@@ -36,11 +37,12 @@ impl Seals {
 
     /// Notes that the first node has adopted the ring of an epoch. Returns how long requests had to wait for it, if
     /// that was too long.
-    pub fn turned(&mut self, epoch: u64, now: u64) -> Option<u64> {
+    pub fn epoch_switched(&mut self, epoch: u64, now: u64) -> Option<u64> {
         self.newest = self.newest.max(epoch);
         let since = self.since.remove(&epoch)?;
         let calm = self.faults == 0 && self.fault_us + CALM_US <= since;
-        Some(now - since).filter(|lasted| calm && *lasted > MOMENT_US)
+        let lasted = now - since;
+        (calm && lasted > MOMENT_US).then_some(lasted)
     }
 }
 
@@ -55,18 +57,22 @@ mod tests {
         let mut seals = Seals::default();
         seals.sealed(2, 20 * S);
         seals.sealed(2, 21 * S);
-        assert_eq!(seals.turned(2, 20 * S + 50_000), None);
+        assert_eq!(seals.epoch_switched(2, 20 * S + 50_000), None);
         seals.sealed(2, 21 * S);
-        assert_eq!(seals.turned(2, 29 * S), None, "another version of the same epoch, and its fences come late");
+        assert_eq!(
+            seals.epoch_switched(2, 29 * S),
+            None,
+            "another version of the same epoch, and its fences come late"
+        );
         seals.sealed(3, 30 * S);
-        assert_eq!(seals.turned(3, 33 * S), Some(3 * S));
+        assert_eq!(seals.epoch_switched(3, 33 * S), Some(3 * S));
         seals.fault(true, 35 * S);
         seals.sealed(4, 50 * S);
-        assert_eq!(seals.turned(4, 60 * S), None);
+        assert_eq!(seals.epoch_switched(4, 60 * S), None);
         seals.fault(false, 61 * S);
         seals.sealed(5, 70 * S);
-        assert_eq!(seals.turned(5, 80 * S), None);
+        assert_eq!(seals.epoch_switched(5, 80 * S), None);
         seals.sealed(6, 90 * S);
-        assert!(seals.turned(6, 95 * S).is_some());
+        assert!(seals.epoch_switched(6, 95 * S).is_some());
     }
 }

@@ -1,7 +1,9 @@
-//! Compares each read of a set, a map or a counter with the updates that it had to show, and with those that it could.
+//! The checker `types`: compares each read of a set, a map or a counter with the updates that it has to show, and with
+//! those that it may show.
 //!
-//! An update *takes* an earlier one if it removes its name and has read it, or if it puts the name again where the
-//! earlier one had arrived. Histories say only which updates a state has heard of, never what is left of them.
+//! An update *supersedes* an earlier one if it removes the same name and has read the earlier one. It also does if it
+//! puts the name again, and its client or its coordinator had the earlier one. The checker uses a state's causal
+//! history only to learn which updates the state includes, and works out by itself what must be left of them.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +31,7 @@ pub struct Attempt {
 }
 
 /// What a client has read, or what the replicas have at the end.
-pub struct Sighting {
+pub struct TypedRead {
     pub value: Typed,
     /// The updates that the state's history covers, sorted.
     pub covered: Vec<WriteId>,
@@ -42,20 +44,21 @@ pub struct Sighting {
 #[derive(Default)]
 pub struct TypedKey {
     pub attempts: BTreeMap<WriteId, Attempt>,
-    pub sightings: Vec<Sighting>,
+    pub typed_reads: Vec<TypedRead>,
 }
 
 /// An update that a coordinator has made.
-struct Made<'a> {
+struct Update<'a> {
     id: WriteId,
     attempt: &'a Attempt,
     minted: Minted,
     acknowledged_us: Option<u64>,
-    /// The places of the updates that take it.
-    takers: Vec<usize>,
+    /// The indexes of the updates that supersede it.
+    superseded_by: Vec<usize>,
 }
 
 impl TypedKey {
+    /// The updates that a causal history covers, sorted.
     pub fn covered(&self, causality: &Causality, history: &History) -> Vec<WriteId> {
         let is_covered = |id: &WriteId| history.write(*id).minted.is_some_and(|minted| causality.covers(&minted.dot));
         self.attempts.keys().copied().filter(is_covered).collect()
@@ -65,99 +68,129 @@ impl TypedKey {
         let bucket = plan.bucket_of(key.into());
         let (r, w) = plan.quorums(bucket);
         let is_strict = plan.buckets[bucket].strict && r + w > plan.cluster.replication;
-        let made = self.made(is_strict, history);
-        self.sightings.iter().find_map(|sighting| {
-            let is_end = sighting.ended_us == u64::MAX;
-            let overlaps = |one: &Made| is_strict && !history.has_lost_a_copy(one.id, sighting.ended_us);
-            let is_owed =
-                |one: &Made| (overlaps(one) || is_end) && one.acknowledged_us.is_some_and(|at| at < sighting.began_us);
-            let known =
-                Vec::from_iter(made.iter().map(|one| is_owed(one) || sighting.covered.binary_search(&one.id).is_ok()));
-            let what = Judge { made: &made, known, until_us: sighting.ended_us }.fault(&sighting.value)?;
-            let when = if is_end { "at the end".into() } else { format!("at {:.3} s", sighting.ended_us as f64 / 1e6) };
+        let updates = self.updates(is_strict, history);
+        self.typed_reads.iter().find_map(|typed_read| {
+            let is_end = typed_read.ended_us == u64::MAX;
+            // A read must include what was acknowledged before it began, if the quorums overlap or the run is over.
+            let must_include = |update: &Update| {
+                let quorums_overlap = is_strict && !history.has_lost_a_copy(update.id, typed_read.ended_us);
+                (quorums_overlap || is_end) && update.acknowledged_us.is_some_and(|at| at < typed_read.began_us)
+            };
+            let is_known =
+                |update: &Update| must_include(update) || typed_read.covered.binary_search(&update.id).is_ok();
+            let known = updates.iter().map(is_known).collect();
+
+            let what = Judge { updates: &updates, known, until_us: typed_read.ended_us }.fault(&typed_read.value)?;
+            let when =
+                if is_end { "at the end".into() } else { format!("at {:.3} s", typed_read.ended_us as f64 / 1e6) };
             Some(Violation::new("types", Some(key), format!("{when}, {what}")))
         })
     }
 
-    fn made(&self, is_strict: bool, history: &History) -> Vec<Made<'_>> {
-        let mut made = Vec::from_iter(self.attempts.iter().filter_map(|(id, attempt)| {
+    /// The attempts that became versions, each with the updates that supersede it.
+    fn updates(&self, is_strict: bool, history: &History) -> Vec<Update<'_>> {
+        let mut updates = Vec::new();
+        for (id, attempt) in &self.attempts {
             let write = history.write(*id);
-            let acknowledged_us = write.ended_us.filter(|_| write.outcome == WriteOutcome::Acknowledged);
-            Some(Made { id: *id, attempt, minted: write.minted?, acknowledged_us, takers: Vec::new() })
-        }));
-        let takes = |later: &Made, earlier: &Made| {
-            let attempt = later.attempt;
-            let name = earlier.attempt.put;
-            let [removes, puts] = [attempt.remove, attempt.put].map(|other| name.is_some() && other == name);
-            // Without a context, the node reads for the client.
-            let reads_all = is_strict
-                && !attempt.has_context
-                && (attempt.clears || removes)
-                && !history.has_lost_a_copy(earlier.id, later.minted.at_us);
-            (reads_all && earlier.acknowledged_us.is_some_and(|at| at < history.write(later.id).began_us))
-                || ((attempt.clears || removes || puts) && attempt.read.binary_search(&earlier.id).is_ok())
-                || (puts && attempt.arrived.binary_search(&earlier.id).is_ok())
-        };
-        for at in 0..made.len() {
-            made[at].takers = (0..made.len()).filter(|other| *other != at && takes(&made[*other], &made[at])).collect();
+            let Some(minted) = write.minted else { continue };
+            let acknowledged_us = if write.outcome == WriteOutcome::Acknowledged { write.ended_us } else { None };
+            updates.push(Update { id: *id, attempt, minted, acknowledged_us, superseded_by: Vec::new() });
         }
-        made
+        for at in 0..updates.len() {
+            let supersedes =
+                |other: &usize| *other != at && updates[*other].supersedes(&updates[at], is_strict, history);
+            updates[at].superseded_by = (0..updates.len()).filter(supersedes).collect();
+        }
+        updates
     }
 }
 
+impl Update<'_> {
+    fn supersedes(&self, earlier: &Update, is_strict: bool, history: &History) -> bool {
+        let attempt = self.attempt;
+        let name = earlier.attempt.put;
+        let removes = attempt.clears || (name.is_some() && attempt.remove == name);
+        let puts = name.is_some() && attempt.put == name;
+
+        let client_has_read = attempt.read.binary_search(&earlier.id).is_ok();
+        let coordinator_had = attempt.arrived.binary_search(&earlier.id).is_ok();
+        // For a removal without a context, the node reads the key. A strict read finds all acknowledged updates.
+        let node_has_read = is_strict
+            && !attempt.has_context
+            && !history.has_lost_a_copy(earlier.id, self.minted.at_us)
+            && earlier.acknowledged_us.is_some_and(|at| at < history.write(self.id).began_us);
+
+        (removes && (client_has_read || node_has_read)) || (puts && (client_has_read || coordinator_had))
+    }
+}
+
+/// Judges one read.
 struct Judge<'a> {
-    made: &'a [Made<'a>],
-    /// For each update, whether the sighting has to take it into account.
+    updates: &'a [Update<'a>],
+    /// For each update, whether the read has to take it into account.
     known: Vec<bool>,
     until_us: u64,
 }
 
 impl Judge<'_> {
-    fn had_happened(&self, one: &Made) -> bool {
-        one.minted.at_us <= self.until_us
+    fn had_happened(&self, update: &Update) -> bool {
+        update.minted.at_us <= self.until_us
     }
 
-    fn must_show(&self) -> impl Iterator<Item = &Made<'_>> {
-        let stands = |one: &Made| !one.takers.iter().any(|taker| self.had_happened(&self.made[*taker]));
-        self.made.iter().zip(&self.known).filter(move |(one, known)| **known && stands(one)).map(|(one, _)| one)
+    /// The known updates that nothing had superseded by the end of the read.
+    fn must_show(&self) -> impl Iterator<Item = &Update<'_>> {
+        let remains =
+            |update: &Update| !update.superseded_by.iter().any(|later| self.had_happened(&self.updates[*later]));
+        self.updates
+            .iter()
+            .zip(&self.known)
+            .filter(move |(update, known)| **known && remains(update))
+            .map(|(update, _)| update)
     }
 
-    fn may_show(&self) -> impl Iterator<Item = &Made<'_>> {
-        let stands = |one: &Made| !one.takers.iter().any(|taker| self.known[*taker]);
-        self.made.iter().zip(&self.known).filter(move |(one, known)| **known && stands(one)).map(|(one, _)| one)
+    /// The known updates that no known update supersedes.
+    fn may_show(&self) -> impl Iterator<Item = &Update<'_>> {
+        let remains = |update: &Update| !update.superseded_by.iter().any(|later| self.known[*later]);
+        self.updates
+            .iter()
+            .zip(&self.known)
+            .filter(move |(update, known)| **known && remains(update))
+            .map(|(update, _)| update)
     }
 
     fn fault(&self, value: &Typed) -> Option<String> {
         let written = |value: &[u8]| str::from_utf8(value).ok().and_then(|id| id.parse().ok()).unwrap_or(WriteId::MAX);
         match value {
-            Typed::Set(members) => self.of_entries(&members.iter().map(|member| (member[0], None)).collect()),
-            Typed::Map(map) => {
-                self.of_entries(&map.iter().map(|(name, its)| (name.as_bytes()[0], Some(written(its)))).collect())
-            }
-            Typed::Counter(sum) => self.of_counter(*sum),
+            Typed::Set(members) => self.check_entries(&members.iter().map(|member| (member[0], None)).collect()),
+            Typed::Map(map) => self
+                .check_entries(&map.iter().map(|(name, value)| (name.as_bytes()[0], Some(written(value)))).collect()),
+            Typed::Counter(sum) => self.check_counter(*sum),
         }
     }
 
     /// A map's value names its update.
-    fn of_entries(&self, shown: &BTreeMap<u8, Option<WriteId>>) -> Option<String> {
+    fn check_entries(&self, shown: &BTreeMap<u8, Option<WriteId>>) -> Option<String> {
         let possible = Vec::from_iter(self.may_show());
-        let mut stamps = BTreeMap::new();
+        let mut timestamps = BTreeMap::new();
         for (name, id) in shown {
-            let fitting =
-                possible.iter().filter(|one| one.attempt.put == Some(*name) && id.is_none_or(|id| id == one.id));
-            let Some(newest) = fitting.map(|one| one.minted.timestamp).max() else {
+            let fitting = possible
+                .iter()
+                .filter(|update| update.attempt.put == Some(*name) && id.is_none_or(|id| id == update.id));
+            let Some(newest) = fitting.map(|update| update.minted.timestamp).max() else {
                 return Some(format!("{} ({id:?}) is there, but was removed, replaced or never added", *name as char));
             };
-            stamps.insert(*name, newest);
+            timestamps.insert(*name, newest);
         }
-        let is_lost = |one: &&Made| one.attempt.put.is_some_and(|name| stamps.get(&name) < Some(&one.minted.timestamp));
+        let is_lost = |update: &&Update| {
+            update.attempt.put.is_some_and(|name| timestamps.get(&name) < Some(&update.minted.timestamp))
+        };
         self.must_show().find(is_lost).map(|lost| format!("write {} is lost, and nothing has removed it", lost.id))
     }
 
     /// Without deletes both bounds are equal. A delete leaves the whole share of an actor that has added since.
-    fn of_counter(&self, sum: i128) -> Option<String> {
-        let most: i64 = self.may_show().map(|one| one.attempt.increment).sum();
-        let least: i64 = self.must_show().map(|one| one.attempt.increment).sum();
+    fn check_counter(&self, sum: i128) -> Option<String> {
+        let most: i64 = self.may_show().map(|update| update.attempt.increment).sum();
+        let least: i64 = self.must_show().map(|update| update.attempt.increment).sum();
         (sum < least.into() || sum > most.into()).then(|| format!("the counter is {sum}, and not {least} to {most}"))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use dynamo_sim::{Plan, Scenario, Telling};
+use dynamo_sim::{Plan, Scenario, TraceMode};
 
 use super::{Args, Output, report};
 
@@ -12,8 +12,8 @@ pub fn run(args: &Args) -> Result<bool, String> {
     if let Some(path) = &args.keep {
         fs::write(path, plan.to_yaml()).map_err(|error| format!("{} was not written: {error}", path.display()))?;
     }
-    let telling = if args.trace { Telling::Printed } else { Telling::No };
-    let result = dynamo_sim::run(&plan, telling, args.variant());
+    let trace_mode = if args.trace { TraceMode::Printed } else { TraceMode::No };
+    let result = dynamo_sim::run(&plan, trace_mode, args.variant());
     match args.output {
         Output::Text => report::one(&plan, &result),
         Output::Json => report::one_json(&plan, &result),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dynamo_sim::{Campaign, Plan, Report, Scenario, Shrunk, Tally, Telling, coverage::Coverage};
+use dynamo_sim::{Campaign, Plan, Report, Scenario, Shrunk, Tally, TraceMode, coverage::Coverage};
 use serde_json::json;
 
 /// How many lines of a failing run's trace are shown. `--replay --trace` shows all.
@@ -57,9 +57,9 @@ pub fn one_json(plan: &Plan, report: &Report) {
     dynamo_output::outln!("{document}");
 }
 
-fn speed(tally: &Tally, took: Duration, jobs: usize) -> (f64, f64) {
-    let all = tally.virtual_us as f64 / 1e6 / took.as_secs_f64().max(1e-9);
-    (all, all / jobs.max(1) as f64)
+/// Virtual seconds for each real second, over all threads.
+fn speed(tally: &Tally, took: Duration) -> f64 {
+    tally.virtual_us as f64 / 1e6 / took.as_secs_f64().max(1e-9)
 }
 
 /// Prints the results of many runs.
@@ -77,14 +77,20 @@ pub fn many(campaign: &Campaign, tally: &Tally, shrunk: &[Shrunk], took: Duratio
         let lines = lines_of(&small.plan, campaign);
         let skipped = lines.len().saturating_sub(LINES_SHOWN);
         dynamo_output::outln!("  the end of it ({skipped} lines before):");
-        lines[skipped..].iter().for_each(|line| dynamo_output::outln!("    {line}"));
+        for line in &lines[skipped..] {
+            dynamo_output::outln!("    {line}");
+        }
         dynamo_output::outln!("  to be kept as a file, and replayed with --replay FILE --trace:");
-        small.plan.to_yaml().lines().for_each(|line| dynamo_output::outln!("    {line}"));
+        for line in small.plan.to_yaml().lines() {
+            dynamo_output::outln!("    {line}");
+        }
     }
     for failure in tally.failures.iter().skip(shrunk.len()) {
         dynamo_output::outln!("seed {} ({}) FAILED: {}", failure.seed, failure.plan.scenario, failure.violation);
     }
-    let (all, each) = speed(tally, took, campaign.jobs);
+
+    let all = speed(tally, took);
+    let each = all / campaign.jobs.max(1) as f64;
     dynamo_output::outln!(
         "seeds {}..{}: {} writes acknowledged, {} reads answered, {} events; {all:.0} virtual seconds a second \
          ({each:.0} on each of {} threads)",
@@ -100,7 +106,7 @@ pub fn many(campaign: &Campaign, tally: &Tally, shrunk: &[Shrunk], took: Duratio
 
 /// The trace of a run. A run that panics has none.
 fn lines_of(plan: &Plan, campaign: &Campaign) -> Vec<String> {
-    let run = || dynamo_sim::run(plan, Telling::Kept, campaign.variant).lines;
+    let run = || dynamo_sim::run(plan, TraceMode::Kept, campaign.variant).lines;
     std::panic::catch_unwind(run).unwrap_or_default()
 }
 
@@ -126,7 +132,7 @@ pub fn many_json(campaign: &Campaign, tally: &Tally, shrunk: &[Shrunk], took: Du
         "passed": tally.passed,
         "failed": tally.failures.len(),
         "failures": failures,
-        "virtual_seconds_per_second": speed(tally, took, campaign.jobs).0,
+        "virtual_seconds_per_second": speed(tally, took),
         "threads": campaign.jobs,
         "coverage": coverage,
     });

@@ -1,7 +1,7 @@
 //! Searches for a seed that takes certain branches, to replace one that has drifted.
 
 use dynamo_output::outln;
-use dynamo_sim::{Plan, Telling};
+use dynamo_sim::{Plan, TraceMode};
 
 use super::{Args, one, report};
 
@@ -11,7 +11,7 @@ pub fn run(args: &Args) -> Result<bool, String> {
     let branches = args.reaching.join(" and ");
     for seed in first..end {
         let plan = Plan { seed, ..one::plan(args, seed)? };
-        let result = dynamo_sim::run(&plan, Telling::No, args.variant());
+        let result = dynamo_sim::run(&plan, TraceMode::No, args.variant());
         if result.violation.is_some() {
             report::one(&plan, &result);
             return Ok(false);

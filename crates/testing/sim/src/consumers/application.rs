@@ -19,6 +19,7 @@ use super::{Finding, stage::Stage};
 const LULL_MS: u64 = 3000;
 const LAST_WRITES_MS: u64 = 20;
 
+/// Writes to a table, and remembers which puts were acknowledged.
 pub struct Application {
     stage: Rc<Stage>,
     pub items: u64,
@@ -32,10 +33,12 @@ pub fn key(item: u64) -> Value {
     json!({ "id": { "N": item.to_string() } })
 }
 
+/// The value of an attribute that is a number.
 pub fn number(attribute: &Value) -> Option<u64> {
     text(&attribute["N"]).parse().ok()
 }
 
+/// The definition of a global index on one attribute.
 pub fn index(name: &str, attribute: &str) -> Value {
     let key = json!([{ "AttributeName": attribute, "KeyType": "HASH" }]);
     json!({ "IndexName": name, "KeySchema": key, "Projection": { "ProjectionType": "KEYS_ONLY" } })
@@ -51,11 +54,12 @@ impl Application {
         Rc::new(Self { stage, items, next_value: 0.into(), acknowledged: RefCell::default(), in_flight: 0.into() })
     }
 
-    /// A refusal means that an earlier attempt has succeeded, or shows in the story's next steps.
+    /// Changes a table's definition. A refusal is ignored: either an earlier attempt has succeeded, or the story's next
+    /// steps fail.
     pub async fn change(&self, operation: Operation, table: &str, mut call: Value) {
         call["TableName"] = table.into();
         self.stage.tell(&format!("{operation:?} {call}"));
-        self.stage.insist(operation, &call).await.ok();
+        self.stage.call_with_retries(operation, &call).await.ok();
         self.stage.aws.forget_descriptions();
     }
 
@@ -77,7 +81,7 @@ impl Application {
         self.change(Operation::UpdateTable, table, call).await;
     }
 
-    /// A few items do not fit an index on `g`, and a few expire soon.
+    /// An item with a new value. A few items do not fit an index on `g`, and a few expire soon.
     pub fn item(&self, id: u64) -> Value {
         let value = self.next_value.replace(self.next_value.get() + 1);
         let mut item = key(id);
@@ -124,6 +128,8 @@ impl Application {
             let id = stage.below(self.items);
             let value = self.next_value.get();
             let put = |id| json!({ "TableName": table, "Item": self.item(id) });
+
+            // A fifth of the writes are deletions, and two fifths are transactions of two puts.
             match stage.below(5) {
                 0 => self.begin(Operation::DeleteItem, json!({ "TableName": table, "Key": key(id) }), value),
                 1 | 2 => {
@@ -145,7 +151,7 @@ impl Application {
         let mut call = json!({ "TableName": table, "ConsistentRead": true });
         let mut items = BTreeMap::new();
         loop {
-            let page = self.stage.ask(Operation::Scan, &call).await?;
+            let page = self.stage.must_call(Operation::Scan, &call).await?;
             items.extend(list(&page["Items"]).map(|item| (number(&item["id"]).expect("it is the key"), item.clone())));
             call["ExclusiveStartKey"] = page["LastEvaluatedKey"].clone();
             if call["ExclusiveStartKey"].is_null() {

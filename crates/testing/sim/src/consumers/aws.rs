@@ -107,7 +107,7 @@ impl Aws {
         (from_ms / 1000 * 1000..from_ms + 2000).contains(&made_ms)
     }
 
-    /// Null stands for an empty body.
+    /// Answers a call as AWS would. Null stands for an empty body.
     pub async fn serve(&self, stage: &Stage, connection: u64, operation: Operation, mut call: Value) -> Result<Value> {
         for own in ["ReturnWatermark", "ReturnCluster", "AllowIndexKeyViolations"] {
             assert!(call[own].take().is_null() || own == "ReturnCluster", "{own} is sent to AWS");
@@ -130,6 +130,7 @@ impl Aws {
         Ok(if is_empty { Value::Null } else { response })
     }
 
+    /// For a while after a change, often answers with the description from before it.
     async fn describe(&self, stage: &Stage, operation: Operation, call: &Value) -> Result<Value> {
         let request = format!("{operation:?}{call}");
         let stale_until_ms = self.state.borrow().stale_until_ms;
@@ -161,15 +162,17 @@ impl Aws {
         self.state.borrow_mut().descriptions.clear();
     }
 
+    /// Sometimes leaves the second half of a batch unprocessed.
     async fn batch(&self, stage: &Stage, operation: Operation, mut call: Value) -> Result<Value> {
         fn list_in(part: &mut Value, operation: Operation) -> &mut Value {
             if operation == BatchGetItem { &mut part["Keys"] } else { part }
         }
         let table =
             call["RequestItems"].as_object().and_then(|all| all.keys().next().cloned()).expect("it has a table");
-        let asked = list_in(&mut call["RequestItems"][&table], operation).as_array_mut().expect("it has a list");
-        let left =
-            asked.split_off(if stage.permille(2 * self.throttled) { asked.len().div_ceil(2) } else { asked.len() });
+        let requested = list_in(&mut call["RequestItems"][&table], operation).as_array_mut().expect("it has a list");
+        let processed = if stage.permille(2 * self.throttled) { requested.len().div_ceil(2) } else { requested.len() };
+        let left = requested.split_off(processed);
+
         let mut response = stage.call(operation, &call).await?;
         let member = if operation == BatchGetItem { "UnprocessedKeys" } else { "UnprocessedItems" };
         let unprocessed = list_in(&mut response[member][&table], operation);
@@ -188,16 +191,11 @@ impl Aws {
             page = stage.call(DescribeStream, &call).await?["StreamDescription"].take();
             shards.extend(list(&page["Shards"]).cloned());
         }
-        let listed_ms = &mut self.state.borrow_mut().listed_ms;
+
         let mut listed = Vec::new();
         for shard in &shards {
             let id = text(&shard["ShardId"]);
-            let made_ms = id.split('-').nth(1).and_then(|ms| ms.parse().ok()).expect("an id has a time");
-            let parent_ms = listed_ms.get(&format!("{stream}{}", text(&shard["ParentShardId"]))).copied();
-            let is_late = || parent_ms.is_some() && self.hides(stage, made_ms) && stage.permille(700);
-            let from_ms =
-                || parent_ms.unwrap_or(0).max(if is_late() { stage.now_ms() + self.child_delay_ms } else { 0 });
-            if stage.now_ms() < *listed_ms.entry(format!("{stream}{id}")).or_insert_with(from_ms) {
+            if stage.now_ms() < self.listed_from_ms(stage, stream, shard) {
                 cover!("aws.child_late");
                 if status == "DISABLED" {
                     status = "DISABLING".into();
@@ -215,6 +213,20 @@ impl Aws {
         Ok(json!({ "StreamDescription": { "StreamStatus": status, "Shards": listed } }))
     }
 
+    /// From when a shard is listed. This is decided when the model first sees it. No child is listed before its parent.
+    fn listed_from_ms(&self, stage: &Stage, stream: &str, shard: &Value) -> u64 {
+        let id = text(&shard["ShardId"]);
+        let made_ms = id.split('-').nth(1).and_then(|ms| ms.parse().ok()).expect("an id has a time");
+        let listed_ms = &mut self.state.borrow_mut().listed_ms;
+        let parent_ms = listed_ms.get(&format!("{stream}{}", text(&shard["ParentShardId"]))).copied();
+        *listed_ms.entry(format!("{stream}{id}")).or_insert_with(|| {
+            let Some(parent_ms) = parent_ms else { return 0 };
+            let is_late = self.hides(stage, made_ms) && stage.permille(700);
+            if is_late { parent_ms.max(stage.now_ms() + self.child_delay_ms) } else { parent_ms }
+        })
+    }
+
+    /// Registers an iterator. The caller gets its number.
     fn issue(&self, stage: &Stage, iterator: AwsIterator) -> String {
         let iterators = &mut self.state.borrow_mut().iterators;
         iterators.push(AwsIterator { issued_ms: stage.now_ms(), ..iterator });
@@ -223,9 +235,10 @@ impl Aws {
 
     async fn iterator(&self, stage: &Stage, call: &Value) -> Result<Value> {
         let shard = text(&call["ShardId"]).to_owned();
-        let inner = match shard.ends_with(EMPTY_CHILD) {
-            true => Value::Null,
-            false => stage.call(GetShardIterator, call).await?["ShardIterator"].take(),
+        let inner = if shard.ends_with(EMPTY_CHILD) {
+            Value::Null
+        } else {
+            stage.call(GetShardIterator, call).await?["ShardIterator"].take()
         };
         let stream = text(&call["StreamArn"]).to_owned();
         let is_horizon = call["ShardIteratorType"] == "TRIM_HORIZON";
@@ -233,6 +246,7 @@ impl Aws {
         Ok(json!({ "ShardIterator": self.issue(stage, iterator) }))
     }
 
+    /// Answers `GetRecords`.
     async fn records(&self, stage: &Stage, connection: u64, call: &Value) -> Result<Value> {
         let number: usize = text(&call["ShardIterator"]).parse().expect("the model has issued it");
         let iterator = self.state.borrow().iterators[number].clone();
@@ -246,6 +260,7 @@ impl Aws {
             }
             return refusal("ExpiredIteratorException");
         }
+
         let empty_page = |empty_pages_left| {
             let next = self.issue(stage, AwsIterator { empty_pages_left, ..iterator.clone() });
             Ok(json!({ "Records": [], "NextShardIterator": next }))
@@ -254,11 +269,14 @@ impl Aws {
             self.state.borrow_mut().hiding_pages += 1;
             return empty_page(Some(left - 1));
         }
+
+        // An empty child has no records, and ends only with its stream.
         if iterator.inner.is_null() {
             let stream = stage.call(DescribeStream, &json!({ "StreamArn": iterator.stream, "Limit": 1 })).await?;
             let has_ended = stream["StreamDescription"]["StreamStatus"] == "DISABLED";
             return if has_ended { Ok(json!({ "Records": [] })) } else { empty_page(None) };
         }
+
         let mut page = stage.call(GetRecords, &json!({ "ShardIterator": iterator.inner })).await?;
         let made_ms = |record: &Value| 1000 * record["dynamodb"]["ApproximateCreationDateTime"].as_u64().unwrap_or(0);
         if iterator.empty_pages_left.is_none() && list(&page["Records"]).any(|value| self.hides(stage, made_ms(value)))
@@ -266,6 +284,7 @@ impl Aws {
             cover!("aws.empty_pages");
             return empty_page(Some(self.empty_pages));
         }
+
         let records = page["Records"].as_array_mut().expect("a page has a list");
         self.trim(stage, connection, iterator.is_horizon, records)?;
         if let Some(next) = page.get_mut("NextShardIterator") {
@@ -274,6 +293,7 @@ impl Aws {
         Ok(page)
     }
 
+    /// Drops the trimmed records of a page. A reader is refused unless it begins at the horizon and was refused before.
     fn trim(&self, stage: &Stage, connection: u64, is_horizon: bool, records: &mut Vec<Value>) -> Result<()> {
         if !records.is_empty() && stage.now_ms() >= self.trims_at_ms.get() {
             self.trims_at_ms.set(u64::MAX);

@@ -42,11 +42,12 @@ struct Direction<'a> {
     overwrites_late_writes: Cell<bool>,
 }
 
+/// Creates the table, moves it, and in a quarter of the runs moves it back.
 pub async fn story(stage: &Rc<Stage>) -> Result<(), Finding> {
     let application = &Application::new(stage, stage.pick(&[8, 60, 60]));
     let stop_ms = stage.plan.stop_ms.into();
     create_tables(stage, application).await;
-    let there = Direction {
+    let outbound = Direction {
         stage,
         application,
         source: OLD,
@@ -56,8 +57,9 @@ pub async fn story(stage: &Rc<Stage>) -> Result<(), Finding> {
         since_ms: None,
         overwrites_late_writes: false.into(),
     };
-    join3(application.write_until(OLD, stop_ms), administer(stage, application), there.follow_until(stop_ms)).await;
-    there.finish().await?;
+    join3(application.write_until(OLD, stop_ms), administer(stage, application), outbound.follow_until(stop_ms)).await;
+    outbound.finish().await?;
+
     if stage.permille(750) {
         return Ok(());
     }
@@ -65,12 +67,12 @@ pub async fn story(stage: &Rc<Stage>) -> Result<(), Finding> {
         source: NEW,
         target: OLD,
         folder: Rc::default(),
-        forward: Some(there.folder.clone()),
+        forward: Some(outbound.folder.clone()),
         since_ms: Some(stage.wall_ms()),
         overwrites_late_writes: false.into(),
-        ..there
+        ..outbound
     };
-    move_back(&there, &back).await
+    move_back(&outbound, &back).await
 }
 
 async fn create_tables(stage: &Stage, application: &Rc<Application>) {
@@ -106,9 +108,10 @@ async fn administer(stage: &Stage, application: &Application) {
     }
 }
 
-async fn move_back(there: &Direction<'_>, back: &Direction<'_>) -> Result<(), Finding> {
+/// Writes a few items to the old table after the cut, and checks that the way back neither misses nor loses them.
+async fn move_back(outbound: &Direction<'_>, back: &Direction<'_>) -> Result<(), Finding> {
     let Direction { stage, application, .. } = *back;
-    let wrong = |what: String| Err(Finding::new("late-writes", what));
+    let violation = |what: String| Err(Finding::new("late-writes", what));
     let write_and_follow = async || {
         let stop_ms = stage.now_ms() + stage.pick(&[1000, 8000]);
         join(application.write_until(NEW, stop_ms), back.follow_until(stop_ms)).await;
@@ -122,35 +125,43 @@ async fn move_back(there: &Direction<'_>, back: &Direction<'_>) -> Result<(), Fi
         write_and_follow().await;
         stage.sleep(LOST_WRITE_MS).await;
     }
+
+    // A forgotten writer still uses the old table.
     let mut late = Vec::new();
     for at in 0..stage.below(3) {
         let mut item = key(at + if is_aws { application.items } else { 0 });
         item["late"] = json!({ "BOOL": true });
-        stage.ask(Operation::PutItem, &json!({ "TableName": OLD, "Item": item })).await?;
+        stage.must_call(Operation::PutItem, &json!({ "TableName": OLD, "Item": item })).await?;
         late.push(item);
     }
+
+    // A second `--finish` of the move has to notice exactly these writes.
     if !has_begun && !is_aws {
-        match there.run(Settings { compares: false, ..there.settings(Goal::Finish) }, None).await {
+        match outbound.run(Settings { compares: false, ..outbound.settings(Goal::Finish) }, None).await {
             Ok(_) if late.is_empty() => {}
             Err(Error::Differs(_)) if !late.is_empty() => {}
-            ended => return wrong(format!("with {} late writes, a second --finish gives {ended:?}", late.len())),
+            ended => return violation(format!("with {} late writes, a second --finish gives {ended:?}", late.len())),
         }
     }
     write_and_follow().await;
+
+    // The way back has to stop at a late write, and leave it as it is.
     if !late.is_empty() {
         let ended = back.run(back.settings(Goal::Finish), None).await;
         let old = application.scan(OLD).await?;
         let is_kept = |item: &Value| number(&item["id"]).and_then(|id| old.get(&id)) == Some(item);
         if ended.is_ok() || !late.iter().all(is_kept) {
-            return wrong(format!("the way back passes over a late write, and gives {ended:?}"));
+            return violation(format!("the way back passes over a late write, and gives {ended:?}"));
         }
         cover!("copy.late_writes");
         back.overwrites_late_writes.set(true);
     }
+
+    // With permission it overwrites late writes, but has to export them first.
     back.finish().await?;
     let exported = back.folder.exported.borrow();
     match late.iter().find(|item| !exported.contains(&item.to_string())) {
-        Some(item) => wrong(format!("{item} is overwritten, and not saved")),
+        Some(item) => violation(format!("{item} is overwritten, and not saved")),
         None => Ok(()),
     }
 }
@@ -191,11 +202,12 @@ impl Direction<'_> {
         ended
     }
 
+    /// Starts one following copy after the other, and kills each at a random time.
     async fn follow_until(&self, until_ms: u64) {
         let stage = self.stage;
         while let left_ms @ 1.. = until_ms.saturating_sub(stage.now_ms()) {
-            let life_ms = stage.below(stage.pick(&[300, 3000, 100_000, 100_000])).min(left_ms);
-            stage.host().within(life_ms, self.run(self.settings(Goal::Follow), None)).await;
+            let lifetime_ms = stage.below(stage.pick(&[300, 3000, 100_000, 100_000])).min(left_ms);
+            stage.host().within(lifetime_ms, self.run(self.settings(Goal::Follow), None)).await;
             self.folder.crash(stage);
             stage.sleep(100).await;
         }
@@ -211,9 +223,9 @@ impl Direction<'_> {
         let mut is_still_stopped = false;
         loop {
             let began_ms = stage.now_ms();
-            let life_ms = if kills > 0 { stage.below(25_000) } else { u64::from(u32::MAX) };
+            let lifetime_ms = if kills > 0 { stage.below(25_000) } else { u64::from(u32::MAX) };
             let settings = Settings { is_still_stopped, ..self.settings(Goal::Finish) };
-            match stage.host().within(life_ms, self.run(settings, read_units)).await {
+            match stage.host().within(lifetime_ms, self.run(settings, read_units)).await {
                 Some(Ok(proof)) => {
                     let is_excused_by_loss = began_ms < stage.calm_ms + LOSSES_KNOWN_MS;
                     let proof = proof.expect("a cut says what it relies on");
@@ -240,6 +252,7 @@ impl Direction<'_> {
         }
     }
 
+    /// Does what the message of a failed cut tells the person to do.
     async fn follow_advice(&self, error: &Error) {
         let Self { stage, application, target, .. } = *self;
         let advice = error.to_string();
@@ -248,7 +261,7 @@ impl Direction<'_> {
             let updates = json!({ "GlobalSecondaryIndexUpdates": [{ "Delete": { "IndexName": "by_g" } }] });
             application.change(Operation::UpdateTable, target, updates).await;
         }
-        for attribute in ["g", "v"].into_iter().filter(|its| advice.contains(&format!("lacks the index by_{its}"))) {
+        for attribute in ["g", "v"].into_iter().filter(|name| advice.contains(&format!("lacks the index by_{name}"))) {
             application.add_index(target, &format!("by_{attribute}"), attribute).await;
         }
         // A record that AWS shows only later may raise a false alarm.
@@ -257,6 +270,7 @@ impl Direction<'_> {
         }
     }
 
+    /// Checks that source and target have equal definitions and items. Expired items do not count.
     async fn check_cut(&self, proof: Proof) -> Result<(), Finding> {
         match proof {
             Proof::Watermark => cover!("copy.by_watermark"),
@@ -264,34 +278,36 @@ impl Direction<'_> {
             Proof::Comparison => cover!("copy.by_comparison"),
             Proof::Silence => unreachable!("the person never allows it"),
         }
-        let wrong = |what: String| Err(Finding::new("cut", format!("after a cut by {proof:?}, {what}")));
+        let violation = |what: String| Err(Finding::new("cut", format!("after a cut by {proof:?}, {what}")));
         let found = self.definition(self.target).await?;
         let wanted = self.definition(self.source).await?;
         if found != wanted {
-            return wrong(format!("the target is {found}, and the source {wanted}"));
+            return violation(format!("the target is {found}, and the source {wanted}"));
         }
+
         let source = self.application.scan(self.source).await?;
         let target = self.application.scan(self.target).await?;
         let has_ttl = wanted["ttl"]["AttributeName"] == "until";
         let is_live =
             |item: &&Value| !has_ttl || number(&item["until"]).is_none_or(|s| 1000 * s > self.stage.wall_ms());
-        match source
-            .keys()
-            .chain(target.keys())
-            .find(|id| source.get(id).filter(is_live) != target.get(id).filter(is_live))
-        {
-            Some(id) => {
-                wrong(format!("the target has {}, and the source {}", json!(target.get(id)), json!(source.get(id))))
-            }
-            None => Ok(()),
+        let differs = |id: &&u64| source.get(id).filter(is_live) != target.get(id).filter(is_live);
+        if let Some(id) = source.keys().chain(target.keys()).find(differs) {
+            return violation(format!(
+                "the target has {}, and the source {}",
+                json!(target.get(id)),
+                json!(source.get(id))
+            ));
         }
+        Ok(())
     }
 
+    /// The parts of a table's definition that a copy has to carry over.
     async fn definition(&self, table: &str) -> Result<Value, Finding> {
         let named = json!({ "TableName": table });
-        let found = self.stage.ask(Operation::DescribeTable, &named).await?["Table"].take();
-        let ttl = self.stage.ask(Operation::DescribeTimeToLive, &named).await?["TimeToLiveDescription"].take();
-        let tags = self.stage.ask(Operation::ListTagsOfResource, &json!({ "ResourceArn": found["TableArn"] })).await?;
+        let found = self.stage.must_call(Operation::DescribeTable, &named).await?["Table"].take();
+        let ttl = self.stage.must_call(Operation::DescribeTimeToLive, &named).await?["TimeToLiveDescription"].take();
+        let tags =
+            self.stage.must_call(Operation::ListTagsOfResource, &json!({ "ResourceArn": found["TableArn"] })).await?;
         let shape = |index: &Value| {
             let is_usable = table == self.source || index["IndexStatus"] == "ACTIVE";
             json!([index["IndexName"], index["KeySchema"], index["Projection"], is_usable])
@@ -303,7 +319,7 @@ impl Direction<'_> {
 }
 
 /// Counts the rare branches that a line of the copy shows.
-pub fn count(line: &str) {
+pub fn count_branches(line: &str) {
     if line.contains("the comparison resumes") {
         cover!("copy.comparison_resumed");
     } else if line.contains("Both sides will be compared") {

@@ -29,6 +29,7 @@ impl SimFolder {
         }
     }
 
+    /// The copy is killed. A random number of its last uncommitted changes is undone.
     pub fn crash(&self, stage: &Stage) {
         let undo = self.undo.take();
         let lost = stage.below(undo.len() as u64 + 1) as usize;

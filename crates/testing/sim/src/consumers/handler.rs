@@ -47,6 +47,7 @@ impl SimHandler {
         })
     }
 
+    /// Applies a batch. If the call fails, it applies only a prefix, and reports that in one of several ways.
     async fn work(&self, event: &Value, takes_ms: u64) -> Invocation {
         let stage = &self.stage;
         let records = Vec::from_iter(list(&event["Records"]));
@@ -80,7 +81,7 @@ impl SimHandler {
     }
 }
 
-/// The way of one process to the handler.
+/// The connection of one process to the handler.
 pub struct SimFunction(pub Rc<SimHandler>);
 
 impl Function for SimFunction {
@@ -89,10 +90,12 @@ impl Function for SimFunction {
         let stage = &self.0.stage;
         let takes_ms = stage.below(if stage.permille(handler.slow.get()) { CALL_MAX_MS - 100 } else { 40 });
         let response = Rc::new(RefCell::new(None));
-        let slot = response.clone();
+        let result = response.clone();
+
+        // The handler works in a task of its own, so that it goes on if the caller is killed.
         stage.spawn(async move {
             let event = serde_json::from_str(&body).expect("an event is JSON");
-            slot.replace(Some(handler.work(&event, takes_ms).await));
+            result.replace(Some(handler.work(&event, takes_ms).await));
         });
         Box::pin(async move {
             stage.sleep(takes_ms).await;

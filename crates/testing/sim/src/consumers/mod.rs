@@ -3,7 +3,7 @@
 //!
 //! | module | subject |
 //! | --- | --- |
-//! | `stage` | the clock, chance, and the way to the cluster |
+//! | `stage` | the clock, the random numbers, and the connection to the cluster |
 //! | `aws` | a server in front of the cluster, with the habits of AWS |
 //! | `application` | the table and its writers |
 //! | `folder` | the folder of a copy, which a kill may cut short |
@@ -33,7 +33,7 @@ use self::stage::Stage;
 use crate::{
     Violation,
     consumer_plan::{ConsumerPlan, Story},
-    regions::wire::{Happening, Place, Wire},
+    regions::wire::{Arrival, RegionClient, Wire},
     world::{World, say},
 };
 
@@ -60,9 +60,9 @@ impl Finding {
 pub fn run(world: &mut World, plan: ConsumerPlan) -> Option<Finding> {
     let shape = world.kernel.shape.clone();
     let wire = Arc::new(Mutex::new(Wire::new(shape.plan.seed, 0)));
-    let place = Place { wire: wire.clone(), region: 0, nodes: shape.nodes().into() };
-    let stage = Rc::new(Stage::new(place, &shape.plan, plan, world.kernel.known_bad));
-    // It polls only those that were woken, so it needs no waker itself.
+    let client = RegionClient { wire: wire.clone(), region: 0, nodes: shape.nodes().into() };
+    let stage = Rc::new(Stage::new(client, &shape.plan, plan, world.kernel.known_bad));
+    // `FuturesUnordered` polls only the tasks that were woken. The loop polls it at each step, without a waker.
     let mut tasks = FuturesUnordered::new();
     tasks.push(match plan.story {
         Story::Copy => copy::story(&stage).map(Some).boxed_local(),
@@ -76,16 +76,17 @@ pub fn run(world: &mut World, plan: ConsumerPlan) -> Option<Finding> {
         while let Poll::Ready(Some(result)) = tasks.poll_next_unpin(&mut Context::from_waker(Waker::noop())) {
             ended = ended.or(result);
         }
-        for line in std::mem::take(&mut wire.lock().told) {
+        for line in std::mem::take(&mut wire.lock().messages) {
             say!(world.kernel, "*** {line}");
         }
     }
-    // They hold the stage.
+    // The stage owns the tasks that have not begun, and they own the stage. Dropping them breaks this cycle.
     drop(stage.take_spawned());
     world.run_until(shape.plan.run_us().max(world.kernel.now));
     ended.unwrap_or_else(|| Err(Finding::new("settle", "the copy or the trigger never ends".to_owned()))).err()
 }
 
+/// Advances the world by one step, and carries calls and responses between the story and the nodes.
 fn step(world: &mut World, wire: &mut Wire) {
     wire.now_us = world.kernel.now + STEP_US;
     world.run_until(wire.now_us);
@@ -96,7 +97,7 @@ fn step(world: &mut World, wire: &mut Wire) {
     for (number, response) in world.kernel.region_responses.drain(..) {
         wire.on_served(number, response);
     }
-    while let Some(Happening { number, via, work, .. }) = wire.next() {
+    while let Some(Arrival { number, via, work, .. }) = wire.next() {
         if !world.give_work(number, via, work) {
             wire.on_served(number, Err("no node serves".to_owned()));
         }

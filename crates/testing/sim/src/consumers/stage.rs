@@ -1,4 +1,4 @@
-//! What all actors of a story share: the clock, chance, and the way to the cluster.
+//! What all actors of a story share: the clock, the random numbers, and the connection to the cluster.
 
 use std::{
     cell::{RefCell, RefMut},
@@ -21,7 +21,7 @@ use crate::{
     chance::{Chance, For},
     consumer_plan::ConsumerPlan,
     known_bad::KnownBad,
-    regions::{Work, wire::Place},
+    regions::{Work, wire::RegionClient},
     world::EPOCH_MS,
 };
 
@@ -31,25 +31,26 @@ const TIMEOUT_MS: u64 = 120_000;
 const LOST_WRITE_MS: u64 = 9000;
 const LOST_WRITE_BACK_MS: u64 = 3000;
 
+/// The host on which the copy, the trigger and the application run.
 pub struct Stage {
     pub plan: ConsumerPlan,
     /// When the cluster's faults end.
     pub calm_ms: u64,
     pub aws: Aws,
-    place: Place,
+    region: RegionClient,
     chance: RefCell<Chance>,
     broken_rule: Option<Rule>,
     spawned: RefCell<Vec<LocalBoxFuture<'static, ()>>>,
 }
 
 impl Stage {
-    pub fn new(place: Place, whole: &Plan, plan: ConsumerPlan, known_bad: Option<KnownBad>) -> Self {
-        let mut chance = Chance::new(whole.seed, For::Consumers, 0);
+    pub fn new(region: RegionClient, run_plan: &Plan, plan: ConsumerPlan, known_bad: Option<KnownBad>) -> Self {
+        let mut chance = Chance::new(run_plan.seed, For::Consumers, 0);
         Self {
             plan,
-            calm_ms: whole.run_ms.into(),
+            calm_ms: run_plan.run_ms.into(),
             aws: Aws::new(&mut chance),
-            place,
+            region,
             chance: chance.into(),
             broken_rule: if let Some(KnownBad::Consumers(rule)) = known_bad { Some(rule) } else { None },
             spawned: RefCell::default(),
@@ -87,7 +88,7 @@ impl Stage {
 
     /// Makes one call to any node.
     pub async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value> {
-        match self.place.call(0, None, Work::Api(operation, parameters.to_string().into())).await {
+        match self.region.call(0, None, Work::Api(operation, parameters.to_string().into())).await {
             Ok(json) => Ok(serde_json::from_slice(&json).expect("the API answers with JSON")),
             Err(why) => Err(match why.split_once(": ") {
                 Some((name, message)) => Error::Api { name: name.to_owned(), message: message.to_owned() },
@@ -96,8 +97,8 @@ impl Stage {
         }
     }
 
-    /// Repeats it through outages.
-    pub async fn insist(&self, operation: Operation, parameters: &Value) -> Result<Value> {
+    /// Makes a call, and repeats it after each transient error.
+    pub async fn call_with_retries(&self, operation: Operation, parameters: &Value) -> Result<Value> {
         loop {
             match self.call(operation, parameters).await {
                 Err(error) if error.is_transient() => self.sleep(200).await,
@@ -106,12 +107,13 @@ impl Stage {
         }
     }
 
-    /// The same for a call that has to succeed.
-    pub async fn ask(&self, operation: Operation, parameters: &Value) -> Result<Value, Finding> {
+    /// Like [`Stage::call_with_retries`], for a call that has to succeed. An error is a violation.
+    pub async fn must_call(&self, operation: Operation, parameters: &Value) -> Result<Value, Finding> {
         let refused = |error| Finding::new("availability", format!("{operation:?} fails: {error}"));
-        self.insist(operation, parameters).await.map_err(refused)
+        self.call_with_retries(operation, parameters).await.map_err(refused)
     }
 
+    /// A client of the product's own kind, with a new connection.
     pub fn client(self: &Rc<Self>, is_aws: bool) -> Client {
         let stage = self.clone();
         let transport = Box::new(Connection::new(self, is_aws));
@@ -126,7 +128,7 @@ impl Stage {
 
 impl Host for Stage {
     fn now_ms(&self) -> u64 {
-        self.place.now_ms()
+        self.region.now_ms()
     }
 
     fn wall_ms(&self) -> u64 {
@@ -134,7 +136,7 @@ impl Host for Stage {
     }
 
     fn sleep(&self, ms: u64) -> LocalBoxFuture<'_, ()> {
-        self.place.sleep(ms)
+        self.region.sleep(ms)
     }
 
     fn random(&self) -> u64 {
@@ -142,8 +144,8 @@ impl Host for Stage {
     }
 
     fn tell(&self, line: &str) {
-        super::copy::count(line);
-        self.place.wire.lock().told.push(line.to_owned());
+        super::copy::count_branches(line);
+        self.region.wire.lock().messages.push(line.to_owned());
     }
 
     fn waiting(&self, why: &str) {
@@ -155,7 +157,7 @@ impl Host for Stage {
     }
 }
 
-/// The way of one process to the cluster, or to the model of AWS in front of it.
+/// The connection of one process to the cluster, or to the model of AWS in front of it.
 pub struct Connection {
     stage: Rc<Stage>,
     is_aws: bool,
@@ -175,6 +177,8 @@ impl Connection {
         if self.cut_ms.contains(&stage.now_ms()) {
             return broken();
         }
+
+        // The caller sees a broken connection, but its write still arrives later.
         if operation == Operation::BatchWriteItem && stage.permille(stage.plan.lost_writes) {
             let later = stage.clone();
             let is_back = parameters["RequestItems"].get(super::copy::OLD).is_some();
@@ -184,9 +188,11 @@ impl Connection {
             });
             return broken();
         }
-        let response = match self.is_aws {
-            true => stage.aws.serve(stage, self.id, operation, parameters).await,
-            false => stage.call(operation, &parameters).await,
+
+        let response = if self.is_aws {
+            stage.aws.serve(stage, self.id, operation, parameters).await
+        } else {
+            stage.call(operation, &parameters).await
         };
         Ok(match response {
             Ok(Value::Null) => HttpResponse { status: 200, body: Bytes::new() },

@@ -38,11 +38,13 @@ struct TriggerStory<'a> {
     stage: &'a Rc<Stage>,
     handler: Rc<SimHandler>,
     settings: Settings,
-    /// The puts below this value began before the place of `--start-after`, and these were acknowledged before it.
+    /// The puts below this value began before the watermark of `--start-after` was taken. The trigger may skip them.
     first_value: u64,
+    /// The puts that were acknowledged before that. The trigger must skip them.
     skipped: BTreeSet<u64>,
 }
 
+/// Runs two processes of a trigger beside the application, and waits until they have delivered all records.
 pub async fn story(stage: &Rc<Stage>) -> Result<(), Finding> {
     let application = Application::new(stage, stage.pick(&[3, 20]));
     stage.sleep(2000).await;
@@ -51,6 +53,8 @@ pub async fn story(stage: &Rc<Stage>) -> Result<(), Finding> {
     let handler = SimHandler::new(stage);
     let mut story =
         TriggerStory { stage, handler, settings: settings(stage), first_value: 0, skipped: BTreeSet::new() };
+
+    // Some triggers start behind a watermark, which AWS does not have.
     if !stage.plan.old_is_aws && stage.permille(300) {
         story.first_value = application.next_value.get();
         let sample = Sample::take(stage, &application, TABLE).await?;
@@ -58,6 +62,7 @@ pub async fn story(stage: &Rc<Stage>) -> Result<(), Finding> {
         story.settings.start_after = Some(sample.watermark);
     }
     stage.tell(&format!("{:?}", story.settings));
+
     let work = async {
         let samples = Samples::default();
         let writing = application.write_until(TABLE, stage.plan.stop_ms.into());
@@ -86,7 +91,7 @@ fn settings(stage: &Stage) -> Settings {
         retries: stage.pick(&[None, None, Some(0), Some(2)]),
         age_ms: stage.pick(&[None, None, None, None, Some(20_000)]),
         bisects: stage.permille(300),
-        filters: Vec::from_iter(stage.permille(300).then_some(no_removals)),
+        filters: if stage.permille(300) { vec![no_removals] } else { Vec::new() },
         lanes,
         concurrency: stage.pick(&[lanes, 16]),
     }
@@ -97,7 +102,7 @@ async fn whole_stream(stage: &Stage) -> Result<Vec<Value>, Finding> {
     let mut follower = Follower::new(Bookmark::new(TABLE), Start::Oldest);
     let mut records = Vec::new();
     while let NextStep::Call(operation, call) = follower.next_step() {
-        let page = follower.on_response(Ok(stage.ask(operation, &call).await?));
+        let page = follower.on_response(Ok(stage.must_call(operation, &call).await?));
         records.extend(page.map_err(|problem| Finding::new("stream", format!("{problem:?}")))?);
     }
     Ok(records)
@@ -116,27 +121,30 @@ impl TriggerStory<'_> {
                 reports_items: stage.permille(600),
             };
             let trigger = Trigger::new(stage.clone(), self.settings.clone(), handler);
-            let life_ms = stage.below(25_000);
-            let end_ms = stage.now_ms() + life_ms;
+            let lifetime_ms = stage.below(25_000);
+            let end_ms = stage.now_ms() + lifetime_ms;
             let cut_for_ms = stage.pick(&[0, 0, 0, 9_000, 20_000]);
-            let cut_ms = stage.now_ms() + stage.below(life_ms);
+            let cut_ms = stage.now_ms() + stage.below(lifetime_ms);
             let connect = async || {
                 let mut connection = Connection::new(stage, stage.plan.old_is_aws);
                 connection.cut_ms = cut_ms..cut_ms + cut_for_ms;
                 Ok(Box::new(connection) as Box<dyn Transport>)
             };
+
+            // The last process runs for ever. An earlier one is stopped in order, or killed.
             if end_ms > stage.calm_ms {
                 trigger.serve(connect, pending::<()>()).await;
             } else if stage.permille(600) {
-                trigger.serve(connect, stage.sleep(life_ms)).await;
+                trigger.serve(connect, stage.sleep(lifetime_ms)).await;
                 stage.tell("a process has stopped");
             } else {
-                stage.host().within(life_ms, trigger.serve(connect, pending::<()>())).await;
+                stage.host().within(lifetime_ms, trigger.serve(connect, pending::<()>())).await;
                 stage.tell("a process is killed");
             }
         }
     }
 
+    /// Repeats the check until it passes or the time is over.
     async fn until_delivered(&self, records: &[Value]) -> Result<(), Finding> {
         let until_ms = self.stage.now_ms() + DELIVERY_MS;
         let mut dead = BTreeSet::new();
@@ -178,6 +186,7 @@ impl TriggerStory<'_> {
         Ok(store.states().await?.iter().any(|state| state.gap.is_some()))
     }
 
+    /// Compares what the handler has applied with the stream's records.
     fn check(&self, records: &[Value], is_excused: impl Fn(&Value) -> bool) -> Result<(), Finding> {
         // When each record was applied.
         let mut times: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
@@ -185,21 +194,26 @@ impl TriggerStory<'_> {
         for (time, id) in applied.iter().enumerate() {
             times.entry(id).or_default().push(time);
         }
+
         let mut previous: BTreeMap<u64, &[usize]> = BTreeMap::new();
         for record in records {
-            let wrong = |checker, what: &str| Err(Finding::new(checker, format!("{what}: {}", record["dynamodb"])));
+            let violation = |checker, what: &str| Err(Finding::new(checker, format!("{what}: {}", record["dynamodb"])));
             let value = number(&record["dynamodb"]["NewImage"]["v"]);
             let is_unwanted = value.map_or(!self.settings.filters.is_empty(), |value| self.skipped.contains(&value));
-            let own = match times.get(text(&record["eventID"])) {
-                Some(_) if is_unwanted => return wrong("delivery", "a record is not filtered or skipped"),
+            let applied_at = match times.get(text(&record["eventID"])) {
+                Some(_) if is_unwanted => return violation("delivery", "a record is not filtered or skipped"),
                 _ if is_unwanted || is_excused(record) => continue,
                 None if value.is_some_and(|value| value < self.first_value) => continue,
-                None => return wrong("delivery", "a record is lost"),
-                Some(own) => own,
+                None => return violation("delivery", "a record is lost"),
+                Some(applied_at) => applied_at,
             };
-            match previous.insert(item_of(record), own) {
-                Some(earlier) if own.first() < earlier.first() => return wrong("order", "a record overtakes one"),
-                Some(earlier) if own.last() < earlier.last() => return wrong("order", "an older record comes last"),
+            match previous.insert(item_of(record), applied_at) {
+                Some(earlier) if applied_at.first() < earlier.first() => {
+                    return violation("order", "a record overtakes one");
+                }
+                Some(earlier) if applied_at.last() < earlier.last() => {
+                    return violation("order", "an older record comes last");
+                }
                 _ => {}
             }
         }

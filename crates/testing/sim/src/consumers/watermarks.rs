@@ -23,7 +23,7 @@ pub struct Sample {
 
 impl Sample {
     pub async fn take(stage: &Stage, application: &Application, table: &str) -> Result<Self, Finding> {
-        let table = stage.ask(Operation::DescribeTable, &json!({ "TableName": table })).await?;
+        let table = stage.must_call(Operation::DescribeTable, &json!({ "TableName": table })).await?;
         let call = json!({ "StreamArn": table["Table"]["LatestStreamArn"], "Limit": 1, "ReturnWatermark": true });
         loop {
             let acknowledged = application.acknowledged.borrow().clone();
@@ -45,6 +45,7 @@ impl Sample {
         let ends = watermark.split(['/', ',']).skip(1).filter_map(|end| end.split_once('-'));
         let ends = BTreeMap::from_iter(ends.map(|(shard, position)| (parse(shard), parse(position))));
         for change in records.iter().map(|record| &record["dynamodb"]) {
+            // A sequence number has a 1, seven digits of the shard's number, and the position.
             let sequence = text(&change["SequenceNumber"]);
             let shard = parse(&sequence[1..8]);
             let is_in_front = match ends.get(&shard) {

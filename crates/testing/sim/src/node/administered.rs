@@ -15,7 +15,7 @@ use dynamo_ring::NodeId;
 
 use super::Node;
 use crate::{
-    operator::{Change, MARK, News},
+    operator::{Change, OPERATOR_REQUEST, OperatorResponse},
     world::{Kernel, Shape, index_of},
 };
 
@@ -34,7 +34,7 @@ impl Node {
             }
             Change::Edits { edits, fewer_zones, .. } => {
                 let known = self.known_nodes();
-                let held = Edits {
+                let context = Edits {
                     ring_config: &ring_config,
                     known: &known,
                     allow_fewer: *fewer_zones,
@@ -44,7 +44,7 @@ impl Node {
                     mismatch: |_, _| None,
                 };
                 let edits: Vec<Edit> = edits.iter().map(|edit| edit_of(edit, &kernel.shape)).collect();
-                held.next(version, &edits).map(|next| match next {
+                context.next(version, &edits).map(|next| match next {
                     Next::Nothing => None,
                     Next::Released(ring_config) | Next::Begun(ring_config, _) => Some(ring_config),
                 })
@@ -54,25 +54,25 @@ impl Node {
             Ok(Some(next)) => {
                 self.change_ring(request, version, next, kernel);
             }
-            Ok(None) => kernel.news.push(News::Changed { request, made: true }),
+            Ok(None) => kernel.operator_responses.push(OperatorResponse::Changed { request, made: true }),
             Err(why) => {
                 crate::world::say!(kernel, "node-{} refuses an operator's change: {why}", self.me);
-                kernel.news.push(News::Changed { request, made: false });
+                kernel.operator_responses.push(OperatorResponse::Changed { request, made: false });
             }
         }
     }
 
     /// Tells an operator the ring, after a quorum read has shown whether it is the newest.
-    pub fn operator_looks(&mut self, request: u64, kernel: &mut Kernel) {
+    pub fn operator_reads_ring(&mut self, request: u64, kernel: &mut Kernel) {
         self.tell_maintenance(Event::Watched, kernel);
         self.administer(request, AdminRequest::QuorumRead, kernel);
     }
 
     /// The quorum read has ended.
     pub(super) fn tell_operator(&self, request: u64, confirmed: bool, kernel: &mut Kernel) {
-        assert!(request & MARK != 0, "an administrator's question");
+        assert!(request & OPERATOR_REQUEST != 0, "an administrator's question");
         let ring = Box::new(self.ring_view(confirmed, &kernel.shape));
-        kernel.news.push(News::Looked { request, node: self.me, ring });
+        kernel.operator_responses.push(OperatorResponse::Ring { request, node: self.me, ring });
     }
 
     /// What this node still has to hand over.
@@ -88,6 +88,7 @@ impl Node {
         Some(ProofView { complete, incarnation, missing: proof.missing })
     }
 
+    /// The nodes that gossip knows by name, and their states.
     fn known_nodes(&self) -> Vec<Known> {
         let me = self.id();
         let mut known: Vec<Known> = self
@@ -106,6 +107,7 @@ impl Node {
         known
     }
 
+    /// The ring as this node describes it to an operator, with pods in place of node ids.
     fn ring_view(&self, confirmed: bool, shape: &Shape) -> RingView {
         let maintenance = self.maintenance.machine();
         let ring_config = maintenance.ring_config();
@@ -113,6 +115,7 @@ impl Node {
         let view = View { version: maintenance.version(), ring_config, known: &known };
         let pod = |id: NodeId| shape.pod(index_of(id));
         let pods = |ids: &[NodeId]| ids.iter().map(|id| pod(*id)).collect();
+
         let node = |known: &Known| {
             let node = NodeView {
                 up: known.state == PeerState::Up && known.info.phase == Phase::Serving,
@@ -126,7 +129,9 @@ impl Node {
         };
         let mut nodes: BTreeMap<_, _> = view.ids().into_iter().map(|id| (pod(id), NodeView::default())).collect();
         nodes.extend(known.iter().map(node));
+
         let blocked_by = || maintenance.progress(|id| pod(id).to_string()).map(|progress| progress.blocked_by);
+        let member_ids = ring_config.ring().members().iter().map(|member| member.id);
         let change = ring_config.change().zip(view.moves()).map(|(change, moves)| ChangeView {
             id: change.id,
             joins: pods(&moves.joins),
@@ -144,14 +149,7 @@ impl Node {
             change,
             leavers: ring_config.leavers().iter().map(|id| pod(*id)).collect(),
             gone: view.last_gone().into_iter().map(|(id, boot)| (pod(id), boot)).collect(),
-            behind: ring_config
-                .ring()
-                .members()
-                .iter()
-                .map(|member| member.id)
-                .filter(|id| view.is_behind(*id))
-                .map(pod)
-                .collect(),
+            behind: member_ids.filter(|id| view.is_behind(*id)).map(pod).collect(),
             nodes,
             quorum: self.buckets.quorum(self.view.ring().n(), self.are_buckets_complete) as u32,
             sources: self.needed() as u32,

@@ -21,6 +21,7 @@ fn name_of(number: u8) -> String {
 }
 
 impl Node {
+    /// Begins the creation of a bucket. If the members have not agreed on their buckets yet, it imports them first.
     pub(super) fn create_bucket(
         &mut self,
         request: u64,
@@ -50,12 +51,12 @@ impl Node {
             generation: 0,
             state: BucketState::Live,
         };
-        kernel.buckets.asked(request, bucket.clone());
+        kernel.buckets.on_request(request, bucket.clone());
         self.change_buckets(request, BucketChange::Create(bucket), kernel);
         Ok(())
     }
 
-    /// Takes the next step.
+    /// Takes the next of the two steps of a deletion.
     pub(super) fn delete_bucket(&mut self, request: u64, name: u8, kernel: &mut Kernel) -> Result<(), String> {
         let name = name_of(name);
         let Bucket { generation, state, .. } = *self.gossip().buckets().get(&name).ok_or("there is no such bucket")?;
@@ -71,23 +72,24 @@ impl Node {
         self.administer(request, AdminRequest::ChangeBuckets(change), kernel);
     }
 
+    /// Takes the result of a change. The administrator repeats the request after a failure, and for the next step.
     pub(super) fn buckets_changed(&self, request: u64, result: &BucketResult, kernel: &mut Kernel) {
         say!(kernel, "node-{} has tried to change the buckets: {result:?}", self.me);
         if request & IMPORT != 0 {
             return;
         }
-        if let Some(what) = kernel.buckets.answered(request, result.is_ok()) {
+        if let Some(what) = kernel.buckets.on_response(request, result.is_ok()) {
             kernel.broken("buckets", what);
         }
         match result {
-            Ok(_) if request & BEGIN != 0 => kernel.ask_again(request & !BEGIN),
+            Ok(_) if request & BEGIN != 0 => kernel.retry_request(request & !BEGIN),
             Ok(_) => cover!("buckets.changed"),
             Err(BucketError::Conflict(_)) => cover!("buckets.conflict"),
             Err(error) => {
                 if *error == BucketError::NoMajority {
                     cover!("buckets.no_majority");
                 }
-                kernel.ask_again(request & !BEGIN);
+                kernel.retry_request(request & !BEGIN);
             }
         }
     }

@@ -36,9 +36,9 @@ impl Node {
             edit => {
                 let mut proposed = self.proposed(edit, &ring_config)?;
                 proposed.accept_loss = kernel.known_bad == Some(KnownBad::SourcesNotWhole);
-                let is_unheard = proposed.incarnations.values().any(|incarnation| *incarnation == 0);
+                let has_unknown_incarnation = proposed.incarnations.values().any(|incarnation| *incarnation == 0);
                 let begun = ring_config.begin(version + 1, proposed).map_err(|error| error.to_string())?;
-                if is_unheard && matches!(edit, Edit::Leave { .. }) {
+                if has_unknown_incarnation && matches!(edit, Edit::Leave { .. }) {
                     cover!("admin.leaver_unheard");
                 }
                 begun
@@ -49,24 +49,25 @@ impl Node {
     }
 
     /// Starts a quorum read, to find out whether this node's ring is the newest. The kernel gets the result.
-    pub fn look_at_the_register(&mut self, number: u64, kernel: &mut Kernel) {
+    pub fn begin_quorum_read(&mut self, number: u64, kernel: &mut Kernel) {
         self.administer(number, AdminRequest::QuorumRead, kernel);
     }
 
+    /// The change that an edit asks for, or why it does not fit the ring.
     fn proposed(&self, edit: Edit, ring_config: &RingConfig) -> Result<Proposed, String> {
         let ring = ring_config.ring();
         let mut members = ring.members().to_vec();
         let mut lost = Vec::new();
         let mut incarnations = BTreeMap::new();
-        let mut takes_part = |info: &NodeInfo| {
+        let mut record_incarnation = |info: &NodeInfo| {
             incarnations.insert(info.id, info.incarnation);
         };
         let steps = match edit {
             Edit::Join { node } => {
-                let info = self.newcomer(node, ring_config)?;
+                let info = self.joining_node(node, ring_config)?;
                 members.push(member_of(&info));
-                takes_part(&info);
-                planned(ring, &members)?
+                record_incarnation(&info);
+                planned_moves(ring, &members)?
             }
             Edit::Leave { node } => {
                 let (info, state) = self.member(node, ring)?;
@@ -74,25 +75,25 @@ impl Node {
                     return Err(format!("node-{node} is down and can't hand over what it has"));
                 }
                 members.retain(|member| member.id != info.id);
-                takes_part(&info);
-                planned(ring, &members)?
+                record_incarnation(&info);
+                planned_moves(ring, &members)?
             }
             Edit::Remove { node } => {
-                let info = self.dead(node, ring)?;
+                let info = self.dead_member(node, ring)?;
                 members.retain(|member| member.id != info.id);
                 lost.push(info.id);
-                takes_part(&info);
-                planned(ring, &members)?
+                record_incarnation(&info);
+                planned_moves(ring, &members)?
             }
             Edit::Replace { node, with } => {
-                let old = self.dead(node, ring)?;
-                let new = self.newcomer(with, ring_config)?;
+                let old = self.dead_member(node, ring)?;
+                let new = self.joining_node(with, ring_config)?;
                 members.retain(|member| member.id != old.id);
                 members.push(member_of(&new));
                 lost.push(old.id);
-                takes_part(&old);
-                takes_part(&new);
-                inherited(ring, old.id, new.id)
+                record_incarnation(&old);
+                record_incarnation(&new);
+                replacement_moves(ring, old.id, new.id)
             }
             Edit::Cancel | Edit::AcceptLoss | Edit::CreateBucket { .. } | Edit::DeleteBucket { .. } => {
                 unreachable!("it moves no token")
@@ -114,7 +115,7 @@ impl Node {
         self.known(node)
     }
 
-    fn newcomer(&self, node: u8, ring_config: &RingConfig) -> Result<NodeInfo, String> {
+    fn joining_node(&self, node: u8, ring_config: &RingConfig) -> Result<NodeInfo, String> {
         let (info, state) = self.known(node)?;
         if ring_config.ring().member(info.id).is_some() {
             return Err(format!("node-{node} is a member already"));
@@ -129,7 +130,7 @@ impl Node {
         Ok(info)
     }
 
-    fn dead(&self, node: u8, ring: &Ring) -> Result<NodeInfo, String> {
+    fn dead_member(&self, node: u8, ring: &Ring) -> Result<NodeInfo, String> {
         let (info, state) = self.member(node, ring)?;
         if matches!(state, PeerState::Up | PeerState::Suspect) {
             return Err(format!("node-{node} is alive"));
@@ -142,7 +143,7 @@ fn member_of(info: &NodeInfo) -> Member {
     Member { id: info.id, name: info.name.clone(), zone: info.zone.clone(), weight: info.weight.max(1) }
 }
 
-fn planned(ring: &Ring, members: &[Member]) -> Result<Vec<Vec<Move>>, String> {
+fn planned_moves(ring: &Ring, members: &[Member]) -> Result<Vec<Vec<Move>>, String> {
     let plan = planner::plan(ring, members).map_err(|error| error.to_string())?;
     let moves = |step: planner::Step| {
         step.moved.iter().map(|moved| Move { partition: moved.partition, to: moved.to }).collect()
@@ -152,7 +153,7 @@ fn planned(ring: &Ring, members: &[Member]) -> Result<Vec<Vec<Move>>, String> {
 
 /// Moves the tokens of a node that is down to a single other node. Then only the copies of the lost node have to be
 /// made again.
-fn inherited(ring: &Ring, from: NodeId, to: NodeId) -> Vec<Vec<Move>> {
+fn replacement_moves(ring: &Ring, from: NodeId, to: NodeId) -> Vec<Vec<Move>> {
     let owned = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == from);
     let moves: Vec<Move> = owned.map(|partition| Move { partition, to }).collect();
     moves.chunks(TOKENS_AT_ONCE).map(<[Move]>::to_vec).collect()

@@ -20,7 +20,7 @@ const MINORITY_US: u64 = 1_000_000;
 const CONNECTING_US: u64 = 3_000_000;
 
 impl Node {
-    /// The node asks for seals.
+    /// Counts a step that has enough seals only with this node's own. Called when the node requests seals.
     pub(super) fn count_own_seal(&self, kernel: &Kernel) {
         let Some(next) = self.view.ring_config.next_ring() else { return };
         let needs_own = |partition: Partition| {
@@ -34,10 +34,13 @@ impl Node {
         }
     }
 
-    /// The node starts.
+    /// Counts a start on an empty disk, after a partition was handed over to the old one.
     pub(super) fn count_lost_handover(&self, kernel: &Kernel) {
+        if !self.emptied {
+            return;
+        }
         let newest = kernel.newest();
-        let Some(next) = self.emptied.then(|| newest.ring_config.next_ring()).flatten() else { return };
+        let Some(next) = newest.ring_config.next_ring() else { return };
         let gains = |partition| next.is_replica(partition, self.id()) && !newest.is_replica(partition, self.me);
         let mut handed_over = kernel.handed_over.iter().filter(|(_, epoch)| **epoch == newest.epoch());
         if handed_over.any(|(partition, _)| gains(Partition(*partition))) {
@@ -45,7 +48,7 @@ impl Node {
         }
     }
 
-    /// The node checks its links.
+    /// Counts a request that waits at a new process because most replicas are not connected yet.
     pub(super) fn count_wait_for_peers(&self, kernel: &Kernel) {
         if kernel.now >= self.started_us + CONNECTING_US {
             return;
@@ -61,7 +64,7 @@ impl Node {
         }
     }
 
-    /// A peer reports about its disk, while this node reports a possible loss.
+    /// Counts a report of a peer that has missed this node's join. Called while this node reports a possible loss.
     pub(super) fn count_missed_join(&self, report: &DiskReport, kernel: &Kernel) {
         let is_behind = report.provenance == Provenance::Original && report.version < self.view.version;
         if !is_behind || !self.view.is_member(self.me) {
@@ -72,7 +75,7 @@ impl Node {
         }
     }
 
-    /// The node has adopted the ring configuration that follows `before`.
+    /// Counts a lost partition that has moved. The node has just adopted the configuration that follows `before`.
     pub(super) fn count_moved_loss(&self, before: &View) {
         let Some(loss) = self.possible_loss().filter(|loss| loss.nodes.contains(&self.id())) else { return };
         let is_replaced =

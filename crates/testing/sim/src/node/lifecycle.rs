@@ -31,7 +31,7 @@ pub enum StopOrder {
     DrainFirst,
 }
 
-/// How far a node is in its life, and what it takes.
+/// How far a node has got with its start or its stop, and which requests it accepts.
 pub struct Lifecycle {
     /// `None` while the node runs, and during a step.
     stage: Option<Stage>,
@@ -101,7 +101,7 @@ impl Node {
         self.lifecycle.phase == RequestPhase::Starting
     }
 
-    /// A wait is over.
+    /// Takes the next step of the start or the stop, after a wait.
     pub(super) fn advance_lifecycle(&mut self, kernel: &mut Kernel) {
         match self.lifecycle.stage.take().expect("only a stage waits") {
             Stage::Greeting(greeted) => {
@@ -122,6 +122,7 @@ impl Node {
         kernel.node_after(wait_us, self.me, self.boot, NodeEvent::Lifecycle);
     }
 
+    /// Carries out the start's actions until it waits or ends. An order to stop that came meanwhile then takes effect.
     fn advance_startup(&mut self, mut startup: Startup, kernel: &mut Kernel) {
         while let Some(action) = startup.next_action(&LifecycleHost { node: self, kernel }) {
             match action {

@@ -24,6 +24,7 @@ const RECONNECT_MAX_US: u64 = 1_000_000;
 #[derive(Debug, Clone, Copy)]
 pub struct Link {
     up: bool,
+    /// The pause before the next attempt to connect. It doubles after each failure.
     pause_us: u64,
     /// When the oldest request was sent that has had no reply since. 0: no reply is expected.
     waiting_since_us: u64,
@@ -31,13 +32,10 @@ pub struct Link {
     heard_us: u64,
 }
 
+/// The closed streams of a node that starts: two for each peer.
 pub fn links(shape: &Shape) -> Vec<Link> {
     let link = Link { up: false, pause_us: RECONNECT_MIN_US, waiting_since_us: 0, heard_us: 0 };
     vec![link; usize::from(shape.nodes()) * 2]
-}
-
-pub fn class(number: u8) -> Class {
-    if number == 0 { Class::Foreground } else { Class::Background }
 }
 
 impl Node {
@@ -80,8 +78,7 @@ impl Node {
         link.heard_us = 0;
         link.pause_us = if connected { RECONNECT_MIN_US } else { (link.pause_us * 2).min(RECONNECT_MAX_US) };
         let pause_us = link.pause_us;
-        let number = class as u8;
-        kernel.node_after(pause_us, self.me, self.boot, NodeEvent::Connect { peer, class: number });
+        kernel.node_after(pause_us, self.me, self.boot, NodeEvent::Connect { peer, class });
         router::on_stream_end(id_of(peer), class, lost, &mut LinkHost { node: self, kernel });
     }
 

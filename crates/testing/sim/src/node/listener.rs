@@ -21,11 +21,17 @@ use crate::{
 /// The defaults of a real node.
 const TIMEOUT_US: u64 = 4_000_000;
 const WAITING_MAX: usize = 2048;
+/// A listener under pressure asks its peers for their reports once in so many ticks.
 const TICKS_IN_A_ROUND: u64 = 10;
-const ASKED_US: u64 = 1_000_000;
+/// After a peer has asked for a report, the listener goes on measuring for this long.
+const MEASURE_US: u64 = 1_000_000;
+/// A peer counts as silent if its last report is older.
 const REPORT_US: u64 = 2_000_000;
 /// A listener that several flows share keeps the delay below this.
 const SLOW_US: u64 = 5_000;
+
+/// What a call of a flood is charged, compared with 1 for any other call.
+const FLOOD_CALL_COST: Cost = Cost(16);
 
 /// A call at the listener.
 pub enum Visit {
@@ -48,17 +54,17 @@ pub enum ListenerEvent {
     /// A call has ended, so others may begin.
     Next,
     FloodCallEnds(u64),
-    /// A peer's report. It is answered if it `asks`.
+    /// A peer's report. The node answers with its own if `wants_reply` is set.
     Report {
         from: u8,
         report: Pressure,
-        asks: bool,
+        wants_reply: bool,
     },
 }
 
 pub struct Listener {
-    /// Each call that waits, and whether it shares the flood's flow.
-    queue: FairQueue<(Visit, bool)>,
+    queue: FairQueue<Waiting>,
+    /// The permits of the calls that have begun.
     seats: BTreeMap<Guest, Seat>,
     /// Counts the ticks while there are any.
     ticks: Option<u64>,
@@ -66,12 +72,19 @@ pub struct Listener {
     tick_due: u64,
     /// Until then, a call whose time runs out has spent a part of it in a pause of the node.
     pause_counts_until_us: u64,
-    asked_until_us: u64,
+    measures_until_us: u64,
     /// For the coverage: each peer's last report.
-    heard: BTreeMap<u8, HeardDelay>,
+    peer_delays: BTreeMap<u8, PeerDelay>,
 }
 
-struct HeardDelay {
+/// A call in the queue.
+struct Waiting {
+    visit: Visit,
+    /// Whether it shares the flood's flow. Only such a call may be refused.
+    floods: bool,
+}
+
+struct PeerDelay {
     at_us: u64,
     delay_us: u64,
 }
@@ -84,18 +97,21 @@ impl Listener {
             ticks: None,
             tick_due: 0,
             pause_counts_until_us: 0,
-            asked_until_us: 0,
-            heard: BTreeMap::new(),
+            measures_until_us: 0,
+            peer_delays: BTreeMap::new(),
         }
     }
 
     /// Whether one of so many peers is silent, and another one is far slower than all other nodes.
     fn has_slow_beside_silent(&self, peers: usize, now_us: u64) -> bool {
-        let recent = self.heard.values().filter(|heard| now_us < heard.at_us + REPORT_US);
-        let mut delays_us = Vec::from_iter(recent.map(|heard| heard.delay_us));
+        let recent = self.peer_delays.values().filter(|peer| now_us < peer.at_us + REPORT_US);
+        let mut delays_us = Vec::from_iter(recent.map(|peer| peer.delay_us));
         delays_us.sort_unstable();
-        let has_silent = delays_us.len() < peers;
-        let Some(slowest_us) = delays_us.pop().filter(|_| has_silent) else { return false };
+        let has_silent_peer = delays_us.len() < peers;
+        if !has_silent_peer {
+            return false;
+        }
+        let Some(slowest_us) = delays_us.pop() else { return false };
         let others_us = delays_us.pop().unwrap_or(0).max(self.queue.report().delay_us);
         slowest_us > SLOW_US.max(2 * others_us)
     }
@@ -114,6 +130,7 @@ impl Visit {
 impl Node {
     /// A call arrives. During a flood, some calls of clients share its flow, so the checkers see refused writes.
     pub fn knock(&mut self, visit: Visit, kernel: &mut Kernel) {
+        // Each client is a caller of its own. The calls of the API share four callers, and the flood is caller 0.
         let (intent, client) = match &visit {
             Visit::Request(ClientRequest { client, request, .. }) => {
                 let kind = if request.written_bytes().is_some() { Kind::Write } else { Kind::Read };
@@ -123,30 +140,35 @@ impl Node {
             Visit::Flood(_) => (Intent::new("flood", Kind::Range, "").with_turn(0), 0),
         };
         if intent.cost == Cost::NONE || kernel.known_bad == Some(KnownBad::NoTurns) {
-            return self.enter(visit, None, kernel);
+            return self.admit_call(visit, None, kernel);
         }
+
         let floods = client == 0 && kernel.load.is_flooded();
         let intent = if floods { Intent { dataset: "", ..intent } } else { intent };
         let caller = Caller::new(format!("client-{client}"), Arc::new(Rights::default()));
         let now_us = kernel.clock_us();
         let mut claim = Claim::new(&caller, &intent, usize::MAX);
+
         match self.listener.queue.try_begin(now_us, &mut claim) {
-            Some(seat) => self.enter(visit, Some(seat), kernel),
+            Some(seat) => self.admit_call(visit, Some(seat), kernel),
             None => {
                 cover!("door.waited");
                 if let Visit::Api { number, .. } = visit {
                     kernel.api_goes_on(number);
                 }
-                if let Err(waiter) = self.listener.queue.wait(now_us, claim, (visit, floods)) {
-                    self.turn_away(waiter, kernel);
+                if let Err(waiter) = self.listener.queue.wait(now_us, claim, Waiting { visit, floods }) {
+                    self.refuse_call(waiter.visit, waiter.floods, kernel);
                 }
             }
         }
         self.keep_ticking(kernel);
     }
 
-    fn enter(&mut self, visit: Visit, seat: Option<Seat>, kernel: &mut Kernel) {
-        self.listener.seats.extend(seat.map(|seat| (visit.guest(), seat)));
+    /// Begins a call. It holds its permit, if it has one, until [`Node::leave`].
+    fn admit_call(&mut self, visit: Visit, seat: Option<Seat>, kernel: &mut Kernel) {
+        if let Some(seat) = seat {
+            self.listener.seats.insert(visit.guest(), seat);
+        }
         match visit {
             Visit::Request(request) => self.on_client(request, kernel),
             Visit::Api { number, operation, body, arrived_ms } => {
@@ -154,13 +176,14 @@ impl Node {
             }
             Visit::Flood(number) => {
                 let after_us = kernel.work_for_flood(self.me);
-                self.at_listener(after_us, ListenerEvent::FloodCallEnds(number), kernel);
+                self.schedule_at_listener(after_us, ListenerEvent::FloodCallEnds(number), kernel);
             }
         }
     }
 
-    fn turn_away(&mut self, (visit, is_fair): (Visit, bool), kernel: &mut Kernel) {
-        if !is_fair {
+    /// Refuses a call as overloaded. That is a violation unless `is_allowed` is set.
+    fn refuse_call(&mut self, visit: Visit, is_allowed: bool, kernel: &mut Kernel) {
+        if !is_allowed {
             kernel.broken("overload", format!("node-{} refuses {:?}, which floods nothing", self.me, visit.guest()));
         }
         match visit {
@@ -177,13 +200,14 @@ impl Node {
         }
     }
 
-    /// A call has ended. That may be within the step of a request, which must not begin another one.
+    /// Returns the permit of a call that has ended. The next call begins in an event of its own, because this may run
+    /// within the step of a request.
     pub(super) fn leave(&mut self, guest: Guest, kernel: &mut Kernel) {
         let Some(seat) = self.listener.seats.remove(&guest) else { return };
-        let cost = if matches!(guest, Guest::Flood(_)) { 16 } else { 1 };
-        self.listener.queue.finish(kernel.clock_us(), seat, Cost(cost));
+        let cost = if matches!(guest, Guest::Flood(_)) { FLOOD_CALL_COST } else { Cost(1) };
+        self.listener.queue.finish(kernel.clock_us(), seat, cost);
         if self.listener.queue.waiting() > 0 {
-            self.at_listener(0, ListenerEvent::Next, kernel);
+            self.schedule_at_listener(0, ListenerEvent::Next, kernel);
         }
     }
 
@@ -193,33 +217,35 @@ impl Node {
             ListenerEvent::Tick => self.listener_tick(kernel),
             ListenerEvent::Next => {}
             ListenerEvent::FloodCallEnds(number) => self.leave(Guest::Flood(number), kernel),
-            ListenerEvent::Report { from, report, asks } => {
-                self.listener.heard.insert(from, HeardDelay { at_us: now_us, delay_us: report.delay_us });
+            ListenerEvent::Report { from, report, wants_reply } => {
+                self.listener.peer_delays.insert(from, PeerDelay { at_us: now_us, delay_us: report.delay_us });
                 self.listener.queue.on_report(now_us, id_of(from).0, report);
-                if asks {
-                    self.listener.asked_until_us = now_us + ASKED_US;
+                if wants_reply {
+                    self.listener.measures_until_us = now_us + MEASURE_US;
                     self.report_to(from, false, kernel);
                     self.keep_ticking(kernel);
                 }
             }
         }
-        while let Some(((visit, _), seat)) = self.listener.queue.next_turn() {
-            self.enter(visit, Some(seat), kernel);
+        while let Some((Waiting { visit, .. }, seat)) = self.listener.queue.next_turn() {
+            self.admit_call(visit, Some(seat), kernel);
         }
     }
 
     fn needs_ticks(&self, now_us: u64) -> bool {
-        self.listener.queue.is_pressed(now_us) || now_us < self.listener.asked_until_us
+        self.listener.queue.is_pressed(now_us) || now_us < self.listener.measures_until_us
     }
 
+    /// Starts the ticks if they are needed. An idle listener has none, which saves events.
     fn keep_ticking(&mut self, kernel: &mut Kernel) {
         if self.listener.ticks.is_none() && self.needs_ticks(kernel.clock_us()) {
             self.listener.ticks = Some(0);
             self.listener.tick_due = kernel.now + TICK_US;
-            self.at_listener(TICK_US, ListenerEvent::Tick, kernel);
+            self.schedule_at_listener(TICK_US, ListenerEvent::Tick, kernel);
         }
     }
 
+    /// Refuses the calls that have waited too long, and exchanges reports with the peers.
     fn listener_tick(&mut self, kernel: &mut Kernel) {
         let now_us = kernel.clock_us();
         let ticks = self.listener.ticks.take().expect("it ticks");
@@ -228,12 +254,13 @@ impl Node {
             self.listener.pause_counts_until_us = now_us + TIMEOUT_US;
         }
         let was_paused = now_us < self.listener.pause_counts_until_us;
-        for (visit, floods) in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {
+        for Waiting { visit, floods } in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {
             if was_paused && !floods {
                 cover!("door.refused_after_pause");
             }
-            self.turn_away((visit, floods || was_paused), kernel);
+            self.refuse_call(visit, floods || was_paused, kernel);
         }
+
         if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.listener.queue.is_pressed(now_us) {
             let peers = usize::from(self.shape.nodes()) - 1;
             if self.listener.has_slow_beside_silent(peers, now_us) {
@@ -244,28 +271,29 @@ impl Node {
                 self.report_to(peer, true, kernel);
             }
         }
+
         if !self.needs_ticks(now_us) {
             return self.listener.queue.rest();
         }
         self.listener.ticks = Some(ticks + 1);
-        self.at_listener(TICK_US, ListenerEvent::Tick, kernel);
+        self.schedule_at_listener(TICK_US, ListenerEvent::Tick, kernel);
     }
 
-    /// It takes no random number, so that a run without a flood does not depend on reports.
-    fn report_to(&self, peer: u8, asks: bool, kernel: &mut Kernel) {
+    /// Sends a pressure report to a peer. It draws no random number, so reports change no run without a flood.
+    fn report_to(&self, peer: u8, wants_reply: bool, kernel: &mut Kernel) {
         if kernel.network.connected(self.me, peer) {
-            let report = ListenerEvent::Report { from: self.me, report: self.listener.queue.report(), asks };
+            let report = ListenerEvent::Report { from: self.me, report: self.listener.queue.report(), wants_reply };
             let after_us = self.shape.plan.network.latency_us.into();
             let boot = kernel.boots[usize::from(peer)];
             kernel.node_after(after_us, peer, boot, NodeEvent::Listener(Box::new(report)));
         }
     }
 
-    fn at_listener(&self, after_us: u64, event: ListenerEvent, kernel: &mut Kernel) {
+    fn schedule_at_listener(&self, after_us: u64, event: ListenerEvent, kernel: &mut Kernel) {
         kernel.node_after(after_us, self.me, self.boot, NodeEvent::Listener(Box::new(event)));
     }
 
-    /// The number of calls that wait for their turn.
+    /// The number of calls that wait for admission.
     pub fn calls_waiting(&self) -> usize {
         self.listener.queue.waiting()
     }

@@ -39,30 +39,44 @@ impl Node {
     }
 
     /// Tells the checker what this node's disk does and reports.
-    pub(super) fn show_losses(&mut self, kernel: &mut Kernel) {
-        let machine = self.maintenance.machine();
-        if machine.is_verified() {
+    pub(super) fn tell_loss_checker(&mut self, kernel: &mut Kernel) {
+        if self.maintenance.machine().is_verified() {
             kernel.losses.serves(self.me, self.maintenance.start.started.incarnation);
         }
-        if kernel.losses.is_lost(self.me) && self.view.version == kernel.newest().version {
-            let refilled = machine.provenance() != Provenance::Unknown && self.upkeep().1 == 0 && machine.votes();
-            let had_time = kernel.losses.is_calm() && kernel.calm_for(REFILL_US);
-            let involved = self.view.ring_config.takes_from(crate::world::id_of(self.me));
-            if refilled || had_time || !involved {
-                kernel.losses.refilled(self.me);
-            }
+        if kernel.losses.is_lost(self.me) && self.has_recovered_from_loss(kernel) {
+            kernel.losses.refilled(self.me);
         }
-        let is_silent = kernel.known_bad == Some(KnownBad::LossUnreported);
-        if !is_silent && self.maintenance.shown.as_ref() != machine.possible_loss() {
-            self.maintenance.shown = machine.possible_loss().cloned();
-            let machine = self.maintenance.machine();
-            say!(kernel, "node-{} reports {:?}", self.me, self.maintenance.shown);
-            let is_extended = machine.possible_loss().is_some_and(|loss| kernel.losses.extends_accepted(loss));
-            if is_extended && machine.accepted_losses() > 0 {
-                cover!("loss.found_after_acceptance");
-            }
-            self.maintenance.shown.iter().for_each(|loss| check_report(kernel, self.me, loss));
+        if kernel.known_bad != Some(KnownBad::LossUnreported) {
+            self.check_new_report(kernel);
         }
+    }
+
+    /// Whether the node's lost disk no longer excuses anything: it is refilled, it should be by now, or the ring does
+    /// not need it.
+    fn has_recovered_from_loss(&self, kernel: &Kernel) -> bool {
+        if self.view.version != kernel.newest().version {
+            return false;
+        }
+        let machine = self.maintenance.machine();
+        let is_refilled =
+            machine.provenance() != Provenance::Unknown && self.partitions_to_fill() == 0 && machine.votes();
+        let had_time = kernel.losses.is_calm() && kernel.calm_for(REFILL_US);
+        is_refilled || had_time || !self.view.ring_config.takes_from(self.id())
+    }
+
+    /// Gives the node's possible loss to the checker, if it has changed.
+    fn check_new_report(&mut self, kernel: &mut Kernel) {
+        if self.maintenance.reported_loss.as_ref() == self.possible_loss() {
+            return;
+        }
+        self.maintenance.reported_loss = self.possible_loss().cloned();
+        say!(kernel, "node-{} reports {:?}", self.me, self.maintenance.reported_loss);
+
+        let Some(loss) = self.possible_loss() else { return };
+        if kernel.losses.extends_accepted(loss) && self.maintenance.machine().accepted_losses() > 0 {
+            cover!("loss.found_after_acceptance");
+        }
+        check_report(kernel, self.me, loss);
     }
 
     /// The numbers in the items that this node has set aside.

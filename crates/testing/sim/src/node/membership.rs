@@ -35,14 +35,16 @@ const BUCKETS_KEY: &[u8] = b"buckets";
 /// A name that leads to any running node, wherever it is.
 const SEED: &str = "seeds:8400";
 
-fn address(place: u8) -> String {
-    format!("host-{place}:8400")
+fn address(host_number: u8) -> String {
+    format!("host-{host_number}:8400")
 }
 
-fn place_at(address: &str) -> Option<u8> {
+/// The number of the host that an address names.
+fn host_number_of(address: &str) -> Option<u8> {
     address.strip_prefix("host-")?.strip_suffix(":8400")?.parse().ok()
 }
 
+/// What the configuration says about a node.
 fn configured(node: u8, shape: &Shape) -> NodeInfo {
     let zone = format!("zone-{}", node % shape.plan.cluster.zones);
     NodeInfo {
@@ -74,7 +76,7 @@ fn as_gossip(at: usize, shape: &Shape) -> GossipBucket {
 }
 
 /// The buckets that a node's disk has before its first start, as if they had been created long ago.
-pub fn stored_table(shape: &Shape) -> Batch {
+pub fn initial_buckets(shape: &Shape) -> Batch {
     let names: Vec<&str> = shape.buckets.iter().map(|bucket| bucket.name.as_str()).collect();
     let mut batch = Batch::new();
     batch.put(Space::Meta, [b"node/", BUCKETS_KEY].concat().into(), names.join("\n").into());
@@ -83,7 +85,8 @@ pub fn stored_table(shape: &Shape) -> Batch {
 
 /// The driver of a node that starts, with the buckets that its disk has.
 pub fn driver(
-    (me, place): (u8, u8),
+    me: u8,
+    host_number: u8,
     identity: &Identity,
     shape: &Shape,
     store: &Store,
@@ -91,7 +94,7 @@ pub fn driver(
     silence_us: u64,
 ) -> Driver {
     let info = NodeInfo {
-        peer_addr: address(place),
+        peer_addr: address(host_number),
         incarnation: identity.incarnation,
         ring_epoch: view.epoch(),
         ring_version: view.version,
@@ -100,19 +103,21 @@ pub fn driver(
     let founders = shape.nodes() - shape.plan.cluster.spares;
     let known = (0..founders).filter(|node| *node != me).map(|node| configured(node, shape)).collect();
     let settings = Settings { down_after_us: DOWN_AFTER_US };
+
     let moves = shape.plan.faults.iter().any(|fault| matches!(fault.what, Fault::Move { .. }));
     // A headless Service leads to any running pod.
     let may_lose_founders = shape.plan.cluster.spares >= founders;
     let seed = if moves || may_lose_founders || shape.plan.kubernetes.is_some() { SEED.to_owned() } else { address(0) };
     let gossip = Gossip::new(info, identity.boot, vec![seed], known, settings);
+
     let read = Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
     let names = match store.read(&read) {
         Ok(OpOutcome::Meta(Some(names))) => names,
         _ => Bytes::new(),
     };
     let stored = |name: &str| names.split(|byte| *byte == b'\n').any(|known| known == name.as_bytes());
-    let buckets: Vec<bool> = shape.buckets.iter().map(|bucket| stored(&bucket.name)).collect();
-    let restored = (0..buckets.len()).filter(|at| buckets[*at]).map(|at| as_gossip(at, shape)).collect();
+    let on_disk = (0..shape.buckets.len()).filter(|at| stored(&shape.buckets[*at].name));
+    let restored = on_disk.map(|at| as_gossip(at, shape)).collect();
     Driver::new(gossip, restored, &view.ring_config, membership::Settings { round_us: ROUND_US, silence_us })
 }
 
@@ -156,8 +161,8 @@ impl Node {
     }
 
     /// The address at which this node looks for a peer.
-    pub(super) fn place_of(&self, peer: u8) -> u8 {
-        self.gossip().info(id_of(peer)).and_then(|info| place_at(&info.peer_addr)).unwrap_or(peer)
+    pub(super) fn address_of(&self, peer: u8) -> u8 {
+        self.gossip().info(id_of(peer)).and_then(|info| host_number_of(&info.peer_addr)).unwrap_or(peer)
     }
 }
 
@@ -168,15 +173,15 @@ pub(super) struct MembershipHost<'a> {
 }
 
 impl MembershipHost<'_> {
-    /// The place to which a seed's address leads. `None` if there is no other node.
+    /// The host to which a seed's address leads. `None` if there is no other node.
     fn resolve_seed(&self, address: &str) -> Option<u8> {
         let me = self.node.me;
-        let places = &self.kernel.places;
+        let addresses = &self.kernel.addresses;
         if address == SEED {
             let running = (0..self.node.shape.nodes()).find(|node| *node != me && self.kernel.is_on(*node))?;
-            return Some(places[usize::from(running)]);
+            return Some(addresses[usize::from(running)]);
         }
-        place_at(address).filter(|place| *place != places[usize::from(me)])
+        host_number_of(address).filter(|host_number| *host_number != addresses[usize::from(me)])
     }
 }
 
@@ -194,7 +199,10 @@ impl Host for MembershipHost<'_> {
     }
 
     fn load(&self) -> Load {
-        let (keys, tombstones, bytes) = self.node.store.load();
+        let counters = self.node.store.core().counters();
+        let keys = counters.keys();
+        let tombstones = counters.tombstones();
+        let bytes = counters.bytes();
         let hints_held = self.node.store.hints_held();
         Load { keys: keys.saturating_sub(tombstones), tombstones, bytes, hints_held, disk_free: 0, clock_skew_s: 0 }
     }
@@ -211,12 +219,12 @@ impl Host for MembershipHost<'_> {
 
     fn send(&mut self, address: String, id: Option<NodeId>, message: Message) {
         let peer = id.map(index_of);
-        let place = match peer {
-            Some(peer) => Some(place_at(&address).unwrap_or(peer)),
+        let host_number = match peer {
+            Some(peer) => Some(host_number_of(&address).unwrap_or(peer)),
             None => self.resolve_seed(&address),
         };
-        if let Some(place) = place {
-            self.kernel.send_gossip(self.node.me, self.node.boot, (place, peer), message);
+        if let Some(host_number) = host_number {
+            self.kernel.send_gossip(self.node.me, self.node.boot, host_number, peer, message);
         }
     }
 
@@ -224,7 +232,7 @@ impl Host for MembershipHost<'_> {
         let known = self.node.shape.buckets.iter().filter(|bucket| table.get(&bucket.name).is_some());
         let names: Vec<&str> = known.map(|bucket| bucket.name.as_str()).collect();
         let op = Op::PutMeta { key: Bytes::from_static(BUCKETS_KEY), value: Some(names.join("\n").into()) };
-        self.node.submit(op, Done::Nobody, self.kernel);
+        self.node.submit(op, Done::Ignored, self.kernel);
     }
 
     fn set_own_standing(&mut self, standing: Standing) {
@@ -241,7 +249,7 @@ impl Host for MembershipHost<'_> {
         if !is_from_disk && self.node.buckets.list().len() > before.list().len() {
             cover!("gossip.buckets_learnt");
         }
-        if let Some(what) = self.kernel.buckets.served(table) {
+        if let Some(what) = self.kernel.buckets.on_served(table) {
             self.kernel.broken("buckets", what);
         }
     }

@@ -3,7 +3,7 @@
 //! | module | what it drives |
 //! | --- | --- |
 //! | `lifecycle` | the start, the drain and the shutdown |
-//! | `listener` | the turns of clients' calls |
+//! | `listener` | the admission of clients' calls |
 //! | `requests` | the request path and hinted handoff |
 //! | `tables` | the replication of tables |
 //! | `api` | the DynamoDB API, and the background tasks of leaders |
@@ -52,14 +52,14 @@ use self::{
     listener::{Guest, Listener},
     maintenance::MaintenanceTask,
     requests::Requests,
-    store::{Store, StoreNews},
+    store::{Store, StoreEvent},
     tables::TableTask,
 };
 pub use self::{
     api::Owner,
     lifecycle::StopOrder,
     listener::{ListenerEvent, Visit},
-    membership::stored_table,
+    membership::initial_buckets,
     requests::SimHost,
     tables::TableCaller,
 };
@@ -68,27 +68,31 @@ use crate::{
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
-    message::ReplyStream,
-    world::{BackupEvent, Event, Kernel, NodeEvent, RESTORE_CLIENT, Shape, View, id_of, say},
+    known_bad::KnownBad,
+    message::{ClientReply, ReplyStream},
+    network::Delivery,
+    world::{BackupEvent, Event, Kernel, NodeEvent, RESTORE_CLIENT, Shape, View, id_of, index_of, say},
 };
 
 /// How long the store waits before it begins a batch.
 const APPLY_US: u64 = 30;
 /// The shortest and longest time of a read.
-const READ_US: (u64, u64) = (20, 200);
+const READ_MIN_US: u64 = 20;
+const READ_MAX_US: u64 = 200;
 /// The shortest and longest time of a sync.
-const SYNC_US: (u64, u64) = (400, 2_500);
+const SYNC_MIN_US: u64 = 400;
+const SYNC_MAX_US: u64 = 2_500;
 
-/// What happens when an operation of the store has ended.
+/// Which part of the node gets the result of an operation of the store.
 #[derive(Debug, Clone)]
 pub enum Done {
     /// The request path waits for it. `mints` names the write whose version the operation creates.
     Request { waiter: Waiter<ReplyStream>, mints: Option<WriteId> },
     /// Nothing waits for it.
-    Nobody,
-    /// Maintenance asked for it.
+    Ignored,
+    /// Maintenance waits for it.
     Maintenance { io_id: u64 },
-    /// The tables asked for it.
+    /// The tables wait for it.
     Table { io_id: u64 },
 }
 
@@ -113,10 +117,14 @@ pub enum Outlived {
 }
 
 impl Identity {
-    /// Begins another incarnation, above all that are known.
-    pub fn begin_incarnation(&mut self, now_ms: u64, after: (u64, u64)) {
-        self.incarnation = now_ms.max(self.incarnation.max(after.0) + 1);
-        self.boot = self.boot.max(after.1);
+    /// Begins another incarnation.
+    pub fn begin_incarnation(&mut self, now_ms: u64) {
+        self.begin_incarnation_above(now_ms, 0);
+    }
+
+    /// Begins another incarnation, above its own and above one that others know.
+    pub fn begin_incarnation_above(&mut self, now_ms: u64, known: u64) {
+        self.incarnation = now_ms.max(self.incarnation.max(known) + 1);
     }
 }
 
@@ -138,6 +146,7 @@ impl From<StoreError> for NotStarted {
 /// A running node.
 pub struct Node {
     pub me: u8,
+    /// Identifies this process among those of its host. Events of earlier ones are dropped.
     pub boot: u32,
     shape: Rc<Shape>,
     store: Store,
@@ -166,10 +175,11 @@ pub struct Node {
     /// This is the first start on a disk that was emptied.
     emptied: bool,
     started_us: u64,
-    looks: u32,
+    polls: u32,
     lifecycle: Lifecycle,
     /// The version of the ring configuration that the disk had.
     version_at_start: u64,
+    /// The factor by which the disk is slower than usual.
     slow_disk: u64,
     chance: Chance,
     disk_chance: Chance,
@@ -185,40 +195,46 @@ impl Node {
         kernel: &mut Kernel,
     ) -> Result<Self, NotStarted> {
         let shape = kernel.shape.clone();
-        let life = kernel.boots[usize::from(me)];
+        let process_number = kernel.boots[usize::from(me)];
         let plan = &shape.plan;
-        let stream = u64::from(me) << 16 | u64::from(life & 0xffff);
+
+        // Each process draws from random streams of its own.
+        let stream = u64::from(me) << 16 | u64::from(process_number & 0xffff);
         let mut chance = Chance::new(plan.seed, For::Gossip, stream);
         let temporary_incarnation = chance.next() | 1 << 63;
         let (mut store, opened) = Store::open(disk, plan, me, temporary_incarnation, found, kernel)?;
-        let born = is_born(identity, &opened, &mut store, kernel);
+        let born = begins_incarnation(identity, &opened, &mut store, kernel);
+
         // A peer counts as down until its streams are open.
         let status =
             |node| PeerStatus { standing: if node == me { Standing::Up } else { Standing::Down }, latency_us: 0 };
         let peers = (0..shape.nodes()).map(status).collect();
         let links = link::links(&shape);
+
         let now = (kernel.clock_us(), chance.next());
         let Identity { incarnation, boot, .. } = *identity;
         let started =
             Started { incarnation, boot, nonce: temporary_incarnation, found: opened.commit, durable: opened.commit };
-        let replaces = kernel.known_bad == Some(crate::known_bad::KnownBad::FirstDisksCounted);
+        let replaces = kernel.known_bad == Some(KnownBad::FirstDisksCounted);
         let wall_ms = kernel.wall_ms(me);
         let start = Start { started, temporary_incarnation, born, empty: opened.new, replaces, wall_ms };
         let is_member = kernel.views().last().is_some_and(|view| view.walk(dynamo_ring::Partition(0)).contains(&me));
         kernel.losses.started(me, incarnation, is_member);
         let maintenance = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
+
         let version = maintenance.machine().version();
         let ring_config = maintenance.machine().ring_config().clone();
         if Departure::of(&ring_config, id_of(me), incarnation) == Some(Departure::Final) {
             return Err(NotStarted::Gone);
         }
+
         let view = kernel.view_of(version, &ring_config);
-        let place = kernel.places[usize::from(me)];
+        let address = kernel.addresses[usize::from(me)];
         let requests = Requests::new(plan.cluster.durability);
-        let membership = membership::driver((me, place), identity, &shape, &store, &view, requests.settings.replica_us);
+        let membership = membership::driver(me, address, identity, &shape, &store, &view, requests.settings.replica_us);
         let mut node = Self {
             me,
-            boot: life,
+            boot: process_number,
             contexts: ContextCodec::new(b"the key of a run", "sim"),
             listener: Listener::new(),
             requests,
@@ -238,7 +254,7 @@ impl Node {
             emptied: opened.new && kernel.now > 0,
             surveys: Surveys::default(),
             started_us: kernel.now,
-            looks: 0,
+            polls: 0,
             lifecycle: Lifecycle::new(),
             version_at_start: version,
             slow_disk: 1,
@@ -254,19 +270,21 @@ impl Node {
     fn connect_to_peers(&self, kernel: &mut Kernel) {
         for peer in (0..self.shape.nodes()).filter(|peer| *peer != self.me) {
             for class in [Class::Foreground, Class::Background] {
-                kernel.connect(self.me, peer, self.place_of(peer), class);
+                kernel.connect(self.me, peer, self.address_of(peer), class);
             }
         }
     }
 
+    /// Starts the drivers, greets the founders, and schedules the periodic work.
     fn begin(&mut self, kernel: &mut Kernel) {
+        // The offset keeps the nodes of a run from acting in step.
         let offset = self.chance.below(POLL_US);
         self.drive_membership(kernel, |driver, host| driver.start(host));
         self.start_maintenance(offset / 2, kernel);
         self.start_handoff(kernel);
         kernel.starting.insert(self.me);
         self.greet(kernel);
-        kernel.node_after(offset, self.me, self.boot, NodeEvent::Look);
+        kernel.node_after(offset, self.me, self.boot, NodeEvent::Poll);
         if !self.shape.plan.calls.is_empty() || self.shape.plan.has_indexes() {
             kernel.node_after(offset, self.me, self.boot, NodeEvent::ApiWork);
         }
@@ -275,14 +293,12 @@ impl Node {
     /// Handles one of this node's own events.
     pub fn on_event(&mut self, what: NodeEvent, kernel: &mut Kernel) {
         match what {
-            NodeEvent::Connect { peer, class } => {
-                kernel.connect(self.me, peer, self.place_of(peer), link::class(class))
-            }
+            NodeEvent::Connect { peer, class } => kernel.connect(self.me, peer, self.address_of(peer), class),
             NodeEvent::GossipReceipt { peer } => self.on_peer_heard(id_of(peer), kernel),
             NodeEvent::GossipFailed { peer, lost } => self.on_peer_failed(id_of(peer), lost, kernel),
             NodeEvent::Listener(event) => self.on_listener(*event, kernel),
             NodeEvent::Lifecycle => self.advance_lifecycle(kernel),
-            NodeEvent::Look => self.look(kernel),
+            NodeEvent::Poll => self.poll_links_and_disk(kernel),
             NodeEvent::Apply => self.apply(kernel),
             NodeEvent::Synced => self.synced(kernel),
             NodeEvent::Read { done, result } => self.done(done, *result, kernel),
@@ -295,17 +311,19 @@ impl Node {
             NodeEvent::MaintenanceTick => self.on_maintenance_tick(kernel),
             NodeEvent::HandoffTick => self.handoff_time(kernel),
             NodeEvent::Notice(notice) => self.on_notice(*notice, kernel),
+            // The world handles these, because they end the process.
             NodeEvent::Drained | NodeEvent::Outlived => {}
         }
     }
 
-    fn look(&mut self, kernel: &mut Kernel) {
-        kernel.node_after(POLL_US, self.me, self.boot, NodeEvent::Look);
-        self.store.look_after_disk(kernel.now);
+    /// The periodic work of a node: it checks its disk, lets gossip run, and syncs in the background.
+    fn poll_links_and_disk(&mut self, kernel: &mut Kernel) {
+        kernel.node_after(POLL_US, self.me, self.boot, NodeEvent::Poll);
+        self.store.check_disk(kernel.now);
         self.drive_membership(kernel, |driver, host| driver.on_time(host));
         self.count_wait_for_peers(kernel);
-        self.looks += 1;
-        if self.store.wants_background_sync(self.looks) {
+        self.polls += 1;
+        if self.store.wants_background_sync(self.polls) {
             self.begin_sync(kernel);
         }
     }
@@ -333,14 +351,15 @@ impl Node {
         self.store.read(read)
     }
 
+    /// Draws the duration of a read. It includes the wait behind a flood's work.
     pub fn read_time(&mut self, kernel: &Kernel) -> u64 {
-        self.disk_chance.between(READ_US.0, READ_US.1) * self.slow_disk + kernel.backlog_us(self.me)
+        self.disk_chance.between(READ_MIN_US, READ_MAX_US) * self.slow_disk + kernel.backlog_us(self.me)
     }
 
     fn apply(&mut self, kernel: &mut Kernel) {
-        let news = self.store.apply(kernel);
+        let events = self.store.apply(kernel);
         self.audit_accounts(kernel);
-        self.take_store_news(news, kernel);
+        self.on_store_events(events, kernel);
         if self.store.wants_sync() {
             self.begin_sync(kernel);
         }
@@ -348,34 +367,35 @@ impl Node {
 
     fn begin_sync(&mut self, kernel: &mut Kernel) {
         if self.store.begin_sync() {
-            let after = self.disk_chance.between(SYNC_US.0, SYNC_US.1) * self.slow_disk;
+            let after = self.disk_chance.between(SYNC_MIN_US, SYNC_MAX_US) * self.slow_disk;
             kernel.node_after(after, self.me, self.boot, NodeEvent::Synced);
         }
     }
 
     fn synced(&mut self, kernel: &mut Kernel) {
-        let news = self.store.synced();
-        self.take_store_news(news, kernel);
+        let events = self.store.synced();
+        self.on_store_events(events, kernel);
         if self.store.wants_sync() {
             self.begin_sync(kernel);
         }
     }
 
-    fn take_store_news(&mut self, news: Vec<StoreNews>, kernel: &mut Kernel) {
-        for one in news {
-            match one {
-                StoreNews::Applied { waiter, write, applied } => self.minted(&waiter, write, &applied, kernel),
-                StoreNews::TableApplied { io_id, outcome } => self.on_table_applied(io_id, &outcome, kernel),
-                StoreNews::Done { done, result } => self.done(done, result, kernel),
+    fn on_store_events(&mut self, events: Vec<StoreEvent>, kernel: &mut Kernel) {
+        for event in events {
+            match event {
+                StoreEvent::Applied { waiter, write, applied } => self.minted(&waiter, write, &applied, kernel),
+                StoreEvent::TableApplied { io_id, outcome } => self.on_table_applied(io_id, &outcome, kernel),
+                StoreEvent::Done { done, result } => self.done(done, result, kernel),
             }
         }
     }
 
+    /// Gives the result of an operation of the store to the part that waits for it.
     fn done(&mut self, done: Done, result: Result<OpOutcome, StoreError>, kernel: &mut Kernel) {
         match done {
             Done::Request { waiter, .. } => waiter.done(result, &mut SimHost::new(self, kernel)),
             Done::Table { io_id } => self.on_table_stored(io_id, result, kernel),
-            Done::Nobody => {}
+            Done::Ignored => {}
             Done::Maintenance { io_id } => self.on_maintenance_stored(io_id, result, kernel),
         }
     }
@@ -401,13 +421,13 @@ impl Node {
     }
 
     /// Sends a response to a client.
-    fn answer_client(&mut self, client: u8, attempt: u32, response: crate::message::ClientReply, kernel: &mut Kernel) {
+    fn answer_client(&mut self, client: u8, attempt: u32, response: ClientReply, kernel: &mut Kernel) {
         if client == RESTORE_CLIENT {
             return kernel.backup_after(0, attempt, Some(self.me), BackupEvent::Stored(response));
         }
         self.leave(Guest::Client { client, attempt }, kernel);
         let endpoint = self.shape.nodes() + client;
-        if let crate::network::Fate::Arrives { after_us, .. } = kernel.network.datagram(self.me, endpoint) {
+        if let Delivery::Arrives { after_us, .. } = kernel.network.datagram(self.me, endpoint) {
             kernel.after(after_us, Event::Response { client, attempt, response: Box::new(response) });
         }
     }
@@ -418,16 +438,16 @@ impl Node {
 }
 
 /// Whether an incarnation begins with this start. It does if the disk is empty, or lacks something that was durable.
-fn is_born(identity: &mut Identity, opened: &Opened, store: &mut Store, kernel: &mut Kernel) -> bool {
-    let first = identity.boot == 1;
-    let gone = opened.new && !first;
-    if opened.lost_tail || gone {
-        identity.begin_incarnation(kernel.wall_ms(identity.node), (0, 0));
+fn begins_incarnation(identity: &mut Identity, opened: &Opened, store: &mut Store, kernel: &mut Kernel) -> bool {
+    let is_first_start = identity.boot == 1;
+    let was_emptied = opened.new && !is_first_start;
+    if opened.lost_tail || was_emptied {
+        identity.begin_incarnation(kernel.wall_ms(identity.node));
         store.loss_is_known();
         cover!("incarnation.after_loss");
         say!(kernel, "node-{} begins life {} on what is left of its disk", identity.node, identity.incarnation);
     }
-    first || opened.lost_tail || gone
+    is_first_start || opened.lost_tail || was_emptied
 }
 
 /// What the checks of a run read from outside.
@@ -451,16 +471,19 @@ impl Node {
     /// For each partition, whether the disk is complete, provided that it is no old copy. If a newer ring gives the
     /// node a partition, and the node has not learnt of that ring yet, it is complete there: the ring was made only
     /// because it is.
-    pub fn whole_in(&self, newest: &View) -> Vec<bool> {
+    pub fn complete_partitions(&self, newest: &View) -> Vec<bool> {
         let complete = self.maintenance.machine().complete_if_newest();
-        let given = |partition| newest.is_replica(partition, self.me) && !self.view.is_replica(partition, self.me);
-        let given = |partition| newest.version > self.view.version && given(partition);
+        let given = |partition| {
+            newest.version > self.view.version
+                && newest.is_replica(partition, self.me)
+                && !self.view.is_replica(partition, self.me)
+        };
         let partitions = newest.ring().partitions().iter();
         partitions.map(|partition| complete[usize::from(partition.0)] || given(partition)).collect()
     }
 
     /// Whether the node believes that all these nodes are up, and takes writes itself.
-    pub fn thinks_well_of(&self, nodes: &[u8]) -> bool {
+    pub fn believes_all_up(&self, nodes: &[u8]) -> bool {
         nodes.iter().all(|node| self.peers[usize::from(*node)].standing == Standing::Up)
     }
 
@@ -470,7 +493,7 @@ impl Node {
     }
 
     /// Whether the node is in quarantine: its disk may be older than what was collected since.
-    pub fn in_doubt(&self) -> bool {
+    pub fn is_quarantined(&self) -> bool {
         self.is_quarantined
     }
 
@@ -480,10 +503,10 @@ impl Node {
     }
 
     /// What the node reports about the step under way.
-    pub fn part_in_step(&self) -> Option<String> {
+    pub fn describe_ring_step(&self) -> Option<String> {
         let report = self.maintenance.machine().report();
         self.view.ring_config.change()?;
-        let progress = self.maintenance.machine().progress(|id| format!("node-{}", crate::world::index_of(id)));
+        let progress = self.maintenance.machine().progress(|id| format!("node-{}", index_of(id)));
         let blocked = progress.map(|progress| progress.blocked_by);
         let fills: Vec<_> = report
             .fills
@@ -496,10 +519,15 @@ impl Node {
         ))
     }
 
-    /// How many partitions the node has handed off but still stores, and how many it is being filled with.
-    pub fn upkeep(&self) -> (usize, usize) {
+    /// How many partitions the node has handed off but still stores.
+    pub fn leftover_partitions(&self) -> usize {
+        self.maintenance.machine().handed_off()
+    }
+
+    /// How many partitions the node is being filled with.
+    pub fn partitions_to_fill(&self) -> usize {
         let lagging = self.tables.machine().summary().lagging;
-        (self.maintenance.machine().handed_off(), self.maintenance.machine().refilling().max(lagging))
+        self.maintenance.machine().refilling().max(lagging)
     }
 
     /// The partitions for whose tables this replica knows no leader.
@@ -507,7 +535,8 @@ impl Node {
         self.tables.machine().summary().leaderless
     }
 
-    /// Tables hear of the disks of peers by their own pings, which may come later than gossip.
+    /// In how many partitions the node takes a disk for full or failing. Tables learn that from their own pings, which
+    /// may come later than gossip.
     pub fn short_of_disks(&self) -> usize {
         self.tables.machine().summary().short_of_disks
     }

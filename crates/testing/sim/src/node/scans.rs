@@ -9,6 +9,7 @@ use super::{Node, SimHost};
 use crate::world::Kernel;
 
 impl Node {
+    /// Gives the responses of the last step to a scan that this node coordinates.
     pub fn step_scan(
         &mut self,
         scan: &mut BucketScan,
@@ -21,11 +22,13 @@ impl Node {
         step
     }
 
+    /// Takes a coordinator's request. The result is a response, or a read that the caller has to make.
     pub fn serve_scan(&mut self, request: NodeScanRequest, kernel: &mut Kernel) -> Served {
         let host = SimHost::new(self, kernel);
         dynamo_scan::serve(request, &host, host.core())
     }
 
+    /// Turns the result of that read into the response, and reports damaged records to maintenance.
     pub fn finish_scan(
         &mut self,
         reading: Reading,
@@ -34,7 +37,9 @@ impl Node {
     ) -> NodeScanResponse {
         let host = SimHost::new(self, kernel);
         let (response, damaged) = reading.finish(result, &host, host.core());
-        damaged.into_iter().for_each(|record| self.on_notice(Notice::Damaged(record), kernel));
+        for record in damaged {
+            self.on_notice(Notice::Damaged(record), kernel);
+        }
         response
     }
 }

@@ -37,18 +37,18 @@ const PROBE_US: u64 = 100_000;
 const REOPEN_MIN_US: u64 = 500_000;
 const REOPEN_MAX_US: u64 = 30_000_000;
 /// The number of checks (each 100 ms) between two syncs on which no operation waits.
-const BACKGROUND_LOOKS: u32 = 10;
+const BACKGROUND_SYNC_POLLS: u32 = 10;
 /// The age at which the known-bad variant collects tombstones, milliseconds.
 const TOMBSTONE_AGE_MS: u64 = 3_000;
 /// A tree with few leaves, so that some have several of the few keys of a run.
 const TREE_SHAPE: TreeShape = TreeShape::new(2).unwrap();
 /// The nodes' histories differ: one has many pages, one is often too short, and one has everything.
 const HISTORY_BYTES: [u64; 3] = [64 << 10, 4 << 10, 1 << 20];
-/// So few that each run reuses their places.
+/// So few that each run has to reuse them.
 const LEAF_NOTES: u16 = 12;
 
 /// What the store has done.
-pub enum StoreNews {
+pub enum StoreEvent {
     /// A request's version is minted, and the operating system has it.
     Applied {
         waiter: Waiter<ReplyStream>,
@@ -66,6 +66,16 @@ pub enum StoreNews {
     },
 }
 
+/// A sync under way.
+struct OpenSync {
+    /// The operations that end with it.
+    waiting: Vec<(Done, OpOutcome)>,
+    /// The last commit when it began.
+    commit: u64,
+}
+
+/// The store of one node. An operation passes through `waiting`, and if it must be durable through `unsynced` and
+/// `syncing`.
 pub struct Store {
     disk: Arc<SimDisk>,
     core: Core,
@@ -73,10 +83,11 @@ pub struct Store {
     known_bad: Option<KnownBad>,
     high_water: HighWater,
     waiting: Vec<(Op, Done)>,
+    /// Whether a call of `apply` is scheduled.
     applying: bool,
+    /// The operations that are committed, and wait for the next sync.
     unsynced: Vec<(Done, OpOutcome)>,
-    /// The operations that wait for the sync under way, and the last commit when it began.
-    syncing: Option<(Vec<(Done, OpOutcome)>, u64)>,
+    syncing: Option<OpenSync>,
     /// The last commit with a hint whose sender waits for a sync.
     hint_commit: u64,
     room: Room,
@@ -154,33 +165,36 @@ impl Store {
     }
 
     /// Applies the operations that wait.
-    pub fn apply(&mut self, kernel: &mut Kernel) -> Vec<StoreNews> {
+    pub fn apply(&mut self, kernel: &mut Kernel) -> Vec<StoreEvent> {
         self.applying = false;
-        self.look_after_disk(kernel.now);
+        self.check_disk(kernel.now);
         let mut waiting = std::mem::take(&mut self.waiting);
         if waiting.len() > 1 {
             cover!("store.batched");
         }
-        let mut news = Vec::with_capacity(waiting.len() * 2);
+        let mut events = Vec::with_capacity(waiting.len() * 2);
         let batch_ops_max = if self.known_bad == Some(KnownBad::NoKeyEpochs) { 1 } else { BATCH_OPS_MAX };
         while !waiting.is_empty() {
             let rest = waiting.split_off(waiting.len().min(batch_ops_max));
-            self.apply_batch(waiting, kernel.now, &mut news);
+            self.apply_batch(waiting, kernel.now, &mut events);
             waiting = rest;
         }
         if self.known_bad == Some(KnownBad::TombstonesByAge) {
             self.collect_by_age(kernel.now);
         }
-        news
+        events
     }
 
-    fn apply_batch(&mut self, waiting: Vec<(Op, Done)>, now: u64, news: &mut Vec<StoreNews>) {
+    /// Applies operations in one commit. Those that the disk can't take are refused first.
+    fn apply_batch(&mut self, waiting: Vec<(Op, Done)>, now: u64, events: &mut Vec<StoreEvent>) {
         let refused = self.refusal();
         let mut ops = Vec::with_capacity(waiting.len());
         let mut dones = Vec::with_capacity(waiting.len());
         for (op, done) in waiting {
-            if let Some(error) = refused.as_ref().filter(|_| self.core.is_broken() || op.needs() > self.room) {
-                news.push(StoreNews::Done { done, result: Err(error.clone()) });
+            if let Some(error) = &refused
+                && (self.core.is_broken() || op.needs() > self.room)
+            {
+                events.push(StoreEvent::Done { done, result: Err(error.clone()) });
                 continue;
             }
             let acked_early = match op {
@@ -190,23 +204,27 @@ impl Store {
             dones.push((done, op.waits_for_sync(durability(self.durability)) && !acked_early));
             ops.push(op);
         }
+
         let is_hint = |op: &Op| matches!(op, Op::Merge { hint_for: Some(_), .. } | Op::Write { hint_for: Some(_), .. });
         let hint = ops.iter().zip(&dones).position(|(op, (_, sync))| *sync && is_hint(op));
         let results = self.apply_to_core(ops);
         if hint.is_some_and(|at| results[at].is_ok()) {
             self.hint_commit = self.core.counters().commits();
         }
-        let told = self.core.is_broken().then(|| self.broke(&results, now)).flatten();
+
+        // If the engine has failed, no operation of the batch counts as successful.
+        let failure = if self.core.is_broken() { self.on_engine_failure(&results, now) } else { None };
         for ((done, sync), result) in dones.into_iter().zip(results) {
-            let result = match &told {
+            let result = match &failure {
                 Some(error) => result.and(Err(error.clone())),
                 None => result,
             };
-            self.tell(done, sync, result, news);
+            self.report_result(done, sync, result, events);
         }
         self.high_water.epochs_end = self.core.high_water().epochs_end;
     }
 
+    /// A known-bad variant forgets the key epochs that the batch has used.
     fn apply_to_core(&mut self, ops: Vec<Op>) -> Vec<Result<OpOutcome, StoreError>> {
         if ops.is_empty() {
             return Vec::new();
@@ -221,14 +239,21 @@ impl Store {
         self.core.apply(ops)
     }
 
-    fn tell(&mut self, done: Done, sync: bool, result: Result<OpOutcome, StoreError>, news: &mut Vec<StoreNews>) {
+    /// Reports an operation's result at once, or keeps it for the next sync.
+    fn report_result(
+        &mut self,
+        done: Done,
+        sync: bool,
+        result: Result<OpOutcome, StoreError>,
+        events: &mut Vec<StoreEvent>,
+    ) {
         if let (Ok(OpOutcome::Applied(applied)), Done::Request { waiter, mints: Some(write) }) = (&result, &done) {
-            news.push(StoreNews::Applied { waiter: waiter.clone(), write: *write, applied: applied.clone() });
+            events.push(StoreEvent::Applied { waiter: waiter.clone(), write: *write, applied: applied.clone() });
         }
         if let (Ok(OpOutcome::Table(outcome)), Done::Table { io_id }) = (&result, &done)
             && is_needed_when_applied(outcome)
         {
-            news.push(StoreNews::TableApplied { io_id: *io_id, outcome: outcome.clone() });
+            events.push(StoreEvent::TableApplied { io_id: *io_id, outcome: outcome.clone() });
         }
         match result {
             Ok(outcome) if sync => self.unsynced.push((done, outcome)),
@@ -240,11 +265,12 @@ impl Store {
                     Err(StoreError::TooManySiblings { .. }) => cover!("put.too_many_siblings"),
                     _ => {}
                 }
-                news.push(StoreNews::Done { done, result });
+                events.push(StoreEvent::Done { done, result });
             }
         }
     }
 
+    /// The error for operations that the disk can't take now.
     fn refusal(&self) -> Option<StoreError> {
         match (self.room < Room::Everything, self.core.is_broken()) {
             (true, _) => Some(StoreError::DiskFull),
@@ -254,7 +280,7 @@ impl Store {
     }
 
     /// The engine has failed. Returns the error for the operations in the batch.
-    fn broke(&mut self, results: &[Result<OpOutcome, StoreError>], now: u64) -> Option<StoreError> {
+    fn on_engine_failure(&mut self, results: &[Result<OpOutcome, StoreError>], now: u64) -> Option<StoreError> {
         if results.is_empty() {
             return None;
         }
@@ -268,7 +294,7 @@ impl Store {
     }
 
     /// What the applying thread does every 100 ms: it checks free space, and reopens a broken engine.
-    pub fn look_after_disk(&mut self, now: u64) {
+    pub fn check_disk(&mut self, now: u64) {
         if now >= self.probed_us + PROBE_US {
             self.probed_us = now;
             self.room = self.disk.room();
@@ -295,13 +321,13 @@ impl Store {
 
     /// Whether the version of this write is made here, and waits for a sync.
     pub fn awaits_sync(&self, write: WriteId) -> bool {
-        let mut waiting = self.unsynced.iter().chain(self.syncing.iter().flat_map(|(waiting, _)| waiting));
+        let mut waiting = self.unsynced.iter().chain(self.syncing.iter().flat_map(|sync| &sync.waiting));
         waiting.any(|(done, _)| matches!(done, Done::Request { mints, .. } if *mints == Some(write)))
     }
 
     /// Whether a sync is due on which no operation waits.
-    pub fn wants_background_sync(&self, looks: u32) -> bool {
-        let due = self.durability == DurabilityPlan::Interval || looks.is_multiple_of(BACKGROUND_LOOKS);
+    pub fn wants_background_sync(&self, polls: u32) -> bool {
+        let due = self.durability == DurabilityPlan::Interval || polls.is_multiple_of(BACKGROUND_SYNC_POLLS);
         due && self.core.counters().commits() > self.high_water.commit
     }
 
@@ -311,14 +337,15 @@ impl Store {
             return false;
         }
         self.disk.begin_sync();
-        self.syncing = Some((std::mem::take(&mut self.unsynced), self.core.counters().commits()));
+        self.syncing =
+            Some(OpenSync { waiting: std::mem::take(&mut self.unsynced), commit: self.core.counters().commits() });
         true
     }
 
     /// Ends the sync. It covers what was committed when it began. `Core::sync` can't be used for this, because it
     /// takes no virtual time.
-    pub fn synced(&mut self) -> Vec<StoreNews> {
-        let Some((waiting, commit)) = self.syncing.take() else { return Vec::new() };
+    pub fn synced(&mut self) -> Vec<StoreEvent> {
+        let Some(OpenSync { waiting, commit }) = self.syncing.take() else { return Vec::new() };
         let result = match self.disk.end_sync() {
             Ok(()) => {
                 self.high_water.commit = commit;
@@ -330,13 +357,13 @@ impl Store {
                     cover!("handoff.hint_not_synced");
                 }
                 // This sync fails, too. It tells the core that the engine has to be reopened.
-                let told = self.core.sync();
-                assert!(told.is_err(), "the disk took a sync right after one that failed");
+                let second_sync = self.core.sync();
+                assert!(second_sync.is_err(), "the disk took a sync right after one that failed");
                 Err(StoreError::InDoubt(error.to_string()))
             }
         };
-        let news = |(done, outcome)| StoreNews::Done { done, result: result.clone().map(|()| outcome) };
-        waiting.into_iter().map(news).collect()
+        let to_event = |(done, outcome)| StoreEvent::Done { done, result: result.clone().map(|()| outcome) };
+        waiting.into_iter().map(to_event).collect()
     }
 
     pub fn disk_state(&self) -> DiskState {
@@ -368,12 +395,6 @@ impl Store {
         Some(Record::decode(storage_key, self.disk.get(Space::Data, storage_key).ok()??).ok()?.set)
     }
 
-    /// The numbers of records and tombstones, and the bytes of all records.
-    pub fn load(&self) -> (u64, u64, u64) {
-        let counters = self.core.counters();
-        (counters.keys(), counters.tombstones(), counters.bytes())
-    }
-
     pub fn hints_held(&self) -> u64 {
         self.core.counters().hints()
     }
@@ -383,7 +404,7 @@ impl Store {
     }
 
     pub fn waiting(&self) -> usize {
-        self.waiting.len() + self.unsynced.len() + self.syncing.as_ref().map_or(0, |(waiting, _)| waiting.len())
+        self.waiting.len() + self.unsynced.len() + self.syncing.as_ref().map_or(0, |sync| sync.waiting.len())
     }
 
     pub fn high_water(&self) -> HighWater {
@@ -429,6 +450,7 @@ impl Store {
         }
     }
 
+    /// Only for a known-bad variant: removes all old tombstones, whether or not the other replicas have them.
     fn collect_by_age(&mut self, now: u64) {
         let horizon = (EPOCH_MS + now / 1000).saturating_sub(TOMBSTONE_AGE_MS);
         for (storage_key, bytes) in self.disk.entries(Space::Data) {

@@ -37,6 +37,8 @@ impl Node {
             (BadTypes::MergesLimited, Op::Merge { key, set, digest, hint_for, .. }) => {
                 let mut merged = self.state(key, *hint_for);
                 merged.merge(&SiblingSet::decode(set.clone()).unwrap_or_default(), Mode::Siblings);
+
+                // A wrong digest makes the store refuse the merge.
                 *digest ^= u64::from(merged.entries().len() > ENTRIES_MAX);
             }
             (BadTypes::NoTombstone, Op::Merge { set, digest, .. }) => {
@@ -82,6 +84,7 @@ impl Node {
         }
     }
 
+    /// The key's state on this node's disk, or in its hint for a replica.
     fn state(&self, key: &RecordKey, hint_for: Option<NodeId>) -> SiblingSet {
         let key = key.clone();
         let hints = hint_for.into_iter().collect();
@@ -96,8 +99,9 @@ fn dots(set: &SiblingSet) -> impl Iterator<Item = Dot> {
     set.siblings().iter().map(|sibling| sibling.dot)
 }
 
+/// The shares of a counter, each with its dot.
 fn shares(set: &SiblingSet) -> impl Iterator<Item = (Dot, i64)> {
-    set.siblings()
-        .iter()
-        .filter_map(|one| if let Payload::Share(total) = one.payload { Some((one.dot, total)) } else { None })
+    set.siblings().iter().filter_map(|sibling| {
+        if let Payload::Share(total) = sibling.payload { Some((sibling.dot, total)) } else { None }
+    })
 }

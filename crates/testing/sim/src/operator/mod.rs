@@ -6,16 +6,16 @@
 mod nodes;
 
 use dynamo_operator_planner::RingView;
-pub use nodes::{AdminRequest, Change, Nodes};
+pub use nodes::{AdminRequest, Change, Nodes, ReportedDisk};
 
-/// This bit marks the numbers of operators' requests. Administrators' requests use the same answers.
-pub const MARK: u64 = 1 << 62;
+/// This bit marks the numbers of operators' requests. It tells their responses from those for administrators.
+pub const OPERATOR_REQUEST: u64 = 1 << 62;
 
 /// A node's response to an operator.
 #[derive(Debug)]
-pub enum News {
+pub enum OperatorResponse {
     /// The ring, as the node describes it.
-    Looked { request: u64, node: u8, ring: Box<RingView> },
+    Ring { request: u64, node: u8, ring: Box<RingView> },
     /// The result of a change.
     Changed { request: u64, made: bool },
 }

@@ -1,12 +1,12 @@
 //! The nodes as the model of Kubernetes sees them: their real state in each second, which its judge uses, and what the
-//! model wants from them. The wishes are carried out when the second is over.
+//! model wants from them. These requests are carried out when the second is over.
 
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
 };
 
-use dynamo_kube_model::{Chance, ChangeResult, Harm, Store, Told};
+use dynamo_kube_model::{Chance, ChangeResult, Harm, RingChange, RingReport, Store};
 use dynamo_operator_planner::{Edit, PodId, Uid};
 
 /// What the model wants from the nodes.
@@ -19,7 +19,7 @@ pub enum AdminRequest {
     /// End a process.
     Stop(PodId),
     /// An operator asks for the ring.
-    Look { operator: usize },
+    ReadRing { operator: usize },
     /// An operator asks for a change of the ring.
     Change { operator: usize, change: Change },
 }
@@ -33,11 +33,19 @@ pub enum Change {
     Cancel { id: u64 },
 }
 
+pub struct ReportedDisk {
+    pub uid: Uid,
+    /// For each partition, whether the disk is complete.
+    pub complete: Vec<bool>,
+}
+
 /// The nodes of a run.
 #[derive(Default)]
 pub struct Nodes {
-    /// The largest R or W, and the largest max(R, N - R + 1).
-    pub needed: (u32, u32),
+    /// The largest R or W of the buckets.
+    pub quorum: u32,
+    /// The largest max(R, N - R + 1) of the buckets.
+    pub sources: u32,
     /// The version of the ring configuration that the fields below describe.
     pub version: u64,
     pub replicas: Vec<Vec<PodId>>,
@@ -48,13 +56,13 @@ pub struct Nodes {
     pub quiet: bool,
     /// The running processes that are not stopping.
     pub up: BTreeSet<PodId>,
-    /// Each pod's disk, and for each partition whether it is complete, as last reported.
-    pub disks: BTreeMap<PodId, (Uid, Vec<bool>)>,
+    /// Each pod's disk, as its node last reported it.
+    pub disks: BTreeMap<PodId, ReportedDisk>,
     /// The pods that have been complete at least once.
     pub filled: BTreeSet<PodId>,
     pub requests: Vec<AdminRequest>,
-    /// For each operator, the result of its last look at the ring. None: it is still under way.
-    pub told: BTreeMap<usize, Option<Told>>,
+    /// For each operator, the result of its last read of the ring. None: it is still under way.
+    pub ring_reports: BTreeMap<usize, Option<RingReport>>,
     /// For each operator, the state of the last change that it asked for.
     pub pending: BTreeMap<usize, ChangeResult>,
     harm: RefCell<Option<(Harm, String)>>,
@@ -92,19 +100,19 @@ impl Store for Nodes {
         }
     }
 
-    fn reconcile(&mut self, operator: usize, _: u64) {
-        self.told.insert(operator, None);
-        self.requests.push(AdminRequest::Look { operator });
+    fn begin_ring_read(&mut self, operator: usize, _: u64) {
+        self.ring_reports.insert(operator, None);
+        self.requests.push(AdminRequest::ReadRing { operator });
     }
 
-    fn told(&self, operator: usize, _: u64) -> Option<Told> {
-        self.told.get(&operator).cloned().flatten()
+    fn ring_report(&self, operator: usize, _: u64) -> Option<RingReport> {
+        self.ring_reports.get(&operator).cloned().flatten()
     }
 
     fn apply(
         &mut self,
         operator: usize,
-        (version, edits, fewer_zones): (u64, &[Edit], bool),
+        RingChange { version, edits, fewer_zones }: RingChange<'_>,
         _: u64,
         _: &mut Chance,
     ) -> Result<(), String> {
@@ -121,7 +129,7 @@ impl Store for Nodes {
     }
 
     /// A failure is reported once.
-    fn asked(&mut self, operator: usize, _: u64) -> ChangeResult {
+    fn change_result(&mut self, operator: usize, _: u64) -> ChangeResult {
         match self.pending.get(&operator) {
             Some(ChangeResult::Waits) => ChangeResult::Waits,
             Some(_) => self.pending.remove(&operator).unwrap_or(ChangeResult::Done),
@@ -131,15 +139,15 @@ impl Store for Nodes {
 
     fn forget(&mut self, operator: usize) {
         self.pending.remove(&operator);
-        self.told.remove(&operator);
+        self.ring_reports.remove(&operator);
     }
 
     fn quorum(&self) -> u32 {
-        self.needed.0
+        self.quorum
     }
 
     fn sources(&self) -> u32 {
-        self.needed.1
+        self.sources
     }
 
     fn replicas(&self) -> &[Vec<PodId>] {
@@ -167,23 +175,20 @@ impl Store for Nodes {
     }
 
     fn serves(&self, pod: &PodId) -> bool {
-        let whole = |(_, whole): &(Uid, Vec<bool>)| {
-            let mut replicas = self.replicas.iter().zip(whole).filter(|(replicas, _)| replicas.contains(pod));
-            replicas.all(|(_, whole)| *whole)
-        };
-        self.up.contains(pod) && self.disks.get(pod).is_some_and(whole)
+        let Some(disk) = self.disks.get(pod) else { return false };
+        let mut partitions = self.replicas.iter().zip(&disk.complete);
+        self.up.contains(pod) && partitions.all(|(replicas, is_complete)| *is_complete || !replicas.contains(pod))
     }
 
-    fn has_whole(&self, pod: &PodId, disk: &Uid, partition: usize) -> bool {
-        let same = self.disks.get(pod).filter(|(uid, _)| uid == disk);
-        same.is_some_and(|(_, whole)| whole.get(partition).copied().unwrap_or(false))
+    fn is_complete(&self, pod: &PodId, uid: &Uid, partition: usize) -> bool {
+        self.disks.get(pod).is_some_and(|disk| disk.uid == *uid && disk.complete.get(partition) == Some(&true))
     }
 
     fn has_run(&self, pod: &PodId) -> bool {
         self.filled.contains(pod)
     }
 
-    fn harmed(&self, harm: Harm, told: String) {
-        self.harm.borrow_mut().get_or_insert((harm, told));
+    fn harmed(&self, harm: Harm, report: String) {
+        self.harm.borrow_mut().get_or_insert((harm, report));
     }
 }

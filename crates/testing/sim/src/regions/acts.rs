@@ -15,10 +15,11 @@ use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
 use super::{
+    Work,
     claims::{self, FalseClaim},
     name, person,
     settings::{Setting, SettingChange},
-    wire::{Place, Work},
+    wire::RegionClient,
 };
 use crate::{
     coverage::cover,
@@ -43,6 +44,7 @@ pub struct Write {
     pub is_refused: bool,
 }
 
+/// What the regions' clients, administrators and replicators have done, for the checks at the end.
 #[derive(Default)]
 pub struct History {
     pub writes: Vec<Write>,
@@ -63,6 +65,7 @@ pub struct History {
 }
 
 impl History {
+    /// Notes what a replicator's call shows: old disks, revived items, and the results of comparisons.
     pub fn watch(&mut self, region: usize, work: &Work) {
         if let Work::Local(LocalCall::Decide { event: Carried(Event::OldDisks(_)), .. }) = work {
             cover!("region.too_old");
@@ -84,7 +87,7 @@ impl History {
     }
 }
 
-impl Place {
+impl RegionClient {
     /// A call about the table in this region.
     pub async fn api(&self, operation: Operation, mut parameters: Json) -> Result<Json, String> {
         if operation.has_field("TableName") {
@@ -92,6 +95,22 @@ impl Place {
         }
         let response = self.call(self.region, None, Work::Api(operation, parameters.to_string().into())).await?;
         Ok(serde_json::from_slice(&response).expect("an answer is JSON"))
+    }
+
+    /// Makes a call in this region, and ignores its result.
+    pub async fn try_once(&self, work: Work) {
+        self.call(self.region, None, work).await.ok();
+    }
+
+    /// Tries to add a region to the table (`Create`), or to remove one (`Delete`).
+    pub async fn update_replicas(&self, verb: &str, region: &str) {
+        self.api(Operation::UpdateTable, json!({ "ReplicaUpdates": [{ verb: { "RegionName": region } }] })).await.ok();
+    }
+
+    async fn has_active_replica(&self, region: &str) -> bool {
+        let description = self.api(Operation::DescribeTable, json!({})).await.unwrap_or_default();
+        let mut replicas = description["Table"]["Replicas"].as_array().into_iter().flatten();
+        replicas.any(|replica| replica["RegionName"] == region && replica["ReplicaStatus"] == "ACTIVE")
     }
 }
 
@@ -119,59 +138,58 @@ pub fn number(value: &Json) -> Option<usize> {
     value["N"].as_str()?.parse().ok()
 }
 
-/// Failures are no news: the plan repeats what has to happen.
-pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, history: Arc<Mutex<History>>) {
+/// Carries out an act that is no fault. A failure is ignored, because the plan repeats what has to happen.
+pub async fn carry_out(Act { what, about, at_ms, .. }: Act, client: RegionClient, history: Arc<Mutex<History>>) {
     let other = name(about.into());
-    let order = |event| place.call(place.region, None, Work::Order(event));
-    let replicas = |verb: &str| json!({ "ReplicaUpdates": [{ verb: { "RegionName": other } }] });
-    let describe = async || place.api(Operation::DescribeTable, json!({})).await.unwrap_or_default()["Table"].take();
-    let has =
-        |list: &Json, is_meant: &dyn Fn(&Json) -> bool| list.as_array().is_some_and(|list| list.iter().any(is_meant));
     match what {
         ActKind::Put | ActKind::StalePut | ActKind::Lease | ActKind::Delete | ActKind::Transact => {
-            write(what, about, &place, &history).await
+            write(what, about, &client, &history).await
         }
         ActKind::Create => {
-            place.api(Operation::CreateTable, definition()).await.ok();
-            Setting::Ttl.set(1, &place, &history).await;
+            client.api(Operation::CreateTable, definition()).await.ok();
+            Setting::Ttl.set(1, &client, &history).await;
         }
-        ActKind::SwitchIndex => Setting::Index.switch(&place, &history).await,
-        ActKind::SwitchTtl => Setting::Ttl.switch(&place, &history).await,
-        ActKind::SetLimit => Setting::Limit.set(at_ms.into(), &place, &history).await,
-        ActKind::Audit => claims::audit(&place, &history).await,
-        ActKind::Add => drop(place.api(Operation::UpdateTable, replicas("Create")).await),
+        ActKind::SwitchIndex => Setting::Index.switch(&client, &history).await,
+        ActKind::SwitchTtl => Setting::Ttl.switch(&client, &history).await,
+        ActKind::SetLimit => Setting::Limit.set(at_ms.into(), &client, &history).await,
+        ActKind::Audit => claims::audit(&client, &history).await,
+        ActKind::Add => client.update_replicas("Create", &other).await,
         ActKind::Remove => {
-            let serves = has(&describe().await["Replicas"], &|value| {
-                value["RegionName"] == other && value["ReplicaStatus"] == "ACTIVE"
-            });
-            if serves {
-                place.api(Operation::UpdateTable, replicas("Delete")).await.ok();
+            if client.has_active_replica(&other).await {
+                client.update_replicas("Delete", &other).await;
             }
         }
-        ActKind::DeleteTable => drop(place.api(Operation::DeleteTable, json!({})).await),
-        ActKind::Force => drop(order(Event::Remove(other.clone())).await),
-        ActKind::Repair => drop(order(Event::Restart(None)).await),
-        ActKind::Check => drop(order(Event::Check).await),
-        ActKind::Overflow => drop(place.call(place.region, None, Work::DropCursors(about)).await),
+        ActKind::DeleteTable => {
+            client.api(Operation::DeleteTable, json!({})).await.ok();
+        }
+        ActKind::Force => client.try_once(Work::Order(Event::Remove(other))).await,
+        ActKind::Repair => client.try_once(Work::Order(Event::Restart(None))).await,
+        ActKind::Check => client.try_once(Work::Order(Event::Check)).await,
+        ActKind::Overflow => client.try_once(Work::DropCursors(about)).await,
         ActKind::BackUp => {
-            let scan = place.api(Operation::Scan, json!({})).await.unwrap_or_default();
+            let scan = client.api(Operation::Scan, json!({})).await.unwrap_or_default();
             history.lock().backup = scan["Items"].as_array().cloned().unwrap_or_default();
         }
-        ActKind::Rejoin => drop(person::rejoin(&place, &history, None).await),
-        ActKind::Keep => drop(person::keep(&place, &history).await),
+        ActKind::Rejoin => {
+            person::rejoin(&client, &history, None).await.ok();
+        }
+        ActKind::Keep => {
+            person::keep(&client, &history).await.ok();
+        }
         ActKind::Restore | ActKind::Cut | ActKind::Heal | ActKind::RestartReplicator | ActKind::Destroy => {
             unreachable!("these are faults")
         }
     }
 }
 
-async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>) {
-    let began_us = place.now_us();
+/// Writes an item, and records the write. A transaction also writes the next item.
+async fn write(what: ActKind, item: u16, client: &RegionClient, history: &Mutex<History>) {
+    let began_us = client.now_us();
     let first = history.lock().writes.len();
     let items = item..=item + u16::from(what == ActKind::Transact);
     let is_lasting = matches!(what, ActKind::Put | ActKind::StalePut | ActKind::Transact);
     let begun = |item| Write {
-        region: place.region,
+        region: client.region,
         item,
         is_lasting,
         began_us,
@@ -180,14 +198,16 @@ async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>
         is_refused: false,
     };
     history.lock().writes.extend(items.clone().map(begun));
+
     let text = |number: u64| json!({ "N": number.to_string() });
-    let life_s = if item >= FIRST_SESSION { 30 * 60 } else { 30 * 86_400 };
-    let until = (EPOCH_MS + began_us / 1000) / 1000 + if is_lasting { life_s } else { 0 };
+    let lifetime_s = if item >= FIRST_SESSION { 30 * 60 } else { 30 * 86_400 };
+    let until = (EPOCH_MS + began_us / 1000) / 1000 + if is_lasting { lifetime_s } else { 0 };
     let value = |(item, v): (u16, u64)| {
         let [k, g, h] = [item.into(), v % 3, v % 5].map(text);
         json!({ "k": k, "v": text(v), "g": g, "h": h, "until": text(until) })
     };
     let values = Vec::from_iter(items.zip(first as u64..).map(value));
+
     let (operation, parameters) = match what {
         ActKind::Delete => {
             (Operation::DeleteItem, json!({ "Key": { "k": text(item.into()) }, "ReturnValues": "ALL_OLD" }))
@@ -201,14 +221,18 @@ async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>
     };
     let response = if what == ActKind::StalePut {
         let line = json!({ "Item": values[0] }).to_string();
-        place.call(place.region, None, Work::StalePut(line)).await.map(|_| Json::Null)
+        client.call(client.region, None, Work::StalePut(line)).await.map(|_| Json::Null)
     } else {
-        place.api(operation, parameters).await
+        client.api(operation, parameters).await
     };
-    let ended_us = place.now_us();
+
+    let ended_us = client.now_us();
     for write in &mut history.lock().writes[first..first + values.len()] {
         match &response {
-            Ok(response) => (write.ended_us, write.replaced) = (Some(ended_us), number(&response["Attributes"]["v"])),
+            Ok(response) => {
+                write.ended_us = Some(ended_us);
+                write.replaced = number(&response["Attributes"]["v"]);
+            }
             Err(why) => write.is_refused = why.starts_with("ResourceNotFoundException") || why == "no node serves",
         }
     }

@@ -1,6 +1,7 @@
-//! A person reads a region's status, and then looks whether it is true. Sessions are written once and never deleted, so
-//! the region must have each one from before the time up to which it is complete. A table that serves also claims
-//! to have the sessions from before the first copy.
+//! The checker `completeness`: a person reads a region's status, and then checks whether it is true.
+//!
+//! Sessions are written once and never deleted. So the region must have each one from before the time up to which it is
+//! complete. A table that serves also claims to have the sessions from before the first copy.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use super::{
     acts::{History, number},
     check::CLOCK_ERROR_US,
     name,
-    wire::Place,
+    wire::RegionClient,
 };
 use crate::{
     coverage::cover,
@@ -28,18 +29,21 @@ pub struct FalseClaim {
     pub what: String,
 }
 
-pub async fn audit(place: &Place, history: &Mutex<History>) {
-    let Ok(status) = place.status().await else { return };
+/// Reads a region's status and then its items, and records each session that is missing against the status.
+pub async fn audit(client: &RegionClient, history: &Mutex<History>) {
+    let Ok(status) = client.status().await else { return };
     if status.tables.iter().filter_map(|table| table.split).any(|split| split.cause == SplitCause::OldDisks) {
-        history.lock().too_old.insert(place.region);
+        history.lock().too_old.insert(client.region);
     }
-    let Ok(scan) = place.api(Operation::Scan, json!({ "ConsistentRead": true })).await else { return };
+
+    let Ok(scan) = client.api(Operation::Scan, json!({ "ConsistentRead": true })).await else { return };
     // A slow scan ends its page early.
     if !scan["LastEvaluatedKey"].is_null() {
         return;
     }
     let items =
         BTreeSet::from_iter(scan["Items"].as_array().into_iter().flatten().filter_map(|value| number(&value["k"])));
+
     let history = &mut *history.lock();
     for write in history.writes.iter().filter(|write| write.item >= FIRST_SESSION) {
         let until_ms = status.tables.first().and_then(|table| table.received.get(&name(write.region))?.until_ms());
@@ -50,8 +54,8 @@ pub async fn audit(place: &Place, history: &Mutex<History>) {
         }
         cover!("region.claim_checked");
         if !items.contains(&write.item.into()) {
-            let what = format!("{} is complete up to {until_us} µs, and lacks {write:?}", name(place.region));
-            history.false_claims.push(FalseClaim { receiver: place.region, sender: write.region, what });
+            let what = format!("{} is complete up to {until_us} µs, and lacks {write:?}", name(client.region));
+            history.false_claims.push(FalseClaim { receiver: client.region, sender: write.region, what });
         }
     }
 }

@@ -3,6 +3,7 @@
 //! | module | subject |
 //! | --- | --- |
 //! | `wire` | carries the calls of replicators and clients, and ends their pauses |
+//! | `work` | what a node does for each of these calls |
 //! | `acts` | what clients and administrators do |
 //! | `settings` | changes of the shared settings, and which one has to win |
 //! | `person` | restores, rejoins, and the runbook |
@@ -17,6 +18,7 @@ mod person;
 mod settings;
 mod tamper;
 pub mod wire;
+mod work;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,10 +33,10 @@ use dynamo_dynamodb_server::BoxFuture;
 use dynamo_table_layer::regions::replicator::{Settings, replicate};
 use parking_lot::Mutex;
 
-pub use self::wire::Work;
+pub use self::work::Work;
 use self::{
     acts::History,
-    wire::{Happening, Place, Wire},
+    wire::{Arrival, RegionClient, Wire},
 };
 use crate::{
     Plan, Violation,
@@ -61,8 +63,9 @@ pub struct Regions {
     wire: Arc<Mutex<Wire>>,
     /// The replicators have the numbers of their regions, and the acts higher ones.
     tasks: BTreeMap<usize, Task>,
-    begun: usize,
-    /// The next one last.
+    /// The highest number of a task so far.
+    last_task: usize,
+    /// The acts that have not begun, in reverse order.
     acts: Vec<Act>,
     history: Arc<Mutex<History>>,
     /// The regions whose writes may be lost, because they were destroyed or removed by force.
@@ -72,7 +75,21 @@ pub struct Regions {
     has_runbook: bool,
 }
 
-struct Task(BoxFuture<'static, ()>, Arc<IsWoken>);
+struct Task {
+    future: BoxFuture<'static, ()>,
+    is_woken: Arc<IsWoken>,
+}
+
+impl Task {
+    /// Polls the future if it was woken. Returns whether it goes on.
+    fn poll(&mut self) -> bool {
+        if !self.is_woken.0.swap(false, Ordering::Relaxed) {
+            return true;
+        }
+        let waker = Waker::from(self.is_woken.clone());
+        self.future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending()
+    }
+}
 
 struct IsWoken(AtomicBool);
 
@@ -90,37 +107,36 @@ impl Regions {
         let others = regions.others.iter().map(|plan| World::new(plan.clone(), Trace::Off, first.kernel.known_bad));
         let acts = regions.acts.iter().rev().filter(|act| act.at_ms < plan.run_ms).copied().collect();
         let wire = Arc::new(Mutex::new(Wire::new(plan.seed, regions.delay_ms)));
-        let begun = regions.others.len();
-        let (tasks, history, given_up, erased) = Default::default();
         Some(Self {
             others: others.collect(),
             wire,
-            tasks,
-            begun,
+            tasks: BTreeMap::new(),
+            last_task: regions.others.len(),
             acts,
-            history,
-            given_up,
-            erased,
+            history: Arc::default(),
+            given_up: BTreeSet::new(),
+            erased: BTreeSet::new(),
             has_runbook: regions.has_runbook,
         })
     }
 
+    /// The world of a region. The caller owns that of region 0.
     fn world<'a>(&'a mut self, first: &'a mut World, region: usize) -> &'a mut World {
         region.checked_sub(1).map_or(first, |other| &mut self.others[other])
     }
 
-    fn place(&mut self, first: &mut World, region: usize) -> Place {
-        Place { wire: self.wire.clone(), region, nodes: self.world(first, region).kernel.shape.nodes().into() }
+    fn client(&mut self, first: &mut World, region: usize) -> RegionClient {
+        RegionClient { wire: self.wire.clone(), region, nodes: self.world(first, region).kernel.shape.nodes().into() }
     }
 
     fn spawn(&mut self, number: usize, future: BoxFuture<'static, ()>) {
-        self.tasks.insert(number, Task(future, Arc::new(IsWoken(true.into()))));
+        self.tasks.insert(number, Task { future, is_woken: Arc::new(IsWoken(true.into())) });
     }
 
     fn spawn_next(&mut self, future: BoxFuture<'static, ()>) -> usize {
-        self.begun += 1;
-        self.spawn(self.begun, future);
-        self.begun
+        self.last_task += 1;
+        self.spawn(self.last_task, future);
+        self.last_task
     }
 
     fn start_replicator(&mut self, first: &mut World, region: usize) {
@@ -132,8 +148,8 @@ impl Regions {
         let links = (0..=self.others.len()).filter(|other| *other != region).map(|other| (name(other), name(other)));
         let settings =
             Settings { tick_ms: TICK_MS, round_ms: ROUND_MS, ..Settings::new(name(region), links.collect()) };
-        let place = self.place(first, region);
-        Box::pin(async move { replicate(&settings, &place).await })
+        let client = self.client(first, region);
+        Box::pin(async move { replicate(&settings, &client).await })
     }
 
     /// Runs all regions until their faults are over and clients have stopped.
@@ -159,13 +175,20 @@ impl Regions {
             }
         }
         let now = self.others.iter().map(|world| world.kernel.now).fold(first.kernel.now, u64::max);
-        self.others.iter_mut().chain([&mut *first]).for_each(|world| world.run_until(now));
+        for world in self.others.iter_mut().chain([&mut *first]) {
+            world.run_until(now);
+        }
         let found = self.check(first);
-        self.others.iter().for_each(|world| first.kernel.note(world.fingerprint()));
-        first.kernel.events += self.others.iter().map(|world| world.kernel.events).sum::<u64>();
+
+        // The report of the run is made from the first region.
+        for world in &self.others {
+            first.kernel.note(world.fingerprint());
+            first.kernel.events += world.kernel.events;
+        }
         found
     }
 
+    /// Advances all regions by one step, and then runs the acts, calls and tasks that are due.
     fn step(&mut self, first: &mut World) {
         let now = first.kernel.now + STEP_US;
         self.wire.lock().now_us = now;
@@ -175,12 +198,14 @@ impl Regions {
                 self.wire.lock().on_served(number, response);
             }
         }
+
         while let Some(act) = self.acts.pop_if(|act| u64::from(act.at_ms) * 1000 <= now) {
             say!(first.kernel, "*** {act:?}");
             self.act(first, act);
         }
-        while let Some(happening) = self.next_happening() {
-            let Happening { number, region, via, mut work } = happening;
+
+        while let Some(arrival) = self.next_arrival() {
+            let Arrival { number, region, via, mut work } = arrival;
             self.history.lock().watch(region, &work);
             let is_begun = tamper::work(first.kernel.known_bad, &mut work)
                 && self.world(first, region).give_work(number, via, work);
@@ -188,17 +213,15 @@ impl Regions {
                 self.wire.lock().on_served(number, Err("no node serves".to_owned()));
             }
         }
-        self.tasks.retain(|_, Task(future, is_woken)| {
-            !is_woken.0.swap(false, Ordering::Relaxed)
-                || future.as_mut().poll(&mut Context::from_waker(&Waker::from(is_woken.clone()))).is_pending()
-        });
-        for sentence in std::mem::take(&mut self.wire.lock().told) {
-            count(&sentence);
-            say!(first.kernel, "{sentence}");
+
+        self.tasks.retain(|_, task| task.poll());
+        for message in std::mem::take(&mut self.wire.lock().messages) {
+            count(&message);
+            say!(first.kernel, "{message}");
         }
     }
 
-    fn next_happening(&mut self) -> Option<Happening> {
+    fn next_arrival(&mut self) -> Option<Arrival> {
         self.wire.lock().next()
     }
 
@@ -207,46 +230,51 @@ impl Regions {
         let other = usize::from(act.about);
         self.note_risk(act.what, region, other);
         match act.what {
-            ActKind::Cut => drop(self.wire.lock().cuts.insert((region, other))),
+            ActKind::Cut => {
+                self.wire.lock().cuts.insert((region, other));
+            }
             ActKind::Heal => self.wire.lock().cuts.retain(|(from, _)| *from != region),
             ActKind::RestartReplicator => self.start_replicator(first, region),
-            ActKind::Restore => {
-                self.act(first, Act { what: ActKind::Destroy, ..act });
-                self.history.lock().is_loss_accepted = true;
-                let names = (0..=self.others.len()).filter(|_| act.about == 1).map(name).collect();
-                let place = self.place(first, region);
-                let history = self.history.clone();
-                let replicator = self.replicator(first, region);
-                // The operator starts the replicator after the restore.
-                let restored = async move {
-                    person::restore(&place, &history, names).await;
-                    replicator.await;
-                };
-                self.spawn(region, Box::pin(restored));
-            }
-            ActKind::Destroy => {
-                cover!("region.destroyed");
-                let old = &self.others[region - 1].kernel;
-                let now = first.kernel.now;
-                let plan = Plan {
-                    faults: Vec::new(),
-                    edits: Vec::new(),
-                    clients: Vec::new(),
-                    seed: now,
-                    ..old.shape.plan.clone()
-                };
-                let mut world = World::new(plan, Trace::Off, old.known_bad);
-                world.kernel.now = now;
-                world.begin();
-                self.others[region - 1] = world;
-                self.start_replicator(first, region);
-            }
+            ActKind::Restore => self.restore(first, region, act.about == 1),
+            ActKind::Destroy => self.destroy(first, region),
             _ => {
-                let place = self.place(first, region);
+                let client = self.client(first, region);
                 let history = self.history.clone();
-                self.spawn_next(Box::pin(acts::carry_out(act, place, history)));
+                self.spawn_next(Box::pin(acts::carry_out(act, client, history)));
             }
         }
+    }
+
+    /// Replaces a region's cluster by an empty one without faults.
+    fn destroy(&mut self, first: &mut World, region: usize) {
+        cover!("region.destroyed");
+        let old = &self.others[region - 1].kernel;
+        let now = first.kernel.now;
+        let plan =
+            Plan { faults: Vec::new(), edits: Vec::new(), clients: Vec::new(), seed: now, ..old.shape.plan.clone() };
+        let mut world = World::new(plan, Trace::Off, old.known_bad);
+        world.kernel.now = now;
+        world.begin();
+        self.others[region - 1] = world;
+        self.start_replicator(first, region);
+    }
+
+    /// Replaces a region's cluster by one that is filled from the last backup.
+    fn restore(&mut self, first: &mut World, region: usize, backup_names_regions: bool) {
+        self.note_risk(ActKind::Destroy, region, 0);
+        self.destroy(first, region);
+        self.history.lock().is_loss_accepted = true;
+
+        let names = if backup_names_regions { (0..=self.others.len()).map(name).collect() } else { Vec::new() };
+        let client = self.client(first, region);
+        let history = self.history.clone();
+        let replicator = self.replicator(first, region);
+        // The operator starts the replicator after the restore.
+        let restored = async move {
+            person::restore(&client, &history, names).await;
+            replicator.await;
+        };
+        self.spawn(region, Box::pin(restored));
     }
 
     /// Notes whose writes an act may keep from region 0.
@@ -274,14 +302,15 @@ impl Regions {
     }
 }
 
-fn count(sentence: &str) {
-    if sentence.contains("dropped writes") {
+/// Counts the rare branches that a replicator's message shows.
+fn count(message: &str) {
+    if message.contains("dropped writes") {
         cover!("region.overflowed");
-    } else if sentence.contains("older disks") || sentence.contains("has forgotten") {
+    } else if message.contains("older disks") || message.contains("has forgotten") {
         cover!("region.rolled_back");
-    } else if sentence.contains("clock has gone back") {
+    } else if message.contains("clock has gone back") {
         cover!("region.clock_corrected");
-    } else if sentence.contains("have all writes") {
+    } else if message.contains("have all writes") {
         cover!("region.drained");
     }
 }

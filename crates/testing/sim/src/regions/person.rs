@@ -19,9 +19,10 @@ use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
 use super::{
+    Work,
     acts::{History, TABLE, definition, number},
     name,
-    wire::{Place, Work},
+    wire::RegionClient,
 };
 use crate::coverage::cover;
 
@@ -29,65 +30,66 @@ const PAUSE_MS: u64 = 200;
 /// The most items of `BatchWriteItem`.
 const BATCH_ITEMS: usize = 25;
 
-impl Place {
+impl RegionClient {
     pub async fn status(&self) -> Result<RegionStatus, String> {
         let status = self.call(self.region, None, Work::Status).await?;
         Ok(serde_json::from_slice(&status).expect("a status is JSON"))
     }
 
-    async fn order(&self, call: RejoinCall) -> Result<Bytes, String> {
+    async fn rejoin_call(&self, call: RejoinCall) -> Result<Bytes, String> {
         self.call(self.region, None, Work::Rejoin(call)).await
     }
 }
 
 /// Fills an empty cluster from the last backup. One of release 0.4 has no `regions`.
-pub async fn restore(place: &Place, history: &Mutex<History>, regions: Vec<String>) {
+pub async fn restore(client: &RegionClient, history: &Mutex<History>, regions: Vec<String>) {
     let items = history.lock().backup.clone();
-    while place.api(Operation::CreateTable, definition()).await.is_err_and(|why| !why.contains("already exists")) {
-        place.sleep(PAUSE_MS).await;
+    while client.api(Operation::CreateTable, definition()).await.is_err_and(|why| !why.contains("already exists")) {
+        client.sleep(PAUSE_MS).await;
     }
     for batch in items.chunks(BATCH_ITEMS) {
         let puts = Json::from_iter(batch.iter().map(|item| json!({ "PutRequest": { "Item": item } })));
-        place.api(Operation::BatchWriteItem, json!({ "RequestItems": { TABLE: puts } })).await.ok();
+        client.api(Operation::BatchWriteItem, json!({ "RequestItems": { TABLE: puts } })).await.ok();
     }
-    place.call(place.region, None, Work::NameRegions(regions)).await.ok();
+    client.try_once(Work::NameRegions(regions)).await;
 }
 
 /// `dynamo region keep`, if the table is split.
-pub async fn keep(place: &Place, history: &Mutex<History>) -> Result<(), String> {
-    let status = place.status().await?;
+pub async fn keep(client: &RegionClient, history: &Mutex<History>) -> Result<(), String> {
+    let status = client.status().await?;
     if let Some(split) = status.table(TABLE).and_then(|table| table.split) {
         cover!("region.kept");
         history.lock().is_loss_accepted |= split.cause != SplitCause::Removed;
-        place.order(RejoinCall::Keep).await?;
+        client.rejoin_call(RejoinCall::Keep).await?;
     }
     Ok(())
 }
 
 /// `dynamo region rejoin`, which is interrupted while the table is filled. A later call saves the former copy.
-pub async fn rejoin(place: &Place, history: &Mutex<History>, from: Option<String>) -> Result<(), String> {
-    let begun = place.order(RejoinCall::Begin { from }).await;
+pub async fn rejoin(client: &RegionClient, history: &Mutex<History>, from: Option<String>) -> Result<(), String> {
+    let begun = client.rejoin_call(RejoinCall::Begin { from }).await;
     if !begun.as_ref().is_err_and(|why| why.starts_with("ValidationException")) {
-        history.lock().rejoined.insert(place.region);
+        history.lock().rejoined.insert(client.region);
     }
     begun?;
-    let status = place.status().await?;
+    let status = client.status().await?;
     for former in status.table(TABLE).map(|table| table.former.clone()).unwrap_or_default() {
         let mut saved = Vec::new();
         let mut next = Some(FormerCursor::default());
         while let Some(cursor) = next {
-            let page = place.order(RejoinCall::Compare { former, cursor }).await?;
+            let page = client.rejoin_call(RejoinCall::Compare { former, cursor }).await?;
             let page = Differences::decode(page).expect("it is a page");
             saved.extend(page.list.iter().map(|difference| write_of(&difference.value)));
             next = page.next;
         }
         cover!("region.rejoined");
         history.lock().saved.extend(saved);
-        place.order(RejoinCall::Release(former)).await?;
+        client.rejoin_call(RejoinCall::Release(former)).await?;
     }
     Ok(())
 }
 
+/// The number of the write that has stored an item.
 fn write_of(value: &Bytes) -> usize {
     let mut line = Vec::new();
     item_to_json(value, &mut line).expect("it is an item");
@@ -95,36 +97,38 @@ fn write_of(value: &Bytes) -> usize {
 }
 
 /// Takes the runbook's next step in each region. Fails with what is still wrong.
-pub async fn follow_runbook(places: Vec<Place>, history: Arc<Mutex<History>>) -> Result<(), String> {
-    keep(&places[0], &history).await?;
-    let best = places[0].status().await?;
-    let mut wrong = Vec::new();
-    for place in &places {
-        let region = name(place.region);
-        let problems = place.status().await?.problems();
+pub async fn follow_runbook(clients: Vec<RegionClient>, history: Arc<Mutex<History>>) -> Result<(), String> {
+    keep(&clients[0], &history).await?;
+    let best = clients[0].status().await?;
+    let mut unresolved = Vec::new();
+    for client in &clients {
+        let region = name(client.region);
+        let problems = client.status().await?.problems();
         let has = |reason| problems.iter().any(|problem| problem.reason == reason);
         // A comparison's result stays until the next one.
-        let left = problems.iter().filter(|problem| problem.reason != ProblemKind::ItemsDiffer);
-        wrong.extend(left.map(|problem| format!("{region}: {}", problem.message)));
-        if place.region == 0 {
+        let lasting = problems.iter().filter(|problem| problem.reason != ProblemKind::ItemsDiffer);
+        unresolved.extend(lasting.map(|problem| format!("{region}: {}", problem.message)));
+        if client.region == 0 {
             continue;
         }
+
         let refusal = best.flow(TABLE, &region).and_then(|flow| flow.problem.as_ref());
         if refusal.is_some_and(|why| why.contains("has deleted this table")) {
             cover!("region.deleted_table_refused");
-            places[0].call(0, None, Work::Order(Event::Remove(region))).await?;
+            clients[0].call(0, None, Work::Order(Event::Remove(region))).await?;
             continue;
         }
-        let is_member = best.table(TABLE).is_some_and(|table| table.others(best.region()).any(|its| *its == region));
+
+        let is_member =
+            best.table(TABLE).is_some_and(|table| table.others(best.region()).any(|other| *other == region));
         let is_apart = !is_member || best.flow(TABLE, &region).is_some_and(|flow| flow.is_split);
         if is_apart || has(ProblemKind::Split) || has(ProblemKind::RejoinUnfinished) {
-            let result = rejoin(place, &history, Some(name(0))).await;
+            let result = rejoin(client, &history, Some(name(0))).await;
             if result.is_err() && !is_member {
-                let add = json!({ "ReplicaUpdates": [{ "Create": { "RegionName": region } }] });
-                places[0].api(Operation::UpdateTable, add).await.ok();
+                clients[0].update_replicas("Create", &region).await;
             }
-            wrong.push(format!("{region} rejoins: {result:?}"));
+            unresolved.push(format!("{region} rejoins: {result:?}"));
         }
     }
-    if wrong.is_empty() { Ok(()) } else { Err(wrong.join(" ")) }
+    if unresolved.is_empty() { Ok(()) } else { Err(unresolved.join(" ")) }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use super::{
     acts::{History, attribute, index},
     check::CLOCK_ERROR_US,
-    wire::Place,
+    wire::RegionClient,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,9 +33,9 @@ pub struct SettingChange {
 impl Setting {
     pub const ALL: [Self; 3] = [Self::Index, Self::Ttl, Self::Limit];
 
-    pub async fn read(self, place: &Place) -> Result<u64, String> {
+    pub async fn read(self, client: &RegionClient) -> Result<u64, String> {
         let operation = if self == Self::Ttl { Operation::DescribeTimeToLive } else { Operation::DescribeTable };
-        let response = place.api(operation, json!({})).await?;
+        let response = client.api(operation, json!({})).await?;
         let mut indexes = response["Table"]["GlobalSecondaryIndexes"].as_array().into_iter().flatten();
         Ok(match self {
             Self::Index => indexes.any(|index| index["IndexName"] == "by_h").into(),
@@ -44,16 +44,18 @@ impl Setting {
         })
     }
 
-    pub async fn switch(self, place: &Place, history: &Mutex<History>) {
-        let is_on = self.read(place).await == Ok(1);
-        self.set((!is_on).into(), place, history).await;
+    /// Switches the setting off if it is on, and otherwise on.
+    pub async fn switch(self, client: &RegionClient, history: &Mutex<History>) {
+        let is_on = self.read(client).await == Ok(1);
+        self.set((!is_on).into(), client, history).await;
     }
 
-    pub async fn set(self, value: u64, place: &Place, history: &Mutex<History>) {
+    /// Changes the setting, and records the change unless it was surely refused.
+    pub async fn set(self, value: u64, client: &RegionClient, history: &Mutex<History>) {
         let operation = if self == Self::Ttl { Operation::UpdateTimeToLive } else { Operation::UpdateTable };
-        let began_us = place.now_us();
-        let ended_us = match place.api(operation, self.parameters(value)).await {
-            Ok(_) => Some(place.now_us()),
+        let began_us = client.now_us();
+        let ended_us = match client.api(operation, self.parameters(value)).await {
+            Ok(_) => Some(client.now_us()),
             Err(why) if why.starts_with("ValidationException") || why.starts_with("ResourceNotFound") => return,
             Err(_) => None,
         };

@@ -20,7 +20,7 @@ use dynamo_table_layer::{
 use super::Work;
 use crate::known_bad::{BadRegions, KnownBad};
 
-/// Returns whether the call is made at all.
+/// Falsifies a call. Returns whether it is made at all.
 pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
     let Some(KnownBad::Regions(variant)) = known_bad else { return true };
     match (variant, &mut *work) {
@@ -44,10 +44,14 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
         (BadRegions::ExpiryObeyed, Work::Link(LinkCall::Receive(batches))) => {
             let expiries =
                 batches.iter_mut().flat_map(|batch| &mut batch.versions).filter(|version| version.is_expiry());
-            expiries.for_each(|expiry| expiry.write_timestamp.us += 1);
+            for expiry in expiries {
+                expiry.write_timestamp.us += 1;
+            }
         }
         (BadRegions::NoRevival, Work::Link(LinkCall::Receive(batches))) => {
-            batches.iter_mut().for_each(|batch| batch.versions.retain(|version| !version.is_revival()));
+            for batch in batches {
+                batch.versions.retain(|version| !version.is_revival());
+            }
         }
         (BadRegions::SettingsAsWhole, Work::Link(LinkCall::Heartbeat(Json(heartbeat)))) => {
             for table in heartbeat.tables.iter_mut().flatten() {
@@ -56,11 +60,15 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
         }
         (BadRegions::CompleteWhenPromised, Work::Link(LinkCall::Heartbeat(Json(heartbeat)))) => {
             for progress in heartbeat.tables.iter_mut().flatten().map(|table| &mut table.progress) {
-                progress.watermark.iter_mut().for_each(|watermark| watermark.us = Some(progress.closed_us));
+                if let Some(watermark) = &mut progress.watermark {
+                    watermark.us = Some(progress.closed_us);
+                }
             }
         }
         (BadRegions::NoCopy, Work::Local(LocalCall::Round { round, .. })) if round.generation.size > 5 => {
-            round.links.iter_mut().for_each(|link| link.is_copied = true);
+            for link in &mut round.links {
+                link.is_copied = true;
+            }
         }
         (BadRegions::NoRestart, Work::Local(LocalCall::Decide { event: Json(Event::Restart(_)), .. })) => return false,
         (BadRegions::LeavesOpen, Work::Local(LocalCall::Round { round, .. })) => round.closes = false,

@@ -17,6 +17,7 @@ use crate::{
     world::{Shape, index_of},
 };
 
+/// The tables `numbers`, `sessions` and `scratch`, among the faults of tables.
 pub fn faults(seed: u64, shape: &mut Chance) -> Plan {
     with_tables(any_faults(seed, shape), seed)
 }
@@ -25,11 +26,12 @@ pub fn faults(seed: u64, shape: &mut Chance) -> Plan {
 pub(super) fn with_tables(mut plan: Plan, seed: u64) -> Plan {
     let mut calls = Vec::new();
     let mut chance = Chance::new(seed, For::Api, 0);
-    plan.table.iter_mut().for_each(|table| table.requests.clear());
+    plan.clear_table_requests();
     // Faults may let any of these fail, so clients repeat them.
     for at_ms in (2_000..20_000).step_by(1_500) {
         calls.extend([(at_ms, CreateNumbers, 0), (at_ms, CreateSessions, 0), (at_ms + 700, EnableExpiry, 0)]);
     }
+
     let numbers = *chance.pick(&[4, 16]);
     let mut at_ms = 3_000;
     for item in 0.. {
@@ -45,6 +47,7 @@ pub(super) fn with_tables(mut plan: Plan, seed: u64) -> Plan {
             }
         }
     }
+
     for round in 0..4 {
         let at_ms = 2_500 + round * 6_000 + chance.below(3_000);
         let again_ms = *chance.pick(&[300, 300, 3_000]);
@@ -78,17 +81,20 @@ fn add_partial_start(plan: &mut Plan, chance: &mut Chance) {
     }
 }
 
+/// A table with global indexes, among the faults of tables.
 pub fn indexes(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = any_faults(seed, shape);
-    plan.table.iter_mut().for_each(|table| table.requests.clear());
+    plan.clear_table_requests();
     with_indexes(plan, seed)
 }
 
+/// A table with global indexes, while most disks are lost or an old copy serves.
 pub fn indexes_and_losses(seed: u64, shape: &mut Chance) -> Plan {
     let plan = Some(losses::most_disks(seed, shape)).filter(|plan| plan.table.is_some());
     with_indexes(plan.unwrap_or_else(|| losses::old_copy(seed, shape)), seed)
 }
 
+/// The same table with a stream, among the faults of tables. Sometimes a clock is a day off.
 pub fn streams(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = indexes(seed, shape);
     let mut chance = Chance::new(seed, For::Api, 1 << 32);
@@ -121,6 +127,7 @@ pub(super) fn with_stream(plan: Plan, chance: &mut Chance) -> Plan {
     with_calls(plan, calls, chance)
 }
 
+/// Adds the table `tagged`. Its index `by_h` comes and goes while clients write and query.
 pub(super) fn with_indexes(plan: Plan, seed: u64) -> Plan {
     let mut chance = Chance::new(seed, For::Api, 0);
     let has_index = u16::from(chance.permille(750));
@@ -130,6 +137,7 @@ pub(super) fn with_indexes(plan: Plan, seed: u64) -> Plan {
         calls.extend([(at_ms, what, 0), (at_ms + 400, what, 0)]);
         at_ms += chance.between(500, 9_000);
     }
+
     let (items, pause_ms) = *chance.pick(&[(6, 30), (40, 30), (40, 150), (400, 30)]);
     at_ms = 2_200;
     while at_ms < plan.run_ms.into() {
@@ -144,9 +152,10 @@ pub fn transactions(seed: u64, shape: &mut Chance) -> Plan {
     with_transfers(any_faults(seed, shape), seed)
 }
 
+/// Adds the table `bank`, with transfers, audits, plain writes and reads.
 pub(super) fn with_transfers(mut plan: Plan, seed: u64) -> Plan {
     let mut chance = Chance::new(seed, For::Api, 0);
-    plan.table.iter_mut().for_each(|table| table.requests.clear());
+    plan.clear_table_requests();
     if chance.permille(300) {
         let clock = Fault::Clock { node: any_node(&plan, &mut chance), by_ms: 86_400_000 };
         add(&mut plan, chance.below(10_000), 15_000, clock);
@@ -190,6 +199,7 @@ pub(super) fn with_archiver(mut plan: Plan, seed: u64) -> Plan {
     with_calls(plan, calls, &mut chance)
 }
 
+/// Sets the plan's calls, each at a random node. A call is given by its time, its kind and its item.
 fn with_calls(mut plan: Plan, mut calls: Vec<(u64, CallKind, u16)>, chance: &mut Chance) -> Plan {
     calls.sort_by_key(|(at_ms, ..)| *at_ms);
     let planned = |(at_ms, what, item)| ApiCall { at_ms: at_ms as u32, what, item, via: any_node(&plan, chance) };

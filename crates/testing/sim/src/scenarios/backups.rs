@@ -2,7 +2,7 @@
 
 use super::{
     disks, network, nodes, ring, tables,
-    workload::{self, Mix, add, faults, fill, five},
+    workload::{self, Mix, add, faults, fill, five_nodes},
 };
 use crate::{
     backup_plan::{CoveragePlan, PlannedBackup, Winner},
@@ -14,10 +14,12 @@ use crate::{
 
 type Base = fn(u64, &mut Chance) -> Plan;
 
+/// Adds backups to the plan of one of these scenarios.
 fn with_backups(seed: u64, shape: &mut Chance, bases: &[Base]) -> Plan {
     add_backups(shape.pick(bases)(seed, shape), seed)
 }
 
+/// Adds a backup every second or two. It saves the table if the plan has one, and otherwise buckets.
 pub(super) fn add_backups(mut plan: Plan, seed: u64) -> Plan {
     use CoveragePlan::{Acknowledged, AllNodes, BestEffort};
     let mut chance = Chance::new(seed, For::Backups, 0);
@@ -66,7 +68,7 @@ pub fn of_table(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Two nodes are cut off from three others, and keep hints for them. A sixth node reaches all, and so can scan.
 fn stranded_hints(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 45_000);
+    let mut plan = five_nodes(seed, shape, 45_000);
     let mut chance = faults(seed);
     plan.cluster.nodes = 6;
     plan.cluster.partitions = 8;

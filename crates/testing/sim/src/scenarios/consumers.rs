@@ -12,6 +12,7 @@ use crate::{
     plan::Plan,
 };
 
+/// A move from or to AWS, a move after which two nodes die, one after a loss, or one among any faults.
 pub fn copy(seed: u64, shape: &mut Chance) -> Plan {
     let mut consumer = ConsumerPlan { lost_writes: *shape.pick(&[0, 0, 30]), ..of_story(Story::Copy, shape) };
     let plan = match shape.below(10) {
@@ -27,20 +28,23 @@ pub fn copy(seed: u64, shape: &mut Chance) -> Plan {
         6 => {
             // The cut comes when the cluster knows of its loss.
             consumer.stop_ms = 41_000;
-            Some(losses::most_disks(seed, shape))
-                .filter(|plan| plan.table.is_some())
-                .unwrap_or_else(|| calm(seed, shape))
+            let plan = losses::most_disks(seed, shape);
+            if plan.table.is_some() { plan } else { calm(seed, shape) }
         }
         _ => any_faults(seed, shape),
     };
-    with(plan, consumer)
+    with_consumer(plan, consumer)
 }
 
+/// A trigger on a calm cluster, which may lie behind the model of AWS, or on one among faults.
 pub fn trigger(seed: u64, shape: &mut Chance) -> Plan {
     let consumer = ConsumerPlan { old_is_aws: shape.permille(400), ..of_story(Story::Trigger, shape) };
     // A calm run is longer, so that it has room for several takeovers.
     let is_calm = consumer.old_is_aws || shape.permille(300);
-    with(if is_calm { Plan { run_ms: 70_000, ..calm(seed, shape) } } else { any_faults(seed, shape) }, consumer)
+    with_consumer(
+        if is_calm { Plan { run_ms: 70_000, ..calm(seed, shape) } } else { any_faults(seed, shape) },
+        consumer,
+    )
 }
 
 fn of_story(story: Story, shape: &mut Chance) -> ConsumerPlan {
@@ -56,6 +60,7 @@ fn of_story(story: Story, shape: &mut Chance) -> ConsumerPlan {
     }
 }
 
+/// A cluster with N = 1 and no faults.
 fn calm(seed: u64, shape: &mut Chance) -> Plan {
     cluster(seed, shape, &[1], 1, 0)
 }
@@ -70,7 +75,7 @@ fn two_nodes_die(seed: u64, shape: &mut Chance, stop_ms: u32) -> Plan {
     plan
 }
 
-fn with(mut plan: Plan, consumer: ConsumerPlan) -> Plan {
-    plan.table.iter_mut().for_each(|table| table.requests.clear());
+fn with_consumer(mut plan: Plan, consumer: ConsumerPlan) -> Plan {
+    plan.clear_table_requests();
     Plan { consumer: Some(consumer), ..plan }
 }

@@ -1,6 +1,6 @@
 //! Scenarios with failing disks.
 
-use super::workload::{Mix, add, faults, fill, five};
+use super::workload::{Mix, add, faults, fill, five_nodes};
 use crate::{
     chance::Chance,
     fault::Fault,
@@ -10,7 +10,7 @@ use crate::{
 /// One of the W copies is durable. This survives every crash, unless the disk with the durable copy is lost. The power
 /// fails at one node at a time.
 pub fn one_fsync(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 50_000);
+    let mut plan = five_nodes(seed, shape, 50_000);
     plan.cluster.durability = DurabilityPlan::OneFsync;
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
@@ -30,8 +30,9 @@ pub fn one_fsync(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// Disks are full, at their reserve, failing or slow.
 pub fn full(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 45_000);
+    let mut plan = five_nodes(seed, shape, 45_000);
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
     for _ in 0..chance.between(2, 6) {
@@ -54,8 +55,9 @@ pub fn full(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// A node is away for long, and the others soon have no more room for its hints.
 pub fn hint_flood(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 50_000);
+    let mut plan = five_nodes(seed, shape, 50_000);
     plan.cluster.hints_bytes_max = 600;
     plan.keys = 40;
     fill(&mut plan, Mix::USUAL);
@@ -68,7 +70,7 @@ pub fn hint_flood(seed: u64, shape: &mut Chance) -> Plan {
 
 /// A run loses one disk. Of W durable copies at least one is left.
 pub fn wiped(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 50_000);
+    let mut plan = five_nodes(seed, shape, 50_000);
     // With few keys, an incarnation that was forgotten by mistake would soon use a dot twice.
     plan.keys = *shape.pick(&[2, 3, 12]);
     fill(&mut plan, Mix { anywhere: 80, get: 30, blind: 27, ..Mix::USUAL });
@@ -96,7 +98,7 @@ pub fn wiped(seed: u64, shape: &mut Chance) -> Plan {
 
 /// A node gets a copy of another node's disk, and then its own back.
 pub fn cloned(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 40_000);
+    let mut plan = five_nodes(seed, shape, 40_000);
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
     for at in [5_000, 20_000] {
@@ -110,7 +112,7 @@ pub fn cloned(seed: u64, shape: &mut Chance) -> Plan {
 
 /// A disk loses durable data, and the high-water file beside the engine shows it. The other replicas have the data.
 pub fn lost_tail(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 50_000);
+    let mut plan = five_nodes(seed, shape, 50_000);
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
     let node = chance.below(5) as u8;
@@ -124,7 +126,7 @@ pub fn lost_tail(seed: u64, shape: &mut Chance) -> Plan {
 /// A whole disk is replaced by an older copy of itself. Only the other nodes can notice this. Meanwhile keys are
 /// deleted, and their tombstones collected.
 pub fn put_back(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 60_000);
+    let mut plan = five_nodes(seed, shape, 60_000);
     plan.keys = *shape.pick(&[6, 12, 24]);
     fill(&mut plan, Mix { get: 25, put: 10, blind: 10, update: 20, ..Mix::USUAL });
     let mut chance = faults(seed);
@@ -151,7 +153,7 @@ pub fn put_back(seed: u64, shape: &mut Chance) -> Plan {
 /// The power fails everywhere at once, with slow disks. Each acknowledged write was durable on W nodes, so none may be
 /// lost.
 pub fn blackouts(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 40_000);
+    let mut plan = five_nodes(seed, shape, 40_000);
     fill(&mut plan, Mix { per_second: 6, get: 25, put: 20, blind: 20, update: 30, ..Mix::USUAL });
     let mut chance = faults(seed);
     for node in 0..5 {

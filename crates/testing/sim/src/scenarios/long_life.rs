@@ -27,16 +27,19 @@ pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
     let chance = &mut faults(seed);
     plan.cluster.nodes = FOUNDERS + SPARES;
     plan.keys = 16;
-    plan.table.iter_mut().for_each(|table| table.requests.clear());
+    plan.clear_table_requests();
     let mut steps = vec![ReplaceFounder, ReplaceFounder, ReplaceFounder, LoseDisk, LoseDisk, GrowAndShrink, RestartAll];
     let mut members = Vec::from_iter(0..FOUNDERS);
     let mut spares = FOUNDERS..FOUNDERS + SPARES;
     let mut at_ms = 5_000;
+
+    // The steps come in a random order.
     for index in (1..steps.len()).rev() {
         steps.swap(index, chance.index(index + 1));
     }
+
     for step in steps {
-        let any = *chance.pick(&members);
+        let member = *chance.pick(&members);
         let begin_ms = at_ms + chance.below(500);
         match step {
             ReplaceFounder | GrowAndShrink => {
@@ -44,13 +47,13 @@ pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
                 let leaves = if matches!(step, ReplaceFounder) { members[0] } else { joins };
                 members.push(joins);
                 members.retain(|member| *member != leaves);
-                edit(&mut plan, begin_ms, any, Edit::Join { node: joins });
+                edit(&mut plan, begin_ms, member, Edit::Join { node: joins });
                 edit(&mut plan, begin_ms + STEP_MS / 2, members[0], Edit::Leave { node: leaves });
                 // A node that has left refuses to start again.
                 at_ms += STEP_MS / 2;
                 add(&mut plan, at_ms + STEP_MS - 500, 100, Fault::Crash { node: leaves, power: false });
             }
-            LoseDisk => add(&mut plan, begin_ms, chance.between(20, 1_000), Fault::Wipe { node: any }),
+            LoseDisk => add(&mut plan, begin_ms, chance.between(20, 1_000), Fault::Wipe { node: member }),
             RestartAll => {
                 for node in 0..plan.cluster.nodes {
                     add(&mut plan, begin_ms, chance.between(200, 2_000), Fault::Crash { node, power: false });
@@ -59,10 +62,13 @@ pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
         }
         at_ms += STEP_MS;
     }
+
     // A client's request would bring an empty node the ring, so the last disk is lost when the clients stop.
     add(&mut plan, at_ms - 10, 10, Fault::Wipe { node: *chance.pick(&members) });
     plan.run_ms = at_ms as u32;
     fill(&mut plan, Mix { clients: 2, per_second: 2, ..Mix::USUAL });
+
+    // Each run has one kind of further load.
     match shape.below(5) {
         0 => backups::add_backups(Plan { table: None, ..plan }, seed),
         1 => api::with_tables(plan, seed),

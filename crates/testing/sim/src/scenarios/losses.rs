@@ -13,12 +13,15 @@ use crate::{
     table_plan::RequestKind,
 };
 
+/// Adds clients of buckets. A quarter of the plans lose their table.
 fn with_buckets(mut plan: Plan, shape: &mut Chance) -> Plan {
     plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::STRICT];
     plan.keys = 24;
     // Few writes replace others, because those hide what was lost.
     fill(&mut plan, Mix { clients: 3, per_second: 4, get: 40, put: 5, blind: 30, update: 15, anywhere: 50 });
-    plan.table = plan.table.take().filter(|_| shape.permille(750));
+    if plan.table.is_some() && !shape.permille(750) {
+        plan.table = None;
+    }
     plan
 }
 
@@ -41,6 +44,8 @@ pub fn most_disks(seed: u64, shape: &mut Chance) -> Plan {
     }
     for node in lost.iter().copied() {
         let loss = chance.pick(&[Fault::Wipe { node }, Fault::Wipe { node }, Fault::RollBack { node }]).clone();
+
+        // A rollback needs an earlier fault of its kind, which takes the copy.
         if loss != (Fault::Wipe { node }) {
             add(&mut plan, chance.between(3_000, 5_000), 50, loss.clone());
         }

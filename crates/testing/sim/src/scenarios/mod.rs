@@ -1,4 +1,8 @@
-//! The list of scenarios, and their parts.
+//! The list of scenarios. A scenario is a function that makes a plan from a seed.
+//!
+//! Each gets the seed and `shape`, the random stream for the cluster's size and settings. Faults and clients draw from
+//! streams of their own. All times are in milliseconds. The order of the draws is part of a scenario: another order
+//! gives each seed another plan.
 
 mod api;
 mod backups;

@@ -1,6 +1,6 @@
 //! Scenarios with a failing network.
 
-use super::workload::{Mix, add, faults, fill, five};
+use super::workload::{Mix, add, faults, fill, five_nodes};
 use crate::{
     chance::Chance,
     fault::Fault,
@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// Splits the endpoints into two groups: some nodes with some clients, and the rest.
-pub fn two_sides(chance: &mut Chance, plan: &Plan, nodes: usize) -> (Vec<u8>, Vec<u8>) {
+pub fn split_endpoints(chance: &mut Chance, plan: &Plan, nodes: usize) -> (Vec<u8>, Vec<u8>) {
     let mut one = chance.some_of(plan.cluster.nodes, nodes);
     let mut other: Vec<u8> = (0..plan.cluster.nodes).filter(|node| !one.contains(node)).collect();
     for client in 0..plan.clients.len() as u8 {
@@ -23,7 +23,7 @@ pub fn cut_some(plan: &mut Plan, count: u64) {
     let mut chance = faults(plan.seed ^ 0x6e);
     for _ in 0..chance.between(count.div_ceil(2), count) {
         let size = chance.between(1, 2) as usize;
-        let (from, to) = two_sides(&mut chance, plan, size);
+        let (from, to) = split_endpoints(&mut chance, plan, size);
         let both = chance.permille(650);
         let flap_ms = if chance.permille(250) { chance.between(50, 3_000) as u32 } else { 0 };
         let at = chance.between(3_000, u64::from(plan.run_ms));
@@ -32,8 +32,9 @@ pub fn cut_some(plan: &mut Plan, count: u64) {
     }
 }
 
+/// Several cuts of all kinds, and one between two single nodes.
 pub fn partitions(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 50_000);
+    let mut plan = five_nodes(seed, shape, 50_000);
     fill(&mut plan, Mix::USUAL);
     cut_some(&mut plan, 7);
     // One bad link must not make a node count as down (§4.8.3).
@@ -44,8 +45,9 @@ pub fn partitions(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// Slow and lossy paths, reset connections, and a crash or two.
 pub fn bad(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 45_000);
+    let mut plan = five_nodes(seed, shape, 45_000);
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
     let all: Vec<u8> = (0..5).collect();
@@ -71,7 +73,7 @@ pub fn bad(seed: u64, shape: &mut Chance) -> Plan {
 
 /// One fault that lasts. After a while it is clear what clients can expect, and this is checked.
 pub fn long_cut(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 75_000);
+    let mut plan = five_nodes(seed, shape, 75_000);
     plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::STRICT];
     fill(&mut plan, Mix { per_second: 2, get: 20, put: 20, blind: 20, update: 30, ..Mix::USUAL });
     let mut chance = faults(seed);
@@ -86,7 +88,7 @@ pub fn long_cut(seed: u64, shape: &mut Chance) -> Plan {
             }
         }
         kind => {
-            let (from, to) = two_sides(&mut chance, &plan, kind as usize);
+            let (from, to) = split_endpoints(&mut chance, &plan, kind as usize);
             add(&mut plan, at, lasts, Fault::Cut { from, to, both: true, flap_ms: 0 });
         }
     }
@@ -95,7 +97,7 @@ pub fn long_cut(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Slow paths: replicas are stale all the time, and repairs meet newer writes.
 pub fn slow_ways(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 40_000);
+    let mut plan = five_nodes(seed, shape, 40_000);
     plan.keys = 3;
     plan.buckets = vec![BucketPlan::STRICT];
     fill(&mut plan, Mix { clients: 8, per_second: 5, get: 50, put: 5, blind: 30, update: 15, anywhere: 100 });

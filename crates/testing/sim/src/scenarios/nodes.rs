@@ -1,6 +1,6 @@
 //! Scenarios with failing nodes.
 
-use super::workload::{Mix, add, faults, fill, five};
+use super::workload::{Mix, add, faults, fill, five_nodes};
 use crate::{
     chance::Chance,
     edit::Edit,
@@ -10,7 +10,7 @@ use crate::{
 
 /// The default scenario. The simulator's speed is quoted for it.
 pub fn usual(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 60_000);
+    let mut plan = five_nodes(seed, shape, 60_000);
     fill(&mut plan, Mix::USUAL);
     crash_some(&mut plan, 2);
     super::network::cut_some(&mut plan, 2);
@@ -29,8 +29,9 @@ pub fn crash_some(plan: &mut Plan, count: u64) {
     }
 }
 
+/// Up to eight crashes, which may overlap.
 pub fn crashes(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 45_000);
+    let mut plan = five_nodes(seed, shape, 45_000);
     fill(&mut plan, Mix::USUAL);
     crash_some(&mut plan, 8);
     let mut chance = faults(seed);
@@ -46,8 +47,9 @@ pub fn crashes(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// A rolling restart, and a crash or two.
 pub fn restarts(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 50_000);
+    let mut plan = five_nodes(seed, shape, 50_000);
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
     let lasts = chance.between(1_500, 4_000);
@@ -59,8 +61,9 @@ pub fn restarts(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// Processes stand still for up to 15 seconds.
 pub fn pauses(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 45_000);
+    let mut plan = five_nodes(seed, shape, 45_000);
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
     for _ in 0..chance.between(2, 8) {
@@ -74,17 +77,17 @@ pub fn pauses(seed: u64, shape: &mut Chance) -> Plan {
 /// All pods are replaced at once, and get new addresses or those of each other (k8ssandra-operator 1536, casskop 170
 /// and 384).
 pub fn moved(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 60_000);
+    let mut plan = five_nodes(seed, shape, 60_000);
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
-    let mut places: Vec<u8> = (0..5).collect();
+    let mut addresses: Vec<u8> = (0..5).collect();
     for at in [chance.between(5_000, 15_000), chance.between(25_000, 40_000)] {
         match chance.below(3) {
-            0 => places.rotate_left(chance.between(1, 4) as usize),
-            1 => places.swap(chance.below(2) as usize, chance.between(2, 4) as usize),
-            _ => places.iter_mut().for_each(|place| *place += 5),
+            0 => addresses.rotate_left(chance.between(1, 4) as usize),
+            1 => addresses.swap(chance.below(2) as usize, chance.between(2, 4) as usize),
+            _ => addresses = addresses.iter().map(|address| address + 5).collect(),
         }
-        add(&mut plan, at, chance.between(200, 6_000), Fault::Move { places: places.clone() });
+        add(&mut plan, at, chance.between(200, 6_000), Fault::Move { places: addresses.clone() });
     }
     crash_some(&mut plan, 1);
     super::network::cut_some(&mut plan, 1);
@@ -116,8 +119,9 @@ pub fn long_away(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// Wall clocks are up to two minutes off. Two of the three buckets decide by timestamps.
 pub fn clocks(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 45_000);
+    let mut plan = five_nodes(seed, shape, 45_000);
     plan.buckets = vec![BucketPlan::LATEST, BucketPlan::LATEST, BucketPlan::DEFAULT];
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);

@@ -1,10 +1,10 @@
 //! Scenarios in Kubernetes: the nodes are pods that operators manage.
 
-use super::workload::{Mix, add, faults, fill, five};
+use super::workload::{Mix, add, faults, fill, five_nodes};
 use crate::{
     chance::Chance,
     fault::Fault,
-    kubernetes::{Deed, KubernetesPlan, TimedDeed},
+    kubernetes::{KubernetesEvent, KubernetesPlan, TimedKubernetesEvent},
     plan::Plan,
 };
 
@@ -13,7 +13,7 @@ const BEGIN_MS: u32 = 12_000;
 
 /// A cluster that begins with three to five nodes. It can grow to nine nodes in three zones, or to six in one.
 pub fn in_kubernetes(seed: u64, shape: &mut Chance, run_ms: u32, operators: u8) -> Plan {
-    let mut plan = five(seed, shape, run_ms);
+    let mut plan = five_nodes(seed, shape, run_ms);
     let cluster = &mut plan.cluster;
     cluster.zones = *shape.pick(&[1, 3, 3]);
     cluster.nodes = if cluster.zones == 1 { 6 } else { 9 };
@@ -21,37 +21,43 @@ pub fn in_kubernetes(seed: u64, shape: &mut Chance, run_ms: u32, operators: u8) 
     plan.keys = shape.between(6, 16) as u16;
     plan.settle_ms = 1_500_000;
     fill(&mut plan, Mix { clients: 3, per_second: 2, anywhere: 0, ..Mix::USUAL });
-    plan.clients.iter_mut().for_each(|ops| ops.retain(|op| op.at_ms >= BEGIN_MS));
-    plan.kubernetes = Some(KubernetesPlan { operators, deeds: Vec::new() });
+    for ops in &mut plan.clients {
+        ops.retain(|op| op.at_ms >= BEGIN_MS);
+    }
+    plan.kubernetes = Some(KubernetesPlan { operators, events: Vec::new() });
     plan
 }
 
-pub fn deed(plan: &mut Plan, at_ms: u64, deed: Deed) {
+/// Adds an event to a plan in Kubernetes.
+pub fn add_event(plan: &mut Plan, at_ms: u64, event: KubernetesEvent) {
     if let Some(kubernetes) = &mut plan.kubernetes {
-        kubernetes.deeds.push(TimedDeed { at_ms: at_ms as u32, deed });
+        kubernetes.events.push(TimedKubernetesEvent { at_ms: at_ms as u32, event });
     }
 }
 
 /// Scales to a number for which there is room with any number of zones.
-fn some_replicas(chance: &mut Chance) -> Deed {
-    Deed::Scale { replicas: chance.between(3, 6) as u32 }
+fn random_scale(chance: &mut Chance) -> KubernetesEvent {
+    KubernetesEvent::Scale { replicas: chance.between(3, 6) as u32 }
 }
 
+/// The operator dies, or is paused, for up to ten seconds.
 fn operator_dies(plan: &mut Plan, chance: &mut Chance, at_ms: u64) {
     let for_s = chance.below(10) as u32;
     let what = if chance.permille(600) {
-        Deed::OperatorDies { operator: 0, for_s }
+        KubernetesEvent::OperatorDies { operator: 0, for_s }
     } else {
-        Deed::OperatorSleeps { operator: 0, for_s }
+        KubernetesEvent::OperatorSleeps { operator: 0, for_s }
     };
-    deed(plan, at_ms, what);
+    add_event(plan, at_ms, what);
 }
 
 /// Slow disks make a ring change take longer.
 fn slow_disks(plan: &mut Plan, chance: &mut Chance) {
     let times = chance.between(20, 400) as u32;
-    for node in (0..plan.cluster.nodes).filter(|_| chance.permille(600)) {
-        add(plan, 13_000, 110_000, Fault::DiskSlow { node, times });
+    for node in 0..plan.cluster.nodes {
+        if chance.permille(600) {
+            add(plan, 13_000, 110_000, Fault::DiskSlow { node, times });
+        }
     }
 }
 
@@ -67,22 +73,22 @@ pub fn scale(seed: u64, shape: &mut Chance) -> Plan {
     if chance.permille(400) {
         return there_and_back(plan, &mut chance);
     }
-    deed(&mut plan, 1_000, Deed::Reclaim { delete: chance.permille(500) });
+    add_event(&mut plan, 1_000, KubernetesEvent::Reclaim { delete: chance.permille(500) });
     slow_disks(&mut plan, &mut chance);
     let mut at = 15_000;
     while at < 100_000 {
-        let what = some_replicas(&mut chance);
-        deed(&mut plan, at, what);
+        let what = random_scale(&mut chance);
+        add_event(&mut plan, at, what);
         if chance.permille(400) {
-            let soon = chance.below(30_000);
-            operator_dies(&mut plan, &mut chance, at + soon);
+            let delay_ms = chance.below(30_000);
+            operator_dies(&mut plan, &mut chance, at + delay_ms);
         }
         // A change waits for each node that gets a partition by it.
         if chance.permille(350) {
             let node = founder(&plan, &mut chance);
-            let soon = chance.between(8_000, 14_000);
+            let delay_ms = chance.between(8_000, 14_000);
             let lasts = chance.between(20_000, 45_000);
-            add(&mut plan, at + soon, lasts, Fault::Crash { node, power: true });
+            add(&mut plan, at + delay_ms, lasts, Fault::Crash { node, power: true });
         }
         // The next decision comes before there are new pods, or while the ring changes. A change of the ring begins
         // about twelve seconds after a decision.
@@ -97,9 +103,9 @@ pub fn scale(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Scales down, keeps the disks, and scales up again on the same disks.
 fn there_and_back(mut plan: Plan, chance: &mut Chance) -> Plan {
-    deed(&mut plan, 1_000, Deed::Reclaim { delete: false });
-    deed(&mut plan, chance.between(15_000, 25_000), Deed::Scale { replicas: 3 });
-    deed(&mut plan, chance.between(65_000, 100_000), Deed::Scale { replicas: 6 });
+    add_event(&mut plan, 1_000, KubernetesEvent::Reclaim { delete: false });
+    add_event(&mut plan, chance.between(15_000, 25_000), KubernetesEvent::Scale { replicas: 3 });
+    add_event(&mut plan, chance.between(65_000, 100_000), KubernetesEvent::Scale { replicas: 6 });
     let dies = chance.between(15_000, 100_000);
     operator_dies(&mut plan, chance, dies);
     plan
@@ -113,19 +119,19 @@ pub fn replace(seed: u64, shape: &mut Chance) -> Plan {
         let node = founder(&plan, &mut chance);
         let at = at + chance.below(10_000);
         let what = match chance.below(4) {
-            0 => Deed::GiveUp { node },
-            1 => Deed::LoseMachine { node },
-            _ => Deed::DeleteClaim { node, pod: chance.permille(500) },
+            0 => KubernetesEvent::GiveUp { node },
+            1 => KubernetesEvent::LoseMachine { node },
+            _ => KubernetesEvent::DeleteClaim { node, pod: chance.permille(500) },
         };
-        deed(&mut plan, at, what);
+        add_event(&mut plan, at, what);
         if chance.permille(400) {
-            let soon = chance.below(30_000);
-            operator_dies(&mut plan, &mut chance, at + soon);
+            let delay_ms = chance.below(30_000);
+            operator_dies(&mut plan, &mut chance, at + delay_ms);
         }
         if chance.permille(300) {
             let node = founder(&plan, &mut chance);
-            let soon = chance.below(20_000);
-            add(&mut plan, at + soon, chance.between(200, 6_000), Fault::Crash { node, power: false });
+            let delay_ms = chance.below(20_000);
+            add(&mut plan, at + delay_ms, chance.between(200, 6_000), Fault::Crash { node, power: false });
         }
     }
     plan
@@ -138,21 +144,25 @@ pub fn rollout(seed: u64, shape: &mut Chance) -> Plan {
     let mut at = 15_000 + chance.below(5_000);
     for template in ["two", "three", "four"] {
         let template = if chance.permille(250) { "bad" } else { template }.to_owned();
-        deed(&mut plan, at, Deed::Roll { template });
+        add_event(&mut plan, at, KubernetesEvent::Roll { template });
         if chance.permille(300) {
-            let soon = chance.below(30_000);
-            operator_dies(&mut plan, &mut chance, at + soon);
+            let delay_ms = chance.below(30_000);
+            operator_dies(&mut plan, &mut chance, at + delay_ms);
         }
         if chance.permille(300) {
             let node = founder(&plan, &mut chance);
-            let soon = chance.between(5_000, 30_000);
-            let what = if chance.permille(500) { Deed::DeletePod { node } } else { Deed::HoldUp { node, for_s: 25 } };
-            deed(&mut plan, at + soon, what);
+            let delay_ms = chance.between(5_000, 30_000);
+            let what = if chance.permille(500) {
+                KubernetesEvent::DeletePod { node }
+            } else {
+                KubernetesEvent::HoldUp { node, for_s: 25 }
+            };
+            add_event(&mut plan, at + delay_ms, what);
         }
         at += chance.between(10_000, 50_000);
     }
     if chance.permille(300) {
-        deed(&mut plan, chance.between(20_000, 100_000), Deed::Grow);
+        add_event(&mut plan, chance.between(20_000, 100_000), KubernetesEvent::Grow);
     }
     plan
 }
@@ -161,29 +171,33 @@ pub fn rollout(seed: u64, shape: &mut Chance) -> Plan {
 pub fn chaos(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = in_kubernetes(seed, shape, 120_000, 1 + (seed % 2) as u8);
     let mut chance = faults(seed);
-    deed(&mut plan, 1_000, Deed::Reclaim { delete: chance.permille(500) });
+    add_event(&mut plan, 1_000, KubernetesEvent::Reclaim { delete: chance.permille(500) });
     slow_disks(&mut plan, &mut chance);
-    deed(&mut plan, chance.between(10_000, 40_000), Deed::RoughWeather { for_s: chance.between(30, 80) as u32 });
+    add_event(
+        &mut plan,
+        chance.between(10_000, 40_000),
+        KubernetesEvent::RoughWeather { for_s: chance.between(30, 80) as u32 },
+    );
     let mut at = 15_000;
     while at < 110_000 {
         let node = founder(&plan, &mut chance);
         let what = match chance.below(14) {
-            0..=4 => some_replicas(&mut chance),
-            5 | 6 => Deed::Roll { template: (*chance.pick(&["two", "three", "bad"])).to_owned() },
-            7 => Deed::DeletePod { node },
-            8 => Deed::HoldUp { node, for_s: chance.between(10, 40) as u32 },
-            9 => Deed::DeleteClaim { node, pod: chance.permille(500) },
-            10 => Deed::LoseMachine { node },
-            11 if chance.permille(500) => Deed::ScaleByHand { node },
-            11 => Deed::EditByHand { node },
-            12 => Deed::Grow,
-            _ => Deed::OperatorDies { operator: 0, for_s: 5 },
+            0..=4 => random_scale(&mut chance),
+            5 | 6 => KubernetesEvent::Roll { template: (*chance.pick(&["two", "three", "bad"])).to_owned() },
+            7 => KubernetesEvent::DeletePod { node },
+            8 => KubernetesEvent::HoldUp { node, for_s: chance.between(10, 40) as u32 },
+            9 => KubernetesEvent::DeleteClaim { node, pod: chance.permille(500) },
+            10 => KubernetesEvent::LoseMachine { node },
+            11 if chance.permille(500) => KubernetesEvent::ScaleByHand { node },
+            11 => KubernetesEvent::EditByHand { node },
+            12 => KubernetesEvent::Grow,
+            _ => KubernetesEvent::OperatorDies { operator: 0, for_s: 5 },
         };
-        deed(&mut plan, at, what);
+        add_event(&mut plan, at, what);
         at += chance.between(2_000, 25_000);
     }
     if chance.permille(100) {
-        deed(&mut plan, chance.between(20_000, 100_000), Deed::DeleteAllPods);
+        add_event(&mut plan, chance.between(20_000, 100_000), KubernetesEvent::DeleteAllPods);
     }
     for _ in 0..chance.below(3) {
         let node = founder(&plan, &mut chance);

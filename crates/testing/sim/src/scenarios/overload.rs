@@ -2,12 +2,13 @@
 
 use super::{
     api, tables,
-    workload::{Mix, add, fill, five},
+    workload::{Mix, add, fill, five_nodes},
 };
 use crate::{chance::Chance, fault::Fault, plan::Plan};
 
+/// A flood, mostly beside the clients of buckets, and sometimes among crashes and cuts.
 pub fn buckets(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 25_000);
+    let mut plan = five_nodes(seed, shape, 25_000);
     if shape.permille(750) {
         fill(&mut plan, Mix::USUAL);
     }
@@ -18,10 +19,12 @@ pub fn buckets(seed: u64, shape: &mut Chance) -> Plan {
     flooded(plan, shape)
 }
 
+/// A flood while single nodes of a table fail.
 pub fn failover(seed: u64, shape: &mut Chance) -> Plan {
     flooded(tables::failover(seed, shape), shape)
 }
 
+/// A flood beside bank transfers.
 pub fn transactions(seed: u64, shape: &mut Chance) -> Plan {
     flooded(api::transactions(seed, shape), shape)
 }

@@ -13,6 +13,9 @@ use crate::{
     table_plan::RequestKind,
 };
 
+/// The steps of a disaster and of its repair. A step is listed more than once to make it more likely.
+const DISASTERS: &[ActKind] = &[Force, Force, Force, Restore, Destroy, DeleteTable, Remove, Add, Keep, Rejoin, Rejoin];
+
 /// Six nodes in three zones, with 100 ms between the zones in each direction.
 fn three_sites(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = cluster(seed, shape, &[3], 6, 0);
@@ -29,13 +32,15 @@ pub fn sites(seed: u64, shape: &mut Chance) -> Plan {
     plan.cluster.collect_every_ms = 0;
     fill(&mut plan, Mix { clients: 3, anywhere: 100, ..Mix::USUAL });
     // A query is settled only if its whole partition is: a write that is not chosen yet may have deleted an item.
-    let requests = plan.table.iter_mut().flat_map(|table| &mut table.requests);
-    requests
-        .filter(|request| request.what == RequestKind::EventualQuery)
-        .for_each(|request| request.what = RequestKind::EventualGet);
+    for request in plan.table.iter_mut().flat_map(|table| &mut table.requests) {
+        if request.what == RequestKind::EventualQuery {
+            request.what = RequestKind::EventualGet;
+        }
+    }
     plan
 }
 
+/// One site is cut off for a while, and other faults happen.
 pub fn sites_apart(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = three_sites(seed, shape);
     let chance = &mut faults(seed);
@@ -50,7 +55,7 @@ pub fn sites_apart(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 /// A plan under construction.
-struct Story {
+struct RegionsBuilder {
     /// Region 0 first.
     plans: Vec<Plan>,
     acts: Vec<Act>,
@@ -67,52 +72,70 @@ fn quiet(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
-impl Story {
+impl RegionsBuilder {
     /// The table is created, gets all regions, and takes writes in each of them.
-    fn new(first: Plan, shape: &mut Chance, other: fn(u64, &mut Chance) -> Plan) -> Story {
+    fn new(first: Plan, shape: &mut Chance, other: fn(u64, &mut Chance) -> Plan) -> RegionsBuilder {
         let seed = first.seed;
         let run_ms = first.run_ms;
         let count = shape.between(2, 3);
         let mut plans = vec![first];
         for region in 1..count {
-            let mut plan = if region == 1 { other } else { quiet }(seed ^ region << 48, shape);
+            let scenario = if region == 1 { other } else { quiet };
+            let mut plan = scenario(seed ^ region << 48, shape);
             // The rings may differ.
             plan.cluster.partitions = *shape.pick(&[8, 16]);
             plans.push(Plan { run_ms, regions: Some(RegionsPlan::default()), ..plan });
         }
-        plans.iter_mut().flat_map(|plan| &mut plan.table).for_each(|table| table.requests.clear());
-        let mut story =
-            Story { plans, acts: Vec::new(), chance: Chance::new(seed, For::Api, 1 << 31), has_runbook: false };
-        (2_000..9_000).step_by(1_000).for_each(|at_ms| story.act(at_ms, 0, Create, 0));
-        for (step, at_ms) in (ADD_MS..ADD_MS + 6_000).step_by(750).enumerate() {
-            story.act(at_ms, 0, Add, 1 + step as u64 % (count - 1));
+        for plan in &mut plans {
+            plan.clear_table_requests();
         }
+
+        let mut builder = RegionsBuilder {
+            plans,
+            acts: Vec::new(),
+            chance: Chance::new(seed, For::Api, 1 << 31),
+            has_runbook: false,
+        };
+        // Faults may let a creation or an addition fail, so both are repeated.
+        for at_ms in (2_000..9_000).step_by(1_000) {
+            builder.act(at_ms, 0, Create, 0);
+        }
+        for (step, at_ms) in (ADD_MS..ADD_MS + 6_000).step_by(750).enumerate() {
+            builder.act(at_ms, 0, Add, 1 + step as u64 % (count - 1));
+        }
+
         // With many items, some get no write after a fault, which would hide it.
-        let (items, pause_ms) = *story.chance.pick(&[(6, 120), (40, 120), (150, 80)]);
+        let (items, pause_ms) = *builder.chance.pick(&[(6, 120), (40, 120), (150, 80)]);
         let mut at_ms = 2_500;
         while at_ms < run_ms.into() {
-            let what = *story.chance.pick(&[Put, Put, Put, Delete, Delete, Lease, Transact]);
-            let region = story.any();
-            let item = story.chance.below(items);
-            story.act(at_ms, region, what, item);
+            let what = *builder.chance.pick(&[Put, Put, Put, Delete, Delete, Lease, Transact]);
+            let region = builder.random_region();
+            let item = builder.chance.below(items);
+            builder.act(at_ms, region, what, item);
             // Another region writes the same item soon.
-            if story.chance.permille(300) {
-                let what = *story.chance.pick(&[Put, Delete]);
-                let region = story.any();
-                let later_ms = story.chance.below(2_500);
-                story.act(at_ms + later_ms, region, what, item);
+            if builder.chance.permille(300) {
+                let what = *builder.chance.pick(&[Put, Delete]);
+                let region = builder.random_region();
+                let later_ms = builder.chance.below(2_500);
+                builder.act(at_ms + later_ms, region, what, item);
             }
-            at_ms += story.chance.below(pause_ms);
+            at_ms += builder.chance.below(pause_ms);
         }
-        story.now_and_then(&[SwitchIndex, SwitchIndex, Check], 4);
-        story
+        builder.add_random_acts(&[SwitchIndex, SwitchIndex, Check], 4);
+        builder
     }
 
-    fn any(&mut self) -> u64 {
+    fn random_region(&mut self) -> u64 {
         self.chance.below(self.plans.len() as u64)
     }
 
-    fn time(&mut self) -> u64 {
+    /// A random region, or region 0 if the choice falls on the given one.
+    fn other_region(&mut self, region: u64) -> u64 {
+        let other = self.random_region();
+        if other == region { 0 } else { other }
+    }
+
+    fn random_time(&mut self) -> u64 {
         self.chance.between(ADD_MS, self.plans[0].run_ms.into())
     }
 
@@ -120,21 +143,23 @@ impl Story {
         self.acts.push(Act { at_ms: at_ms as u32, region: region as u8, what, about: about as u16 });
     }
 
-    fn now_and_then(&mut self, kinds: &[ActKind], most: u64) {
+    /// Adds up to `most` acts of these kinds, at random times and in random regions.
+    fn add_random_acts(&mut self, kinds: &[ActKind], most: u64) {
         for _ in 0..self.chance.below(most + 1) {
-            let at_ms = self.time();
-            let region = self.any();
+            let at_ms = self.random_time();
+            let region = self.random_region();
             let what = *self.chance.pick(kinds);
             let partition = self.chance.below(8);
             self.act(at_ms, region, what, partition);
         }
     }
 
+    /// Adds up to three cuts between regions, most of them in both directions.
     fn cut_links(&mut self) {
         for _ in 0..self.chance.below(4) {
-            let at_ms = self.time();
-            let one = self.any();
-            let other = self.any();
+            let at_ms = self.random_time();
+            let one = self.random_region();
+            let other = self.random_region();
             let for_ms = self.chance.between(200, 12_000);
             for (from, to) in [(one, other), (other, one)].into_iter().take(*self.chance.pick(&[1, 2, 2])) {
                 self.act(at_ms, from, Cut, to);
@@ -145,25 +170,30 @@ impl Story {
 
     /// In some plans all clocks of a region are wrong from the start.
     fn set_clocks(&mut self) {
-        let region = self.any() as usize;
+        let region = self.random_region() as usize;
         let by_ms = *self.chance.pick(&[0, 0, 0, -3_600_000, -1_500, 1_500, 3_600_000]);
+        if by_ms == 0 {
+            return;
+        }
         let plan = &mut self.plans[region];
-        (0..plan.cluster.nodes)
-            .filter(|_| by_ms != 0)
-            .for_each(|node| add(plan, 0, 600_000, Fault::Clock { node, by_ms }));
+        for node in 0..plan.cluster.nodes {
+            add(plan, 0, 600_000, Fault::Clock { node, by_ms });
+        }
     }
 
     /// Regions leave in all ways, and are added again.
     fn change_members(&mut self, every_ms: u64) {
         for at_ms in (12_000..u64::from(self.plans[0].run_ms) - 3_000).step_by(every_ms as usize) {
-            let region = self.any().max(1);
+            let region = self.random_region().max(1);
             let at_ms = at_ms + self.chance.below(2_000);
-            let by = Some(self.any()).filter(|by| *by != region).unwrap_or(0);
+            let by = self.other_region(region);
             match self.chance.below(5) {
                 0 | 1 => self.act(at_ms, by, Remove, region),
                 2 => {
                     self.act(at_ms, region, DeleteTable, 0);
-                    (0..80).for_each(|step| self.act(at_ms + 25 * step, region, StalePut, 500 + step));
+                    for step in 0..80 {
+                        self.act(at_ms + 25 * step, region, StalePut, 500 + step);
+                    }
                 }
                 3 => self.act(at_ms, region, Destroy, 0),
                 _ => {
@@ -172,7 +202,7 @@ impl Story {
                 }
             }
             for later_ms in [2_000, 5_000] {
-                let by = self.any();
+                let by = self.random_region();
                 let at_ms = at_ms + self.chance.below(later_ms);
                 self.act(at_ms, by, Add, region);
             }
@@ -182,17 +212,17 @@ impl Story {
     /// The regions with right clocks write sessions, and people check the status by them.
     fn audit(&mut self) {
         for (number, at_ms) in (0..).zip((ADD_MS..self.plans[0].run_ms.into()).step_by(400)) {
-            let writer = self.any();
+            let writer = self.random_region();
             if !self.plans[writer as usize].has_wrong_clock() {
                 let what = *self.chance.pick(&[Put, Transact]);
                 self.act(at_ms, writer, what, u64::from(FIRST_SESSION) + 2 * number);
             }
-            let reader = self.any();
+            let reader = self.random_region();
             self.act(at_ms, reader, Audit, 0);
         }
     }
 
-    fn end(mut self) -> Plan {
+    fn build(mut self) -> Plan {
         let delay_ms = *self.chance.pick(&[2, 40, 150]);
         self.audit();
         self.acts.sort_by_key(|act| act.at_ms);
@@ -205,96 +235,86 @@ impl Story {
 }
 
 pub fn among_faults(seed: u64, shape: &mut Chance) -> Plan {
-    let mut story = Story::new(any_faults(seed, shape), shape, any_faults);
-    story.cut_links();
-    story.set_clocks();
-    story.now_and_then(&[RestartReplicator, RestartReplicator, Overflow, Repair], 5);
-    story.end()
+    let mut builder = RegionsBuilder::new(any_faults(seed, shape), shape, any_faults);
+    builder.cut_links();
+    builder.set_clocks();
+    builder.add_random_acts(&[RestartReplicator, RestartReplicator, Overflow, Repair], 5);
+    builder.build()
 }
 
 pub fn links(seed: u64, shape: &mut Chance) -> Plan {
-    let mut story = Story::new(quiet(seed, shape), shape, quiet);
-    story.cut_links();
-    story.cut_links();
-    story.set_clocks();
-    story.now_and_then(&[RestartReplicator, Overflow], 3);
-    story.end()
+    let mut builder = RegionsBuilder::new(quiet(seed, shape), shape, quiet);
+    builder.cut_links();
+    builder.cut_links();
+    builder.set_clocks();
+    builder.add_random_acts(&[RestartReplicator, Overflow], 3);
+    builder.build()
 }
 
 pub fn settings(seed: u64, shape: &mut Chance) -> Plan {
-    let mut story = Story::new(quiet(seed, shape), shape, quiet);
-    story.cut_links();
-    story.now_and_then(&[SwitchTtl, SwitchIndex, SetLimit], 16);
-    story.now_and_then(&[RestartReplicator, Overflow], 2);
-    story.end()
+    let mut builder = RegionsBuilder::new(quiet(seed, shape), shape, quiet);
+    builder.cut_links();
+    builder.add_random_acts(&[SwitchTtl, SwitchIndex, SetLimit], 16);
+    builder.add_random_acts(&[RestartReplicator, Overflow], 2);
+    builder.build()
 }
 
 pub fn members(seed: u64, shape: &mut Chance) -> Plan {
-    let mut story = Story::new(quiet(seed, shape), shape, quiet);
-    story.cut_links();
-    story.change_members(7_000);
-    story.now_and_then(&[RestartReplicator], 3);
-    story.end()
+    let mut builder = RegionsBuilder::new(quiet(seed, shape), shape, quiet);
+    builder.cut_links();
+    builder.change_members(7_000);
+    builder.add_random_acts(&[RestartReplicator], 3);
+    builder.build()
 }
 
 /// Region 1 loses most of its disks, or all of its nodes go back to snapshots.
 pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
-    let mut story = Story::new(quiet(seed, shape), shape, if seed.is_multiple_of(2) { most_disks } else { snapshots });
-    story.cut_links();
-    if story.plans[1].edits.is_empty() && story.chance.permille(500) {
-        story.act(22_000, 1, RestartReplicator, 0);
+    let mut builder =
+        RegionsBuilder::new(quiet(seed, shape), shape, if seed.is_multiple_of(2) { most_disks } else { snapshots });
+    builder.cut_links();
+    if builder.plans[1].edits.is_empty() && builder.chance.permille(500) {
+        builder.act(22_000, 1, RestartReplicator, 0);
     }
     // At the same time a third region is emptied, and the healthy one is out of reach.
-    if story.plans.len() == 3 && story.plans[1].edits.is_empty() && story.chance.permille(500) {
-        story.act(22_000, 2, Destroy, 0);
+    if builder.plans.len() == 3 && builder.plans[1].edits.is_empty() && builder.chance.permille(500) {
+        builder.act(22_000, 2, Destroy, 0);
         for (from, to) in [(0, 1), (1, 0), (0, 2), (2, 0)] {
-            story.act(22_000, from, Cut, to);
+            builder.act(22_000, from, Cut, to);
         }
     }
-    Story { has_runbook: true, ..story }.end()
+    RegionsBuilder { has_runbook: true, ..builder }.build()
 }
 
 /// Region 0 may be removed by force, but the person never gives its copy up.
 pub fn disasters(seed: u64, shape: &mut Chance) -> Plan {
-    let mut story = Story::new(quiet(seed, shape), shape, if seed.is_multiple_of(3) { snapshots } else { quiet });
-    story.cut_links();
-    story.now_and_then(&[SwitchTtl, SetLimit, RestartReplicator, Repair], 6);
+    let mut builder =
+        RegionsBuilder::new(quiet(seed, shape), shape, if seed.is_multiple_of(3) { snapshots } else { quiet });
+    builder.cut_links();
+    builder.add_random_acts(&[SwitchTtl, SetLimit, RestartReplicator, Repair], 6);
     for step in 0..16 {
-        story.act(ADD_MS - 600 + 20 * step, 0, Put, u64::from(2 * FIRST_SESSION) + step);
+        builder.act(ADD_MS - 600 + 20 * step, 0, Put, u64::from(2 * FIRST_SESSION) + step);
     }
-    story.act(2 * ADD_MS, 0, BackUp, 0);
-    for _ in 0..story.chance.between(2, 6) {
-        let mut at_ms = story.time();
-        let sick = story.any().max(1);
+    builder.act(2 * ADD_MS, 0, BackUp, 0);
+    for _ in 0..builder.chance.between(2, 6) {
+        let mut at_ms = builder.random_time();
+        let affected = builder.random_region().max(1);
         // One step often comes while the one before is under way.
-        for _ in 0..story.chance.between(1, 4) {
-            let other = Some(story.any()).filter(|other| *other != sick).unwrap_or(0);
-            match *story.chance.pick(&[
-                Force,
-                Force,
-                Force,
-                Restore,
-                Destroy,
-                DeleteTable,
-                Remove,
-                Add,
-                Keep,
-                Rejoin,
-                Rejoin,
-            ]) {
-                Force if story.chance.permille(400) => story.act(at_ms, sick, Force, other),
-                what @ (Force | Remove | Add) => story.act(at_ms, other, what, sick),
-                what => story.act(at_ms, sick, what, at_ms % 2),
+        for _ in 0..builder.chance.between(1, 4) {
+            let other = builder.other_region(affected);
+            match *builder.chance.pick(DISASTERS) {
+                Force if builder.chance.permille(400) => builder.act(at_ms, affected, Force, other),
+                what @ (Force | Remove | Add) => builder.act(at_ms, other, what, affected),
+                what => builder.act(at_ms, affected, what, at_ms % 2),
             }
-            at_ms += story.chance.below(3_000);
+            at_ms += builder.chance.below(3_000);
         }
     }
     // A region loses its source while it is filled.
-    if story.chance.permille(200) {
-        let at_ms = ADD_MS + story.chance.between(300, 1_200);
-        story.act(at_ms, 1, Force, 0);
+    if builder.chance.permille(200) {
+        let at_ms = ADD_MS + builder.chance.between(300, 1_200);
+        builder.act(at_ms, 1, Force, 0);
     }
-    Story { has_runbook: true, ..story }.end()
+    RegionsBuilder { has_runbook: true, ..builder }.build()
 }
 
 /// A cluster without tables could be no region.
@@ -312,7 +332,7 @@ fn snapshots(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Adds other regions, which come and go, to a long life.
 pub(super) fn with_regions(plan: Plan, shape: &mut Chance) -> Plan {
-    let mut story = Story::new(plan, shape, quiet);
-    story.change_members(12_000);
-    story.end()
+    let mut builder = RegionsBuilder::new(plan, shape, quiet);
+    builder.change_members(12_000);
+    builder.build()
 }

@@ -1,6 +1,6 @@
 //! Scenarios in which administrators change the ring (§4.9), at bad moments and sometimes two at once.
 
-use super::workload::{Mix, add, faults, fill, five};
+use super::workload::{Mix, add, faults, fill, five_nodes};
 use crate::{
     chance::Chance,
     edit::{Edit, TimedEdit},
@@ -10,15 +10,16 @@ use crate::{
 
 /// Five members, and this many nodes that may join.
 pub fn with_spares(seed: u64, shape: &mut Chance, run_ms: u32, spares: u8) -> Plan {
-    let mut plan = five(seed, shape, run_ms);
+    let mut plan = five_nodes(seed, shape, run_ms);
     plan.cluster.zones = *shape.pick(&[1, 3]);
     plan.cluster.nodes = 5 + spares;
     plan.cluster.spares = spares;
-    plan.cluster.looks_every_ms = 700;
+    plan.cluster.quorum_read_every_ms = 700;
     plan.settle_ms = 120_000;
     plan
 }
 
+/// Adds an administrator's request, which goes to the node `via` first.
 pub fn edit(plan: &mut Plan, at_ms: u64, via: u8, edit: Edit) {
     plan.edits.push(TimedEdit { at_ms: at_ms as u32, via, edit });
 }
@@ -74,8 +75,8 @@ pub fn rivals(seed: u64, shape: &mut Chance) -> Plan {
     let rival = if chance.permille(500) { Edit::Join { node: 6 } } else { Edit::Leave { node: 2 } };
     edit(&mut plan, at + chance.below(40), 3, rival);
     // Without disturbances, a change takes half a second.
-    let soon = if chance.permille(600) { chance.between(20, 500) } else { chance.between(50, 6_000) };
-    edit(&mut plan, at + soon, chance.below(5) as u8, Edit::Cancel);
+    let delay_ms = if chance.permille(600) { chance.between(20, 500) } else { chance.between(50, 6_000) };
+    edit(&mut plan, at + delay_ms, chance.below(5) as u8, Edit::Cancel);
     if chance.permille(400) {
         edit(&mut plan, 35_000, chance.below(5) as u8, Edit::Cancel);
     }
@@ -147,10 +148,10 @@ pub fn cut_short(seed: u64, shape: &mut Chance) -> Plan {
         let at = at + chance.below(2_000);
         let via = chance.below(5) as u8;
         edit(&mut plan, at, via, Edit::Join { node: spare });
-        let (off, soon) = if chance.permille(500) { (via, 250) } else { (spare, 1_200) };
-        let others = (0..7).filter(|node| *node != off).collect();
-        let cut = Fault::Cut { from: vec![off], to: others, both: chance.permille(700), flap_ms: 0 };
-        add(&mut plan, at + chance.between(5, soon), chance.between(10_000, 15_000), cut);
+        let (isolated, delay_ms) = if chance.permille(500) { (via, 250) } else { (spare, 1_200) };
+        let others = (0..7).filter(|node| *node != isolated).collect();
+        let cut = Fault::Cut { from: vec![isolated], to: others, both: chance.permille(700), flap_ms: 0 };
+        add(&mut plan, at + chance.between(5, delay_ms), chance.between(10_000, 15_000), cut);
     }
     plan
 }
@@ -166,8 +167,8 @@ pub fn dead(seed: u64, shape: &mut Chance) -> Plan {
     let others: Vec<u8> = (0..5).filter(|other| *other != node).collect();
     // The replacement must be in the same zone.
     let with = if node % plan.cluster.zones == 6 % plan.cluster.zones { 6 } else { 5 };
-    let same = node % plan.cluster.zones == with % plan.cluster.zones;
-    let what = if same && chance.permille(600) { Edit::Replace { node, with } } else { Edit::Remove { node } };
+    let is_same_zone = node % plan.cluster.zones == with % plan.cluster.zones;
+    let what = if is_same_zone && chance.permille(600) { Edit::Replace { node, with } } else { Edit::Remove { node } };
     edit(&mut plan, at + chance.between(6_000, 10_000), *chance.pick(&others), what);
     let crashes = *chance.pick(&others);
     add(
@@ -226,8 +227,8 @@ pub fn refilled(seed: u64, shape: &mut Chance) -> Plan {
     let away = chance.between(18_000, 25_000);
     add(&mut plan, at + apart, away, Fault::Crash { node: pair[0], power: true });
     add(&mut plan, at + apart, chance.between(200, 2_000), Fault::Wipe { node: pair[1] });
-    let asked = at + apart + chance.between(3_000, 8_000);
-    edit(&mut plan, asked, *chance.pick(&others), Edit::Remove { node: pair[0] });
+    let requested_ms = at + apart + chance.between(3_000, 8_000);
+    edit(&mut plan, requested_ms, *chance.pick(&others), Edit::Remove { node: pair[0] });
     plan
 }
 
@@ -261,16 +262,12 @@ pub fn troubled(seed: u64, shape: &mut Chance) -> Plan {
         let node = chance.below(7) as u8;
         let at = chance.between(5_000, 45_000);
         let lasts = chance.between(50, 10_000);
-        add(
-            &mut plan,
-            at,
-            lasts,
-            if chance.permille(400) {
-                Fault::Pause { node }
-            } else {
-                Fault::Crash { node, power: chance.permille(500) }
-            },
-        );
+        let fault = if chance.permille(400) {
+            Fault::Pause { node }
+        } else {
+            Fault::Crash { node, power: chance.permille(500) }
+        };
+        add(&mut plan, at, lasts, fault);
     }
     super::network::cut_some(&mut plan, 3);
     plan
@@ -312,7 +309,7 @@ pub fn wiped(seed: u64, shape: &mut Chance) -> Plan {
 /// Records are damaged without the engine's knowledge. If no request reads them, the scrubber finds them. It rests for
 /// an hour after each pass.
 pub fn bit_flips(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 30_000);
+    let mut plan = five_nodes(seed, shape, 30_000);
     // There are several keys in each partition, so a wrong tree may lack some of them and know others.
     plan.keys = 40;
     plan.cluster.partitions = 8;

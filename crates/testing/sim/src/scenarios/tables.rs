@@ -3,13 +3,13 @@
 use super::{
     operator,
     ring::edit,
-    workload::{Mix, add, faults, fill, five},
+    workload::{Mix, add, faults, fill, five_nodes},
 };
 use crate::{
     chance::{Chance, For},
     edit::Edit,
     fault::Fault,
-    kubernetes::Deed,
+    kubernetes::KubernetesEvent,
     plan::{BucketPlan, DurabilityPlan, Plan},
     table_plan::{RequestKind, Retries, TablePlan, TableRequest},
 };
@@ -21,10 +21,10 @@ const ANY_N: &[u8] = &[1, 2, 3, 3, 3, 3, 4, 5];
 const N_FROM_3: &[u8] = &[3, 3, 3, 4, 5];
 
 /// A cluster with N or N + 1 members, but at least `members_min`, and with requests to a table.
-pub(super) fn cluster(seed: u64, shape: &mut Chance, ns: &[u8], members_min: u8, spares: u8) -> Plan {
-    let mut plan = five(seed, shape, 30_000);
+pub(super) fn cluster(seed: u64, shape: &mut Chance, replication_choices: &[u8], members_min: u8, spares: u8) -> Plan {
+    let mut plan = five_nodes(seed, shape, 30_000);
     let cluster = &mut plan.cluster;
-    cluster.replication = *shape.pick(ns);
+    cluster.replication = *shape.pick(replication_choices);
     cluster.nodes = (cluster.replication + shape.below(2) as u8).max(members_min) + spares;
     cluster.spares = spares;
     cluster.zones = 1;
@@ -37,6 +37,7 @@ pub(super) fn cluster(seed: u64, shape: &mut Chance, ns: &[u8], members_min: u8,
     plan
 }
 
+/// Gives the plan a table, with a request about every `every_ms` from `at_ms` on.
 pub(super) fn add_requests(plan: &mut Plan, mut at_ms: u64, every_ms: u64) {
     use RequestKind::{Add, Delete, DeleteIf, EventualGet, EventualQuery, Get, Put, PutIf, Query};
     // Few writes are blind, because those hide what was lost before them.
@@ -56,9 +57,11 @@ pub(super) fn add_requests(plan: &mut Plan, mut at_ms: u64, every_ms: u64) {
     plan.table = Some(TablePlan { items, requests, retries: None });
 }
 
+/// Marks the requests for which an error is a violation.
 fn must_succeed(plan: &mut Plan, which: impl Fn(&TableRequest) -> bool) {
-    let requests = plan.table.iter_mut().flat_map(|table| &mut table.requests);
-    requests.for_each(|request| request.must_succeed |= which(request));
+    for request in plan.table.iter_mut().flat_map(|table| &mut table.requests) {
+        request.must_succeed |= which(request);
+    }
 }
 
 /// A client deletes keys of a bucket. The barriers for their tombstones switch the epoch under the table.
@@ -74,6 +77,7 @@ fn members(plan: &Plan) -> u8 {
     plan.cluster.nodes - plan.cluster.spares
 }
 
+/// All nodes except these.
 pub(super) fn others(plan: &Plan, nodes: &[u8]) -> Vec<u8> {
     (0..plan.cluster.nodes).filter(|node| !nodes.contains(node)).collect()
 }
@@ -136,6 +140,7 @@ pub(super) fn any_fault(plan: &Plan, chance: &mut Chance) -> Fault {
     if chance.permille(500) { node_fault(plan, chance) } else { network_fault(plan, chance) }
 }
 
+/// Nodes crash all the time, and once all of them lose power together.
 pub fn crashes(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = cluster(seed, shape, ANY_N, 1, 0);
     let chance = &mut faults(seed);
@@ -169,7 +174,7 @@ pub fn retries(seed: u64, shape: &mut Chance) -> Plan {
     with_retries(plan, Retries::Once)
 }
 
-/// Any faults, so that receipts are forgotten, and their writes are taken back.
+/// Any faults, so that idempotency records are forgotten, and their writes are taken back.
 pub fn retries_in_faults(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = cluster(seed, shape, ANY_N, 2, 0);
     let chance = &mut faults(seed);
@@ -216,6 +221,7 @@ pub fn takeovers(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// Cuts, pauses and resets, while barriers switch the epoch.
 pub fn network(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = cluster(seed, shape, ANY_N, 3, 0);
     let chance = &mut faults(seed);
@@ -292,6 +298,7 @@ pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// Three ring changes among faults. Sometimes a node dies for good or loses its disk, or a change is cancelled.
 pub fn ring(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = cluster(seed, shape, ANY_N, 3, 2);
     let chance = &mut faults(seed);
@@ -323,6 +330,7 @@ pub fn ring(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// Nodes join one after the other until there are a hundred.
 pub fn hundred(seed: u64, shape: &mut Chance) -> Plan {
     const NODES: u8 = 100;
     const JOIN_MS: u64 = 4_000;
@@ -395,8 +403,12 @@ pub fn in_kubernetes(seed: u64, shape: &mut Chance) -> Plan {
     add_requests(&mut plan, 15_000, 80);
     if planned {
         must_succeed(&mut plan, |_| true);
-        operator::deed(&mut plan, 16_000, Deed::Roll { template: "two".into() });
-        operator::deed(&mut plan, shape.between(16_000, 50_000), Deed::Scale { replicas: shape.between(3, 5) as u32 });
+        operator::add_event(&mut plan, 16_000, KubernetesEvent::Roll { template: "two".into() });
+        operator::add_event(
+            &mut plan,
+            shape.between(16_000, 50_000),
+            KubernetesEvent::Scale { replicas: shape.between(3, 5) as u32 },
+        );
     }
     plan
 }
@@ -433,7 +445,10 @@ fn interrupted_catch_ups(seed: u64, shape: &mut Chance) -> Plan {
 /// Most requests are writes of two items.
 pub fn transfers(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = if shape.permille(500) { any_faults(seed, shape) } else { interrupted_catch_ups(seed, shape) };
-    let requests = plan.table.iter_mut().flat_map(|table| &mut table.requests);
-    requests.filter(|_| shape.permille(700)).for_each(|request| request.what = RequestKind::Transfer);
+    for request in plan.table.iter_mut().flat_map(|table| &mut table.requests) {
+        if shape.permille(700) {
+            request.what = RequestKind::Transfer;
+        }
+    }
     plan
 }

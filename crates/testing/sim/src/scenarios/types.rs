@@ -43,7 +43,9 @@ pub fn full(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = Plan { run_ms: 60_000, ..typed(&[workload::deletes_apart], seed, shape) };
     for ops in &mut plan.clients {
         ops.retain(|op| op.at_ms < plan.run_ms);
-        ops.iter_mut().filter(|op| op.what == OpKind::Delete).for_each(|op| op.what = OpKind::BlindPut);
+        for op in ops.iter_mut().filter(|op| op.what == OpKind::Delete) {
+            op.what = OpKind::BlindPut;
+        }
     }
     plan
 }

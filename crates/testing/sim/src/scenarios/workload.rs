@@ -30,7 +30,7 @@ impl Mix {
 }
 
 /// Five nodes with three buckets, and no faults.
-pub fn five(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
+pub fn five_nodes(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
     Plan {
         scenario: String::new(),
         seed,
@@ -44,7 +44,7 @@ pub fn five(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
             hints_bytes_max: 16 << 20,
             siblings_max: 60,
             collect_every_ms: collect_every_ms(),
-            looks_every_ms: 0,
+            quorum_read_every_ms: 0,
         },
         network: NetworkPlan {
             latency_us: chance.between(50, 1_000) as u32,
@@ -74,6 +74,7 @@ pub fn fill(plan: &mut Plan, mix: Mix) {
     plan.clients = (0..mix.clients).map(|client| ops(plan, mix, client)).collect();
 }
 
+/// The operations of one client, from a random stream of its own.
 fn ops(plan: &Plan, mix: Mix, client: u8) -> Vec<PlannedOp> {
     let mut chance = Chance::new(plan.seed, For::Clients, client.into());
     let mean_ms = 1000 / mix.per_second.max(1);
@@ -107,8 +108,9 @@ pub fn add(plan: &mut Plan, at_ms: u64, for_ms: u64, what: Fault) {
     plan.faults.push(TimedFault { at_ms: at_ms as u32, for_ms: for_ms as u32, what });
 }
 
+/// Eight clients write three keys, often without a context, so the keys reach their limit of siblings.
 pub fn hot_keys(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 40_000);
+    let mut plan = five_nodes(seed, shape, 40_000);
     plan.keys = 3;
     plan.cluster.siblings_max = 12;
     fill(&mut plan, Mix { clients: 8, per_second: 5, get: 30, put: 20, blind: 25, update: 20, anywhere: 80 });
@@ -117,8 +119,9 @@ pub fn hot_keys(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// A third of the operations are deletes, which race with writes and with hints.
 pub fn deletes(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 45_000);
+    let mut plan = five_nodes(seed, shape, 45_000);
     plan.keys = 8;
     fill(&mut plan, Mix { get: 25, put: 10, blind: 10, update: 20, ..Mix::USUAL });
     super::nodes::crash_some(&mut plan, 3);
@@ -129,13 +132,13 @@ pub fn deletes(seed: u64, shape: &mut Chance) -> Plan {
 /// The cluster is cut in two for a long time. Each side writes, and deletes what it has read, without knowing what the
 /// other side does.
 pub fn deletes_apart(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 150_000);
+    let mut plan = five_nodes(seed, shape, 150_000);
     plan.keys = 10;
     plan.buckets = vec![BucketPlan { w: Some(1), ..BucketPlan::DEFAULT }, BucketPlan::DEFAULT, BucketPlan::LATEST];
     fill(&mut plan, Mix { per_second: 2, get: 20, put: 10, blind: 15, update: 15, anywhere: 100, ..Mix::USUAL });
     let mut chance = faults(seed);
     let few = chance.between(1, 2) as usize;
-    let (from, to) = super::network::two_sides(&mut chance, &plan, few);
+    let (from, to) = super::network::split_endpoints(&mut chance, &plan, few);
     let at = chance.between(5_000, 15_000);
     let lasts = chance.between(90_000, 120_000);
     add(&mut plan, at, lasts, Fault::Cut { from, to, both: true, flap_ms: 0 });
@@ -150,8 +153,9 @@ pub fn deletes_apart(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+/// Nearly all operations read a key and replace what they have read.
 pub fn sets(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 45_000);
+    let mut plan = five_nodes(seed, shape, 45_000);
     plan.keys = 10;
     plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::STRICT];
     fill(&mut plan, Mix { clients: 10, per_second: 3, get: 10, put: 0, blind: 0, update: 90, anywhere: 60 });
@@ -163,7 +167,7 @@ pub fn sets(seed: u64, shape: &mut Chance) -> Plan {
 /// One replica after the other is away for a short time. So the same fallbacks mint versions for the same keys again
 /// and again.
 pub fn forgetful(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 60_000);
+    let mut plan = five_nodes(seed, shape, 60_000);
     plan.keys = 6;
     plan.buckets = vec![BucketPlan { w: Some(1), ..BucketPlan::DEFAULT }, BucketPlan::DEFAULT];
     fill(&mut plan, Mix { get: 20, put: 15, blind: 35, update: 25, anywhere: 100, ..Mix::USUAL });
@@ -181,7 +185,7 @@ pub fn forgetful(seed: u64, shape: &mut Chance) -> Plan {
 
 /// With W = 1, a hint may be the only copy. Its replica loses power again while it receives the hint.
 pub fn flapping_replicas(seed: u64, shape: &mut Chance) -> Plan {
-    let mut plan = five(seed, shape, 60_000);
+    let mut plan = five_nodes(seed, shape, 60_000);
     plan.keys = 12;
     plan.buckets = vec![BucketPlan { w: Some(1), ..BucketPlan::DEFAULT }];
     fill(&mut plan, Mix { per_second: 6, get: 15, put: 20, blind: 35, update: 25, anywhere: 100, ..Mix::USUAL });

@@ -7,7 +7,8 @@ use dynamo_ring::Partition;
 use super::{
     World,
     event::Event,
-    kernel::{Kernel, index_of, say},
+    index_of,
+    kernel::{Kernel, say},
 };
 use crate::{coverage::cover, edit::Edit};
 
@@ -19,47 +20,46 @@ const PAUSE_US: u64 = 2_500_000;
 /// Microseconds.
 const CALM_US: u64 = 15_000_000;
 
+/// The number of a request: that of its edit, and in the lowest byte the tries before it.
 fn request_of(edit: u16, tries: u8) -> u64 {
     u64::from(edit) << 8 | u64::from(tries)
 }
 
 impl World {
+    /// An administrator asks for the edit with this number. Each further try begins at the next node.
     pub(super) fn admin_acts(&mut self, number: u16, tries: u8) {
         let shape = self.kernel.shape.clone();
         let edit = &shape.plan.edits[usize::from(number)];
         let nodes = shape.nodes();
-        let asked = (0..nodes).map(|step| (edit.via + tries + step) % nodes);
-        let running = |node: &u8| {
-            let host = &self.hosts[usize::from(*node)];
-            host.node.is_some() && host.paused_until <= self.kernel.now
+        let mut candidates = (0..nodes).map(|step| (edit.via + tries + step) % nodes);
+        let Some(node) = candidates.find(|node| self.is_awake(*node)) else {
+            return self.kernel.retry_edit(number, tries);
         };
-        let Some(node) = asked.clone().find(running) else { return self.kernel.edit_again(number, tries) };
+
         say!(self.kernel, "an administrator asks node-{node}: {:?}", edit.edit);
         let host = &mut self.hosts[usize::from(node)];
         let kernel = &mut self.kernel;
         let node = host.node.as_mut().expect("it runs");
         if edit.edit == Edit::AcceptLoss {
             if !node.accept_loss(kernel) {
-                kernel.edit_again(number, tries);
+                kernel.retry_edit(number, tries);
             }
         } else if let Err(why) = node.edit(request_of(number, tries), edit.edit, kernel) {
             cover!("admin.refused");
             say!(kernel, "it is refused: {why}");
-            kernel.edit_again(number, tries);
+            kernel.retry_edit(number, tries);
         }
     }
 
     /// Asks a node whether its ring is the newest. The nodes take turns, also those that do not run.
-    pub(super) fn operator_looks(&mut self, number: u64) {
-        let node = (number % u64::from(self.kernel.shape.nodes())) as usize;
-        let host = &mut self.hosts[node];
-        let kernel = &mut self.kernel;
-        let newest = kernel.newest().version;
-        if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= kernel.now) {
-            kernel.looks.insert(number, newest);
-            node.look_at_the_register(number, kernel);
+    pub(super) fn read_register(&mut self, number: u64) {
+        let node = (number % u64::from(self.kernel.shape.nodes())) as u8;
+        if let Some(node) = self.hosts[usize::from(node)].awake_node(self.kernel.now) {
+            let newest = self.kernel.newest().version;
+            self.kernel.quorum_reads.insert(number, newest);
+            node.begin_quorum_read(number, &mut self.kernel);
         }
-        kernel.look_later(number + 1);
+        self.kernel.schedule_quorum_read(number + 1);
     }
 }
 
@@ -91,25 +91,26 @@ impl Kernel {
             Err(ChangeError::Unable(_) | ChangeError::Refused(_)) => cover!("admin.unable"),
         }
         say!(self, "node-{node} has not made the change {edit:?}: {result:?}");
-        self.edit_again(number, tries);
+        self.retry_edit(number, tries);
     }
 
-    /// Schedules the next such request.
-    pub fn look_later(&mut self, number: u64) {
-        let every_us = u64::from(self.shape.plan.cluster.looks_every_ms) * 1000;
+    /// Schedules the quorum read with this number, if the plan has such reads.
+    pub fn schedule_quorum_read(&mut self, number: u64) {
+        let every_us = u64::from(self.shape.plan.cluster.quorum_read_every_ms) * 1000;
         if every_us > 0 {
-            self.after(every_us, Event::OperatorLooks { number });
+            self.after(every_us, Event::QuorumRead { number });
         }
     }
 
     /// A node's response about its ring. If it calls a version the newest, no node may have used a newer one before it
     /// was asked.
-    pub fn looked(&mut self, number: u64, node: u8, result: Result<u64, String>) {
-        let least = self.looks.remove(&number).unwrap_or(0);
+    pub fn on_quorum_read(&mut self, number: u64, node: u8, result: Result<u64, String>) {
+        let known_before = self.quorum_reads.remove(&number).unwrap_or(0);
         match result {
-            Ok(version) if version < least => {
-                let what =
-                    format!("node-{node} says that version {version} is the newest, and {least} was known before");
+            Ok(version) if version < known_before => {
+                let what = format!(
+                    "node-{node} says that version {version} is the newest, and {known_before} was known before"
+                );
                 self.broken("register", what);
             }
             Ok(_) => cover!("look.confirmed"),
@@ -133,11 +134,11 @@ impl Kernel {
     }
 
     /// Repeats the change of this request later.
-    pub fn ask_again(&mut self, request: u64) {
-        self.edit_again((request >> 8) as u16, request as u8);
+    pub fn retry_request(&mut self, request: u64) {
+        self.retry_edit((request >> 8) as u16, request as u8);
     }
 
-    fn edit_again(&mut self, number: u16, tries: u8) {
+    fn retry_edit(&mut self, number: u16, tries: u8) {
         let again = self.now + PAUSE_US;
         if tries + 1 < TRIES && again < self.shape.plan.run_us() {
             self.at(again, Event::AdminActs { edit: number, tries: tries + 1 });

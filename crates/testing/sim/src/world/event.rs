@@ -1,7 +1,7 @@
 //! The events of a run.
 
 use dynamo_gossip::Message;
-use dynamo_peer_link::Lost;
+use dynamo_peer_link::{Class, Lost};
 use dynamo_store::{OpOutcome, Read, StoreError};
 use dynamo_wire::v1::ReplicaReply;
 
@@ -36,7 +36,7 @@ pub enum Event {
     /// A response reaches a client.
     Response { client: u8, attempt: u32, response: Box<ClientReply> },
     /// No process listens for a client at a node.
-    NobodyThere { client: u8, attempt: u32 },
+    ConnectionRefused { client: u8, attempt: u32 },
     /// A client's timeout is over.
     ClientTimeout { client: u8, attempt: u32 },
     /// A request reaches the server of a stream.
@@ -62,23 +62,23 @@ pub enum Event {
     /// An administrator asks for a change of the ring.
     AdminActs { edit: u16, tries: u8 },
     /// A node is asked whether its ring is the newest. The number counts these requests.
-    OperatorLooks { number: u64 },
+    QuorumRead { number: u64 },
     /// One second of Kubernetes and its operators passes.
     KubernetesTick,
     /// An event of the plan happens to the cluster in Kubernetes.
-    Deed { number: u16 },
+    Kubernetes { number: u16 },
     /// A flood makes its next call.
     Flood { fault: u16 },
     /// A flood has ended so long ago that no call may wait.
     FloodIsOver,
     /// A flapping cut opens or closes.
-    FaultTurns { fault: u16, cut: bool },
+    CutFlaps { fault: u16, cut: bool },
 }
 
 /// An event of a single node.
 pub enum NodeEvent {
-    /// Open a stream to a peer. The class is a number.
-    Connect { peer: u8, class: u8 },
+    /// Open a stream to a peer.
+    Connect { peer: u8, class: Class },
     /// The receipt of a gossip message arrived.
     GossipReceipt { peer: u8 },
     /// There will be no receipt.
@@ -86,7 +86,7 @@ pub enum NodeEvent {
     /// Something happens at the listener.
     Listener(Box<ListenerEvent>),
     /// Check links and disk. Every tenth check also makes a round of gossip.
-    Look,
+    Poll,
     /// The store applies the operations that wait.
     Apply,
     /// The store has synced.

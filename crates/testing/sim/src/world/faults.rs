@@ -3,12 +3,13 @@
 use dynamo_engine::Space;
 
 use super::{World, event::Event, kernel::say};
-use crate::{fault::Fault, network::Badness, node::StopOrder};
+use crate::{fault::Fault, network::Degradation, node::StopOrder};
 
 /// How long a node keeps another node's disk, microseconds.
 const WRONG_DISK_US: u64 = 2_000_000;
 
 impl World {
+    /// Begins the fault with this number, and schedules its end.
     pub(super) fn fault_begins(&mut self, number: u16) {
         let shape = self.kernel.shape.clone();
         let fault = &shape.plan.faults[usize::from(number)];
@@ -16,7 +17,8 @@ impl World {
         let ends = (u64::from(fault.at_ms) + u64::from(fault.for_ms)) * 1000;
         self.kernel.at(ends.min(shape.plan.run_us()), Event::FaultEnds { fault: number });
         self.kernel.disturbed(&fault.what, true);
-        self.active.push(number);
+        self.active_faults.push(number);
+
         match &fault.what {
             Fault::Crash { node, power } => self.hold_down(*node, *power),
             Fault::Restart { node } => {
@@ -30,14 +32,15 @@ impl World {
                 self.cut(from, to, *both);
                 if *flap_ms > 0 {
                     let after = u64::from(*flap_ms) * 1000;
-                    self.kernel.after(after, Event::FaultTurns { fault: number, cut: false });
+                    self.kernel.after(after, Event::CutFlaps { fault: number, cut: false });
                 }
             }
             Fault::Bad { from, to, slow_us, loss, duplicate, reorder } => {
-                let loss = *loss;
-                let duplicate = *duplicate;
-                let reorder = *reorder;
-                self.set_bad(from, to, Badness { slow_us: *slow_us, loss, duplicate, reorder });
+                self.degrade(
+                    from,
+                    to,
+                    Degradation { slow_us: *slow_us, loss: *loss, duplicate: *duplicate, reorder: *reorder },
+                );
             }
             Fault::Reset { one, other } => {
                 for stream in 0..shape.nodes() * shape.nodes() * 2 {
@@ -50,10 +53,10 @@ impl World {
             Fault::Overload { .. } => self.flood(number),
             Fault::BitFlips { node, count } => self.flip_bits(*node, *count),
             Fault::Move { places } => {
-                for node in self.moving(places) {
+                for node in self.moving_nodes(places) {
                     self.hold_down(node, false);
                 }
-                self.kernel.places.clone_from(places);
+                self.kernel.addresses.clone_from(places);
             }
             _ => self.disk_fault_begins(&fault.what),
         }
@@ -67,9 +70,7 @@ impl World {
             Fault::DiskSlow { node, times } => self.set_disk_speed(*node, *times),
             Fault::Wipe { node } => {
                 self.hold_down(*node, true);
-                let host = &mut self.hosts[usize::from(*node)];
-                host.disk.wipe();
-                host.beside = Default::default();
+                self.hosts[usize::from(*node)].wipe();
             }
             Fault::RollBack { node } => {
                 let volume = self.hosts[usize::from(*node)].volume();
@@ -85,7 +86,9 @@ impl World {
                 let host = &mut self.hosts[usize::from(*node)];
                 if let Some(old) = host.snapshot.replace(volume) {
                     host.mount(old);
-                    self.kernel.losses.put_back(*node, host.beside.identity.map(|identity| identity.incarnation));
+                    if let Some(identity) = host.metadata.identity {
+                        self.kernel.losses.put_back(*node, identity.incarnation);
+                    }
                 }
             }
             Fault::Clone { node, of } => {
@@ -93,7 +96,7 @@ impl World {
                 self.hold_down(*node, false);
                 let host = &mut self.hosts[usize::from(*node)];
                 // A disk without an identity would be accepted by the node.
-                if wrong.is_of_somebody() {
+                if wrong.has_identity() {
                     host.own = Some(host.volume());
                     host.mount(wrong);
                 }
@@ -106,7 +109,7 @@ impl World {
     }
 
     pub(super) fn fault_ends(&mut self, number: u16) {
-        let Some(at) = self.active.iter().position(|active| *active == number) else { return };
+        let Some(at) = self.active_faults.iter().position(|fault| *fault == number) else { return };
         let shape = self.kernel.shape.clone();
         let fault = &shape.plan.faults[usize::from(number)].what;
         if let Fault::Clone { node, .. } = fault
@@ -114,7 +117,8 @@ impl World {
         {
             return self.mount_own(*node, number);
         }
-        self.active.remove(at);
+
+        self.active_faults.remove(at);
         say!(self.kernel, "*** end of {fault:?}");
         self.kernel.disturbed(fault, false);
         match fault {
@@ -123,18 +127,18 @@ impl World {
             | Fault::Wipe { node }
             | Fault::RollBack { node }
             | Fault::PutBack { node }
-            | Fault::Clone { node, .. } => self.let_up(*node),
+            | Fault::Clone { node, .. } => self.release_node(*node),
             Fault::Move { .. } => {
                 for node in std::mem::take(&mut self.moved) {
-                    self.let_up(node);
+                    self.release_node(node);
                 }
             }
             Fault::Cut { from, to, both, flap_ms } => {
-                if *flap_ms == 0 || self.is_cut_now(number) {
+                if *flap_ms == 0 || self.end_flapping(number) {
                     self.mend(from, to, *both);
                 }
             }
-            Fault::Bad { from, to, .. } => self.set_bad(from, to, Badness::default()),
+            Fault::Bad { from, to, .. } => self.degrade(from, to, Degradation::default()),
             Fault::DiskFull { node } => self.hosts[usize::from(*node)].disk.set_full(false),
             Fault::DiskAtReserve { node } => self.hosts[usize::from(*node)].disk.set_at_reserve(false),
             Fault::DiskFailing { node } => self.hosts[usize::from(*node)].disk.set_failing(false),
@@ -158,8 +162,9 @@ impl World {
         self.kernel.after(WRONG_DISK_US, Event::FaultEnds { fault });
     }
 
-    pub(super) fn fault_turns(&mut self, number: u16, cut: bool) {
-        if !self.active.contains(&number) {
+    /// A flapping cut closes or opens its paths, and schedules the opposite.
+    pub(super) fn cut_flaps(&mut self, number: u16, cut: bool) {
+        if !self.active_faults.contains(&number) {
             return;
         }
         let shape = self.kernel.shape.clone();
@@ -172,30 +177,33 @@ impl World {
             self.flapping_open.push(number);
         }
         let after = u64::from(*flap_ms) * 1000;
-        self.kernel.after(after, Event::FaultTurns { fault: number, cut: !cut });
+        self.kernel.after(after, Event::CutFlaps { fault: number, cut: !cut });
     }
 
-    fn is_cut_now(&mut self, number: u16) -> bool {
+    /// Forgets the state of a flapping cut that ends. Returns whether its paths are cut at this moment.
+    fn end_flapping(&mut self, number: u16) -> bool {
         let before = self.flapping_open.len();
         self.flapping_open.retain(|open| *open != number);
         before == self.flapping_open.len()
     }
 
     /// The nodes whose address changes. They are recorded, because each has to be started again once.
-    fn moving(&mut self, places: &[u8]) -> Vec<u8> {
-        let before = self.kernel.places.clone();
-        let moving = (0..places.len()).filter(|node| places[*node] != before[*node]).map(|node| node as u8);
-        let moving: Vec<u8> = moving.collect();
-        self.moved.extend(&moving);
-        moving
+    fn moving_nodes(&mut self, addresses: &[u8]) -> Vec<u8> {
+        let before = self.kernel.addresses.clone();
+        let moving_nodes = (0..addresses.len()).filter(|node| addresses[*node] != before[*node]).map(|node| node as u8);
+        let moving_nodes: Vec<u8> = moving_nodes.collect();
+        self.moved.extend(&moving_nodes);
+        moving_nodes
     }
 
+    /// Crashes a node, and keeps it from starting until the fault ends.
     fn hold_down(&mut self, node: u8, power: bool) {
         self.hosts[usize::from(node)].held_down += 1;
         self.crash(node, power);
     }
 
-    fn let_up(&mut self, node: u8) {
+    /// Starts a node again, unless another fault still keeps it down.
+    fn release_node(&mut self, node: u8) {
         let host = &mut self.hosts[usize::from(node)];
         host.held_down -= 1;
         if host.held_down == 0 {
@@ -204,11 +212,11 @@ impl World {
     }
 
     fn cut(&mut self, from: &[u8], to: &[u8], both: bool) {
-        for (one, other) in ways(from, to, both) {
+        for (one, other) in paths_between(from, to, both) {
             self.kernel.network.cut(one, other);
         }
         let nodes = self.kernel.shape.nodes();
-        let concerned = ways(from, to, both);
+        let concerned = paths_between(from, to, both);
         let within = |client, server| concerned.contains(&(client, server)) || concerned.contains(&(server, client));
         self.kernel.watch_streams(
             |client, server| client < nodes && server < nodes && within(client, server),
@@ -217,16 +225,16 @@ impl World {
     }
 
     fn mend(&mut self, from: &[u8], to: &[u8], both: bool) {
-        for (one, other) in ways(from, to, both) {
+        for (one, other) in paths_between(from, to, both) {
             if self.kernel.network.mend(one, other) {
                 self.kernel.flush_streams(one, other);
             }
         }
     }
 
-    fn set_bad(&mut self, from: &[u8], to: &[u8], bad: Badness) {
-        for (one, other) in ways(from, to, false) {
-            self.kernel.network.set_bad(one, other, bad);
+    fn degrade(&mut self, from: &[u8], to: &[u8], bad: Degradation) {
+        for (one, other) in paths_between(from, to, false) {
+            self.kernel.network.degrade(one, other, bad);
         }
     }
 
@@ -249,8 +257,14 @@ impl World {
 }
 
 /// All paths from one group to the other, and also back if `both` is set.
-fn ways(from: &[u8], to: &[u8], both: bool) -> Vec<(u8, u8)> {
-    let pairs = from.iter().flat_map(|one| to.iter().map(move |other| (*one, *other)));
-    let back = from.iter().flat_map(|one| to.iter().map(move |other| (*other, *one))).filter(|_| both);
-    pairs.chain(back).filter(|(one, other)| one != other).collect()
+fn paths_between(from: &[u8], to: &[u8], both: bool) -> Vec<(u8, u8)> {
+    let mut paths = Vec::new();
+    for &sender in from {
+        paths.extend(to.iter().filter(|receiver| **receiver != sender).map(|receiver| (sender, *receiver)));
+    }
+    if both {
+        let back: Vec<(u8, u8)> = paths.iter().map(|&(sender, receiver)| (receiver, sender)).collect();
+        paths.extend(back);
+    }
+    paths
 }

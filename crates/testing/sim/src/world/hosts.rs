@@ -1,16 +1,14 @@
-//! The hosts on which nodes run: their disks, how nodes start and end, and what arrives on streams.
+//! The hosts on which nodes run: their disks, and how nodes start, stop and crash.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use dynamo_engine::{Engine, Reading, Space};
-use dynamo_peer_link::{Class, Lost};
 use dynamo_store::{HighWater, record::Record};
 use dynamo_version::SiblingSet;
-use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use super::{
     World,
-    event::{Event, NodeEvent},
+    event::NodeEvent,
     kernel::{Kernel, Power, say},
 };
 use crate::{
@@ -19,8 +17,7 @@ use crate::{
     disk::{Image, SimDisk, new_disk},
     history::WriteId,
     known_bad::KnownBad,
-    message::{PeerRequest, ReplyStream},
-    node::{Identity, Node, NotStarted, Outlived, StopOrder, stored_table},
+    node::{Identity, Node, NotStarted, Outlived, StopOrder, initial_buckets},
     plan::DurabilityPlan,
 };
 
@@ -29,7 +26,7 @@ const RESTART_US: u64 = 1_000_000;
 
 /// The files on a disk beside the engine.
 #[derive(Clone, Copy, Default)]
-pub struct Beside {
+pub struct Metadata {
     pub identity: Option<Identity>,
     pub high_water: Option<HighWater>,
 }
@@ -38,19 +35,19 @@ pub struct Beside {
 #[derive(Clone)]
 pub struct Volume {
     image: Image,
-    beside: Beside,
+    metadata: Metadata,
 }
 
 impl Volume {
-    pub fn is_of_somebody(&self) -> bool {
-        self.beside.identity.is_some()
+    pub fn has_identity(&self) -> bool {
+        self.metadata.identity.is_some()
     }
 }
 
 /// A node's host.
 pub struct Host {
     pub disk: Arc<SimDisk>,
-    pub beside: Beside,
+    pub metadata: Metadata,
     /// The incarnation before the disk was wiped, for a known-bad variant.
     pub last_incarnation: u64,
     pub node: Option<Box<Node>>,
@@ -73,7 +70,7 @@ impl Host {
     pub fn new(node: u8, seed: u64) -> Self {
         Self {
             disk: new_disk(),
-            beside: Beside::default(),
+            metadata: Metadata::default(),
             last_incarnation: 0,
             node: None,
             paused_until: 0,
@@ -87,13 +84,49 @@ impl Host {
         }
     }
 
+    /// The identity with which a node starts on this disk. `None` if the disk belongs to another node.
+    fn next_identity(&self, node: u8, kernel: &mut Kernel) -> Option<Identity> {
+        if let Some(identity) = self.metadata.identity {
+            if identity.node != node {
+                cover!("identity.refused");
+                say!(kernel, "node-{node} refuses the disk of node-{}", identity.node);
+                return None;
+            }
+            return Some(Identity { boot: identity.boot + 1, ..identity });
+        }
+
+        let mut incarnation = kernel.wall_ms(node);
+        let was_wiped = self.last_incarnation != 0;
+        if was_wiped {
+            cover!("identity.new_incarnation");
+            if kernel.known_bad == Some(KnownBad::IdentityReused) {
+                incarnation = self.last_incarnation;
+            }
+        }
+        Some(Identity { node, incarnation, boot: 1 })
+    }
+
+    /// Replaces the disk by an empty one.
+    pub fn wipe(&mut self) {
+        self.disk.wipe();
+        self.metadata = Metadata::default();
+    }
+
+    /// The node, if it runs and is not paused.
+    pub fn awake_node(&mut self, now: u64) -> Option<&mut Node> {
+        if self.paused_until > now {
+            return None;
+        }
+        self.node.as_deref_mut()
+    }
+
     /// The volume as a power failure would leave it now.
     pub fn volume(&self) -> Volume {
-        let mut beside = self.beside;
+        let mut metadata = self.metadata;
         if let Some(node) = &self.node {
-            beside.high_water = Some(node.high_water());
+            metadata.high_water = Some(node.high_water());
         }
-        Volume { image: self.disk.image(), beside }
+        Volume { image: self.disk.image(), metadata }
     }
 
     /// Restores the engine's files. The files beside them stay current, and show the rollback.
@@ -104,14 +137,14 @@ impl Host {
     /// Restores the whole volume. Nothing on it shows what came later.
     pub fn mount(&mut self, volume: Volume) {
         self.disk.restore(volume.image);
-        self.beside = volume.beside;
+        self.metadata = volume.metadata;
     }
 }
 
 impl World {
     /// Writes the buckets to a new disk.
-    pub(super) fn give_buckets(&mut self, node: u8) {
-        let batch = stored_table(&self.kernel.shape);
+    pub(super) fn write_initial_buckets(&mut self, node: u8) {
+        let batch = initial_buckets(&self.kernel.shape);
         let disk = &self.hosts[usize::from(node)].disk;
         disk.commit(batch).and_then(|()| disk.sync()).expect("an empty disk takes it");
     }
@@ -122,34 +155,20 @@ impl World {
         if host.node.is_some() || host.held_down > 0 || host.absent {
             return;
         }
-        let mut identity = match host.beside.identity {
-            Some(identity) if identity.node != node => {
-                cover!("identity.refused");
-                say!(self.kernel, "node-{node} refuses the disk of node-{}", identity.node);
-                return;
-            }
-            Some(identity) => Identity { boot: identity.boot + 1, ..identity },
-            None => {
-                let mut incarnation = self.kernel.wall_ms(node);
-                if host.last_incarnation != 0 {
-                    cover!("identity.new_incarnation");
-                }
-                if self.kernel.known_bad == Some(KnownBad::IdentityReused) && host.last_incarnation != 0 {
-                    incarnation = host.last_incarnation;
-                }
-                Identity { node, incarnation, boot: 1 }
-            }
-        };
-        host.beside.identity = Some(identity);
+        let Some(mut identity) = host.next_identity(node, &mut self.kernel) else { return };
+        host.metadata.identity = Some(identity);
         host.last_incarnation = identity.incarnation;
-        let found = host.beside.high_water;
+
+        let found = host.metadata.high_water;
         self.kernel.boots[usize::from(node)] += 1;
         self.kernel.powers[usize::from(node)] = Power::On;
         self.kernel.changed();
         say!(self.kernel, "node-{node} starts, incarnation {}, start {}", identity.incarnation, identity.boot);
         let disk = host.disk.clone();
+
+        // The start may begin another incarnation, so the identity is saved again after it.
         let started = Node::start(node, disk, &mut identity, found, &mut self.kernel);
-        host.beside.identity = Some(identity);
+        host.metadata.identity = Some(identity);
         host.last_incarnation = identity.incarnation;
         match started {
             Ok(mut started) => {
@@ -177,16 +196,17 @@ impl World {
     /// A node crashes, alone or with its host.
     pub(super) fn crash(&mut self, node: u8, power: bool) {
         let host = &mut self.hosts[usize::from(node)];
-        let Some(gone) = host.node.take() else {
+        let Some(crashed) = host.node.take() else {
             if power {
                 self.kernel.powers[usize::from(node)] = Power::Off;
             }
             return;
         };
-        host.beside.high_water = Some(gone.high_water());
-        drop(gone);
+        host.metadata.high_water = Some(crashed.high_water());
+        drop(crashed);
         host.paused_until = 0;
         if power {
+            // With `one-fsync` an acknowledged copy may be unsynced. The checkers have to know which ones are lost.
             let may_lose_copies = matches!(self.kernel.shape.plan.cluster.durability, DurabilityPlan::OneFsync);
             let before = may_lose_copies.then(|| writes_on(&host.disk, &self.kernel));
             let lost = host.disk.lose_power(&mut host.chance);
@@ -203,14 +223,16 @@ impl World {
             host.disk.process_ends();
             say!(self.kernel, "node-{node} crashes");
         }
-        self.gone(node, if power { Power::Off } else { Power::Down });
+        self.on_process_end(node, if power { Power::Off } else { Power::Down });
     }
 
     /// Ends the streams and messages of a node that is gone.
-    fn gone(&mut self, node: u8, power: Power) {
+    fn on_process_end(&mut self, node: u8, power: Power) {
         self.kernel.powers[usize::from(node)] = power;
         self.kernel.boots[usize::from(node)] += 1;
         self.kernel.changed();
+
+        // A host that is still on resets the connections of its peers. Otherwise they notice only the silence.
         for stream in self.streams_where(|client, server| client == node || server == node) {
             let (client, ..) = self.kernel.network.ends(stream);
             if client == node {
@@ -225,13 +247,9 @@ impl World {
         self.kernel.watch_streams(|_, server| server == node, &mut self.chance);
     }
 
-    fn streams_where(&self, concerned: impl Fn(u8, u8) -> bool) -> Vec<u16> {
-        let network = &self.kernel.network;
-        let ends = |number: u16| {
-            let (client, server, _) = network.ends(number);
-            concerned(client, server)
-        };
-        network.streams().filter(|(number, stream)| stream.open && ends(*number)).map(|(number, _)| number).collect()
+    fn streams_where(&self, is_affected: impl Fn(u8, u8) -> bool) -> Vec<u16> {
+        let streams = self.kernel.open_streams(|client, server, _| is_affected(client, server));
+        streams.into_iter().map(|(number, _)| number).collect()
     }
 
     /// A host answers again. Nodes that still have a stream to its earlier process are told that the stream is gone.
@@ -258,13 +276,13 @@ impl World {
         let host = &mut self.hosts[usize::from(node)];
         let Some(ended) = host.node.take() else { return self.start(node) };
         let outlived = ended.outlived();
-        host.beside.high_water = Some(ended.close());
+        host.metadata.high_water = Some(ended.close());
         host.disk.process_ends();
         say!(self.kernel, "node-{node} has stopped");
         for stream in self.streams_where(|_, server| server == node) {
             self.kernel.end_stream(stream);
         }
-        self.gone(node, Power::Down);
+        self.on_process_end(node, Power::Down);
         if let Some(outlived) = outlived {
             self.begin_incarnation(node, outlived);
             self.start(node);
@@ -275,12 +293,13 @@ impl World {
     fn begin_incarnation(&mut self, node: u8, outlived: Outlived) {
         let now = self.kernel.wall_ms(node);
         let host = &mut self.hosts[usize::from(node)];
-        let identity = host.beside.identity.as_mut().expect("it was started");
+        let identity = host.metadata.identity.as_mut().expect("it was started");
         match outlived {
             Outlived::Copy(superseded) => {
                 cover!("incarnation.superseded");
                 say!(self.kernel, "node-{node}: {superseded}");
-                return identity.begin_incarnation(now, (superseded.newest_incarnation, superseded.mark.boot));
+                identity.boot = identity.boot.max(superseded.mark.boot);
+                return identity.begin_incarnation_above(now, superseded.newest_incarnation);
             }
             Outlived::Collected => {
                 cover!("quarantine.emptied");
@@ -297,114 +316,9 @@ impl World {
                 say!(self.kernel, "node-{node}: a recovery has forgotten this disk, and it is emptied");
             }
         }
-        identity.begin_incarnation(now, (0, 0));
+        identity.begin_incarnation(now);
         host.disk.wipe();
-        host.beside.high_water = None;
-    }
-
-    pub(super) fn tell_lost(&mut self, client: u8, server: u8, class: Class, lost: Lost) {
-        let kernel = &mut self.kernel;
-        if let Some(node) = &mut self.hosts[usize::from(client)].node {
-            node.link_down(server, class, lost, kernel);
-        }
-    }
-
-    pub(super) fn stream_opens(&mut self, stream: u16, client_boot: u32, server_boot: u32) {
-        let (client, server, class) = self.kernel.network.ends(stream);
-        // News about a stream of its former boot can make a node connect twice. A real node has one attempt at a time.
-        let is_open = self.hosts[usize::from(client)].node.as_ref().is_some_and(|node| node.is_open(server, class));
-        if self.kernel.boots[usize::from(client)] != client_boot {
-            return;
-        }
-        if is_open {
-            return cover!("link.opened_twice");
-        }
-        let same = self.kernel.is_on(server) && self.kernel.boots[usize::from(server)] == server_boot;
-        if !same || !self.kernel.network.connected(client, server) {
-            return self.tell_lost(client, server, class, if same { Lost::Timeout } else { Lost::Refused });
-        }
-        let state = self.kernel.network.stream(stream);
-        state.generation += 1;
-        state.open = true;
-        state.there_at = 0;
-        state.back_at = 0;
-        state.server_boot = server_boot;
-        let kernel = &mut self.kernel;
-        if let Some(node) = &mut self.hosts[usize::from(client)].node {
-            node.link_up(server, class, kernel);
-        }
-    }
-
-    pub(super) fn stream_request(&mut self, stream: u16, generation: u32, request: Box<PeerRequest>) {
-        let (client, server, _) = self.kernel.network.ends(stream);
-        let cut = self.kernel.network.is_cut(client, server);
-        let state = self.kernel.network.stream(stream);
-        if state.generation != generation || !state.open || state.ending {
-            return;
-        }
-        if cut || !state.waiting_there.is_empty() {
-            cover!("link.stalled");
-            return state.waiting_there.push_back(request);
-        }
-        let server_boot = state.server_boot;
-        if self.kernel.boots[usize::from(server)] != server_boot {
-            // The host does not know the connection, and says so. A host that is off says nothing.
-            if self.kernel.powers[usize::from(server)] != Power::Off {
-                self.kernel.break_stream(stream);
-            }
-            return;
-        }
-        let again = |request| Event::StreamRequest { stream, generation, request };
-        if let Some(((node, request), kernel)) = self.awake(server, again, request) {
-            kernel.network.stream(stream).unanswered += 1;
-            node.serve(ReplyStream { stream, generation }, *request, kernel);
-        }
-    }
-
-    pub(super) fn stream_reply(&mut self, stream: u16, generation: u32, reply: Box<ReplicaReply>) {
-        let (client, server, class) = self.kernel.network.ends(stream);
-        let cut = self.kernel.network.is_cut(server, client);
-        let state = self.kernel.network.stream(stream);
-        if state.generation != generation || !state.open {
-            return;
-        }
-        if cut || !state.waiting_back.is_empty() {
-            cover!("link.stalled");
-            return state.waiting_back.push_back(reply);
-        }
-        let again = |reply| Event::StreamReply { stream, generation, reply };
-        let Some(((node, reply), kernel)) = self.awake(client, again, reply) else { return };
-        let unanswered = &mut kernel.network.stream(stream).unanswered;
-        if !matches!(reply.reply, Some(Reply::End(_))) {
-            *unanswered -= 1;
-            return node.on_reply(server, class, *reply, kernel);
-        }
-        // A real node sends the end only after it has answered everything. Otherwise the connection just closes.
-        let lost = if *unanswered == 0 { Lost::Ended } else { Lost::Broke };
-        if lost == Lost::Ended {
-            cover!("link.ended");
-        }
-        kernel.network.close(stream);
-        node.link_down(server, class, lost, kernel);
-    }
-
-    pub(super) fn stream_flush(&mut self, stream: u16, generation: u32) {
-        let (client, server, _) = self.kernel.network.ends(stream);
-        let network = &mut self.kernel.network;
-        let there = !network.is_cut(client, server);
-        let back = !network.is_cut(server, client);
-        let state = network.stream(stream);
-        if state.generation != generation {
-            return;
-        }
-        let requests = if there { std::mem::take(&mut state.waiting_there) } else { Default::default() };
-        let replies = if back { std::mem::take(&mut state.waiting_back) } else { Default::default() };
-        for request in requests {
-            self.stream_request(stream, generation, request);
-        }
-        for reply in replies {
-            self.stream_reply(stream, generation, reply);
-        }
+        host.metadata.high_water = None;
     }
 }
 

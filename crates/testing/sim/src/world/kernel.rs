@@ -6,16 +6,14 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_operator_planner::PodId;
-use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring, ring_config::RingConfig};
-use dynamo_store::RecordKey;
-use dynamo_version::{Causality, Mode};
-use dynamo_wire::DataType;
+use dynamo_ring::ring_config::RingConfig;
+use dynamo_version::Causality;
 
 use super::{
     event::{Event, NodeEvent},
     load::Load,
     queue::Queue,
+    shape::Shape,
     view::View,
 };
 use crate::{
@@ -26,10 +24,8 @@ use crate::{
     history::{History, Violation, WriteId, void_guarantees},
     known_bad::KnownBad,
     network::Network,
-    operator::News,
-    plan::Plan,
-    table_client::{TableClients, partition_of},
-    table_plan::RequestKind,
+    operator::OperatorResponse,
+    table_client::TableClients,
     trace::Trace,
 };
 
@@ -48,116 +44,7 @@ pub(crate) use say;
 pub const EPOCH_MS: u64 = 1_700_000_000_000;
 
 /// Only a recovery of the register skips more versions than this.
-const RECOVERY_LEAP: u64 = 100_000;
-
-/// A node's id in the ring.
-pub fn id_of(node: u8) -> NodeId {
-    NodeId(u128::from(node) + 1)
-}
-
-/// The node that has this id.
-pub fn index_of(id: NodeId) -> u8 {
-    (id.0 - 1) as u8
-}
-
-/// A key, with values that are computed once.
-pub struct Key {
-    pub record: RecordKey,
-    pub name: String,
-    pub bucket: u8,
-}
-
-/// A bucket's settings, as nodes use them.
-pub struct Bucket {
-    pub name: String,
-    pub mode: Mode,
-    pub data_type: Option<DataType>,
-    pub r: u8,
-    pub w: u8,
-    pub strict: bool,
-}
-
-/// What does not change during a run.
-pub struct Shape {
-    pub plan: Plan,
-    /// The first ring.
-    pub ring: Ring,
-    pub keys: Vec<Key>,
-    pub buckets: Vec<Bucket>,
-    /// The partitions in which clients move amounts between accounts.
-    pub banks: BTreeSet<u16>,
-}
-
-impl Shape {
-    pub fn new(plan: Plan) -> Self {
-        let cluster = plan.cluster;
-        let partitions = PartitionCount::try_from(cluster.partitions).expect("a plan's Q is a power of two");
-        let member = |node: u8| Member {
-            id: id_of(node),
-            name: format!("node-{node}"),
-            zone: format!("zone-{}", node % cluster.zones),
-            weight: 1,
-        };
-        let members = (0..cluster.nodes - cluster.spares).map(member).collect();
-        let ring = Ring::bootstrap(cluster.replication, partitions, members).expect("a plan's cluster has a ring");
-        let buckets: Vec<Bucket> = (0..plan.buckets.len()).map(|at| bucket(&plan, at)).collect();
-        let key = |at: u16| {
-            let name = format!("key-{at}");
-            let bucket = plan.bucket_of(at.into());
-            let partition = partitions.partition_of(Position::of(name.as_bytes()));
-            let record = RecordKey::new(partition, buckets[bucket].name.as_bytes(), name.as_bytes(), None)
-                .expect("a short name");
-            Key { record, name, bucket: bucket as u8 }
-        };
-        let keys = (0..plan.keys).map(key).collect();
-        let mut shape = Self { plan, ring, keys, buckets, banks: BTreeSet::new() };
-        let requests = shape.plan.table.iter().flat_map(|table| &table.requests);
-        let transfers = requests.filter(|request| request.what == RequestKind::Transfer);
-        shape.banks = transfers.map(|transfer| partition_of(transfer.item, &shape)).collect();
-        shape
-    }
-
-    pub fn key(&self, key: u16) -> &Key {
-        &self.keys[usize::from(key)]
-    }
-
-    pub fn bucket_of(&self, key: u16) -> &Bucket {
-        &self.buckets[usize::from(self.key(key).bucket)]
-    }
-
-    pub fn partition(&self, key: u16) -> Partition {
-        self.key(key).record.partition()
-    }
-
-    pub fn nodes(&self) -> u8 {
-        self.plan.cluster.nodes
-    }
-
-    /// A node's pod in Kubernetes.
-    pub fn pod(&self, node: u8) -> PodId {
-        let zones = self.plan.cluster.zones;
-        PodId::new(&format!("c-{}", zone_letter(node % zones)), u32::from(node / zones))
-    }
-
-    /// The node of a pod.
-    pub fn node_of(&self, pod: &PodId) -> u8 {
-        let zone = pod.set.bytes().next_back().map_or(0, |letter| letter - b'a');
-        pod.ordinal as u8 * self.plan.cluster.zones + zone
-    }
-}
-
-/// A zone's name in Kubernetes.
-pub fn zone_letter(zone: u8) -> char {
-    char::from(b'a' + zone)
-}
-
-fn bucket(plan: &Plan, at: usize) -> Bucket {
-    let settings = plan.buckets[at];
-    let (r, w) = plan.quorums(at);
-    let mode = if settings.last_write_wins { Mode::LastWriteWins } else { Mode::Siblings };
-    let data_type = plan.typed.then_some([DataType::Map, DataType::Counter, DataType::Set][at % 3]);
-    Bucket { name: format!("bucket-{at}"), mode, data_type, r, w, strict: settings.strict }
-}
+const RECOVERY_VERSION_GAP: u64 = 100_000;
 
 /// Whether a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,7 +60,7 @@ pub enum Power {
 pub struct Kernel {
     /// Virtual time, microseconds.
     pub now: u64,
-    pub shape: std::rc::Rc<Shape>,
+    pub shape: Rc<Shape>,
     pub network: Network,
     pub history: History,
     pub typed_keys: BTreeMap<u16, TypedKey>,
@@ -191,7 +78,7 @@ pub struct Kernel {
     /// The nodes that have not taken requests since their last start.
     pub starting: BTreeSet<u8>,
     /// The number of each node's address.
-    pub places: Vec<u8>,
+    pub addresses: Vec<u8>,
     /// How many faults are under way that make answers uncertain.
     disturbances: u32,
     /// Every version of the ring configuration that a node has used.
@@ -205,10 +92,10 @@ pub struct Kernel {
     pub distance: Distance,
     /// What the nodes have answered to the calls of [regions](crate::regions), by number.
     pub region_responses: Vec<(u64, Result<bytes::Bytes, String>)>,
-    /// Open requests whether a node's ring is the newest. Each has the newest version at the time when it was asked.
-    pub looks: BTreeMap<u64, u64>,
+    /// The open quorum reads, by number. Each has the newest version at the time when it began.
+    pub quorum_reads: BTreeMap<u64, u64>,
     /// Nodes' responses to operators.
-    pub news: Vec<News>,
+    pub operator_responses: Vec<OperatorResponse>,
     /// The first violation that was found during the run.
     pub violation: Option<Violation>,
     queue: Queue<Event>,
@@ -218,7 +105,7 @@ pub struct Kernel {
 }
 
 impl Kernel {
-    pub fn new(shape: std::rc::Rc<Shape>, trace: Trace, known_bad: Option<KnownBad>) -> Self {
+    pub fn new(shape: Rc<Shape>, trace: Trace, known_bad: Option<KnownBad>) -> Self {
         let network = Network::new(&shape.plan);
         let nodes = usize::from(shape.nodes());
         let first = View::new(1, Arc::new(RingConfig::first(shape.ring.clone())));
@@ -237,7 +124,7 @@ impl Kernel {
             powers: vec![Power::Off; nodes],
             boots: vec![0; nodes],
             starting: BTreeSet::new(),
-            places: (0..nodes as u8).collect(),
+            addresses: (0..nodes as u8).collect(),
             disturbances: 0,
             views: BTreeMap::from([(1, Rc::new(first))]),
             load: Load::new(nodes),
@@ -247,8 +134,8 @@ impl Kernel {
             handed_over: BTreeMap::new(),
             distance: Distance::default(),
             region_responses: Vec::new(),
-            looks: BTreeMap::new(),
-            news: Vec::new(),
+            quorum_reads: BTreeMap::new(),
+            operator_responses: Vec::new(),
             violation: None,
             queue: Queue::new(),
             fingerprint: 0xcbf2_9ce4_8422_2325,
@@ -258,26 +145,33 @@ impl Kernel {
 
     /// The ring configuration of a version, as nodes use it. Each version has one value, and each epoch has one ring.
     pub fn view_of(&mut self, version: u64, ring_config: &Arc<RingConfig>) -> Rc<View> {
-        if let Some(known) = self.views.get(&version).or_else(|| self.losses.forgotten(version)) {
-            let known = known.clone();
-            if *known.ring_config != **ring_config {
-                // A register that has lost most of its voters may forget a value.
-                if self.losses.took_most_of(known.walk(dynamo_ring::Partition(0))) {
-                    cover!("loss.version_forgotten");
-                } else {
-                    self.broken("ring", format!("there are two values of version {version} of the register"));
-                }
-                return Rc::new(View::new(version, ring_config.clone()));
-            }
+        let Some(known) = self.views.get(&version).or_else(|| self.losses.forgotten(version)).cloned() else {
+            return self.add_view(version, ring_config);
+        };
+        if *known.ring_config == **ring_config {
             return known;
         }
+
+        // A register that has lost most of its voters may forget a value.
+        if self.losses.lost_majority_of(known.walk(dynamo_ring::Partition(0))) {
+            cover!("loss.version_forgotten");
+        } else {
+            self.broken("ring", format!("there are two values of version {version} of the register"));
+        }
+        Rc::new(View::new(version, ring_config.clone()))
+    }
+
+    /// Checks and records a version that no node has used before.
+    fn add_view(&mut self, version: u64, ring_config: &Arc<RingConfig>) -> Rc<View> {
         let view = Rc::new(View::new(version, ring_config.clone()));
-        if version > self.newest().version + RECOVERY_LEAP {
+        // A recovery may go on from an older ring. The rings that it has forgotten no longer count.
+        if version > self.newest().version + RECOVERY_VERSION_GAP {
             cover!("loss.votes_recovered");
             let is_kept = |other: &View| other.epoch() < view.epoch() || other.ring() == view.ring();
             self.losses.votes_recovered(&view, self.views.values().filter(|other| !is_kept(other)));
             self.views.retain(|_, other| is_kept(other));
         }
+
         let other = self.views.values().find(|other| other.epoch() == view.epoch() && other.ring() != view.ring());
         if let Some(other) = other {
             let what = format!("versions {} and {version} have two rings of epoch {}", other.version, view.epoch());
@@ -286,8 +180,9 @@ impl Kernel {
         if let Err(error) = view.ring().check() {
             self.broken("ring", format!("the ring of epoch {} is none: {error}", view.epoch()));
         }
+
         self.note_view(&view);
-        if let Some(lasted) = self.seals.turned(view.epoch(), self.now) {
+        if let Some(lasted) = self.seals.epoch_switched(view.epoch(), self.now) {
             let what =
                 format!("requests waited {} ms for epoch {}, and nothing was wrong", lasted / 1000, view.epoch());
             self.broken("seals", what);
@@ -297,6 +192,7 @@ impl Kernel {
         view
     }
 
+    /// Counts the rare branches that show in the difference from the version before.
     fn note_view(&self, view: &View) {
         let before = self.views.range(..view.version).next_back().map(|(_, before)| before);
         let Some(before) = before else { return };
@@ -355,12 +251,13 @@ impl Kernel {
         self.typed_keys.get(&key).map(|typed| typed.covered(causality, &self.history)).unwrap_or_default()
     }
 
-    /// Records a violation.
+    /// Records a violation. The run goes on, and reports the first one.
     pub fn broken(&mut self, checker: &str, what: String) {
         say!(self, "!!! {what}");
         self.violation.get_or_insert_with(|| Violation::new(checker, None, what));
     }
 
+    /// Schedules an event for a time.
     pub fn at(&mut self, at: u64, event: Event) {
         self.queue.push(at, event);
     }
@@ -369,11 +266,12 @@ impl Kernel {
         self.queue.push(self.now + delay_us, event);
     }
 
+    /// Schedules an event of a node. It is dropped if the process `boot` has ended by then.
     pub fn node_after(&mut self, delay_us: u64, node: u8, boot: u32, what: NodeEvent) {
         self.after(delay_us, Event::Node { node, boot, what });
     }
 
-    /// Takes the next event, if there is one before `until`, and advances the time to it.
+    /// Takes the next event, unless it comes after `until`, and advances the time to it.
     pub fn next(&mut self, until: u64) -> Option<Event> {
         let (at, event) = self.queue.pop(until)?;
         self.now = at;
@@ -392,8 +290,8 @@ impl Kernel {
     }
 
     /// The node that has an address now.
-    pub fn resident(&self, place: u8) -> Option<u8> {
-        self.places.iter().position(|at| *at == place).map(|node| node as u8)
+    pub fn node_at(&self, address: u8) -> Option<u8> {
+        self.addresses.iter().position(|at| *at == address).map(|node| node as u8)
     }
 
     /// Something changes on which answers depend. Earlier promises are void.
@@ -407,6 +305,8 @@ impl Kernel {
         self.changed();
         self.seals.fault(begins, self.now);
         self.losses.fault(begins);
+
+        // During a crash or a lasting cut it is still clear which nodes can be reached.
         let steady = matches!(fault, Fault::Crash { .. } | Fault::Cut { flap_ms: 0, .. });
         if !steady {
             self.disturbances = if begins { self.disturbances + 1 } else { self.disturbances - 1 };

@@ -3,67 +3,79 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_kube_model::{
-    ChangeResult, Harm, Store, Told, {self as model},
-};
-use dynamo_operator_planner::{Action, Mark, PodId, Reclaim, RingView, Uid};
+use dynamo_kube_model::{self as model, ChangeResult, Harm, RingReport, Store};
+use dynamo_operator_planner::{Action, Mark, PodId, ProofView, Reclaim, RingView, Uid};
 
-use super::{
-    World,
-    event::Event,
-    kernel::{index_of, say, zone_letter},
-};
+use super::{World, event::Event, index_of, kernel::say, shape::zone_letter};
 use crate::{
     coverage::cover,
     history::Violation,
     known_bad::KnownBad,
-    kubernetes::Deed,
+    kubernetes::KubernetesEvent,
     node::StopOrder,
-    operator::{AdminRequest, MARK, News, Nodes},
+    operator::{AdminRequest, Nodes, OPERATOR_REQUEST, OperatorResponse, ReportedDisk},
     world::Shape,
 };
 
 /// The length of one step of Kubernetes and the operators, microseconds.
 const SECOND_US: u64 = 1_000_000;
 /// The time limits for reading the ring and for registering a change, microseconds.
-const POLL_US: u64 = 3_000_000;
+const RING_READ_US: u64 = 3_000_000;
 const CHANGE_US: u64 = 5_000_000;
 /// How many nodes are asked at once.
 const ASKED_MAX: usize = 3;
-/// How long a settled cluster may still be written to, and for how long after that it must not be. Microseconds.
-const REST_US: (u64, u64) = (60_000_000, 25_000_000);
+/// How long operators may still write to a cluster that has settled.
+const LAST_WRITES_US: u64 = 60_000_000;
+/// For how long they must then write nothing.
+const REST_US: u64 = 25_000_000;
 
-/// A node, and the ring as the node described it.
-type Heard = (u8, Box<RingView>);
+/// The ring as a node has described it.
+struct RingResponse {
+    node: u8,
+    ring: Box<RingView>,
+}
+
+/// A change of the ring for which an operator waits.
+struct OpenChange {
+    request: u64,
+    since: u64,
+}
+
+/// The Kubernetes objects with which a node's host last started.
+#[derive(Clone, Default)]
+struct Mounted {
+    disk: Option<Uid>,
+    pod: Option<Uid>,
+}
 
 /// An operator's attempt to read the ring.
-struct Look {
+struct RingRead {
     since: u64,
     /// Requests that are not answered yet.
-    waits: BTreeSet<u64>,
+    open_requests: BTreeSet<u64>,
     /// The newest ring among the unconfirmed answers.
-    newest: Option<Heard>,
+    newest: Option<RingResponse>,
 }
 
 /// Kubernetes, its operators, and their connection to the nodes.
 pub struct Kubernetes {
     world: model::World<Nodes>,
     /// For each node, its disk and its pod.
-    mounted: Vec<(Option<Uid>, Option<Uid>)>,
-    next_place: u8,
+    mounted: Vec<Mounted>,
+    next_address: u8,
     next_request: u64,
     /// Where the list of nodes to ask begins.
     first: usize,
-    looks: BTreeMap<usize, Look>,
-    /// For each operator, the change for which it waits: the request, and when it was asked.
-    changes: BTreeMap<usize, (u64, u64)>,
+    ring_reads: BTreeMap<usize, RingRead>,
+    /// For each operator, the change for which it waits.
+    changes: BTreeMap<usize, OpenChange>,
     /// The node that last told each operator the ring. The operator asks this node for changes.
-    asked: BTreeMap<usize, u8>,
+    contacts: BTreeMap<usize, u8>,
     /// How many lines of the model's log are already in the trace.
     logged: usize,
     deaths: u64,
-    /// A fault is under way that delays requests.
-    wrong: bool,
+    /// Whether some member does not serve. For the checker of seals that counts as a fault.
+    is_degraded: bool,
 }
 
 impl Kubernetes {
@@ -74,29 +86,48 @@ impl Kubernetes {
         let wanted = model::wanted(u32::from(cluster.nodes - cluster.spares), cluster.replication.into());
         let mut world = model::World::<Nodes>::new(shape.plan.seed, wanted, &zones, plan.operators.into());
         world.bad = known_bad.and_then(KnownBad::of_operators);
-        let n = cluster.replication;
-        let largest = |of: fn(u8, u8, u8) -> u8| {
-            shape.buckets.iter().map(|bucket| of(n, bucket.r, bucket.w)).max().map_or(0, u32::from)
-        };
-        world.nodes.needed = (largest(|_, r, w| r.max(w)), largest(|n, r, _| r.max(n - r + 1)));
+        for bucket in &shape.buckets {
+            let quorum = bucket.r.max(bucket.w);
+            let sources = bucket.r.max(cluster.replication - bucket.r + 1);
+            world.nodes.quorum = world.nodes.quorum.max(quorum.into());
+            world.nodes.sources = world.nodes.sources.max(sources.into());
+        }
         Some(Kubernetes {
             world,
-            mounted: vec![(None, None); cluster.nodes.into()],
-            next_place: cluster.nodes,
+            mounted: vec![Mounted::default(); cluster.nodes.into()],
+            next_address: cluster.nodes,
             next_request: 0,
             first: 0,
-            looks: BTreeMap::new(),
+            ring_reads: BTreeMap::new(),
             changes: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            contacts: BTreeMap::new(),
             logged: 0,
             deaths: 0,
-            wrong: false,
+            is_degraded: false,
         })
     }
 
+    /// The number of an operator's next request. [`operator_of`] is the inverse.
     fn request(&mut self, operator: usize) -> u64 {
         self.next_request += 1;
-        MARK | (operator as u64) << 48 | self.next_request
+        OPERATOR_REQUEST | (operator as u64) << 48 | self.next_request
+    }
+
+    /// Gives an operator the result of its change, unless it has stopped waiting for it.
+    fn on_change_result(&mut self, request: u64, made: bool) {
+        let operator = operator_of(request);
+        if self.changes.get(&operator).is_none_or(|change| change.request != request) {
+            return;
+        }
+        self.changes.remove(&operator);
+        let result = if made {
+            cover!("operator.ring_changed");
+            ChangeResult::Done
+        } else {
+            cover!("operator.ring_refused");
+            ChangeResult::Failed
+        };
+        self.world.nodes.pending.insert(operator, result);
     }
 }
 
@@ -114,28 +145,29 @@ impl World {
     /// Runs one second of Kubernetes and its operators.
     pub(super) fn kubernetes_tick(&mut self) {
         let Some(mut kubernetes) = self.kubernetes.take() else { return };
-        self.tell_the_truth(&mut kubernetes);
+        self.update_model(&mut kubernetes);
         self.deliver(&mut kubernetes);
+
         kubernetes.world.step();
         for line in &kubernetes.world.log[kubernetes.logged..] {
             say!(self.kernel, "kubernetes:{line}");
         }
         kubernetes.logged = kubernetes.world.log.len();
-        count(&mut kubernetes);
+        count_branches(&mut kubernetes);
         for request in std::mem::take(&mut kubernetes.world.nodes.requests) {
-            self.grant(&mut kubernetes, request);
+            self.carry_out(&mut kubernetes, request);
         }
-        self.sweep(&mut kubernetes);
-        if let Some((harm, told)) = kubernetes.world.nodes.harm() {
+        self.end_podless_nodes(&mut kubernetes);
+        if let Some((harm, report)) = kubernetes.world.nodes.harm() {
             let checker = if harm == Harm::Disruption { "disruption" } else { "departure" };
-            self.kernel.broken(checker, told.lines().next().unwrap_or_default().to_owned());
+            self.kernel.broken(checker, report.lines().next().unwrap_or_default().to_owned());
         }
         self.kubernetes = Some(kubernetes);
         self.kernel.after(SECOND_US, Event::KubernetesTick);
     }
 
     /// Updates the model's picture of the nodes, for its judge and its kubelets.
-    fn tell_the_truth(&mut self, kubernetes: &mut Kubernetes) {
+    fn update_model(&mut self, kubernetes: &mut Kubernetes) {
         let newest = self.kernel.newest().clone();
         let shape = self.kernel.shape.clone();
         let nodes = &mut kubernetes.world.nodes;
@@ -154,116 +186,113 @@ impl World {
             nodes.concerned = moving.map(|id| shape.pod(index_of(id))).collect();
             nodes.concerned.extend(nodes.members.iter().cloned());
         }
+
         let before = std::mem::take(&mut nodes.up);
         for (number, host) in self.hosts.iter().enumerate() {
             let pod = shape.pod(number as u8);
             let Some(node) = host.node.as_ref().filter(|node| !node.is_stopping()) else { continue };
-            if let Some(disk) = &kubernetes.mounted[number].0 {
-                nodes.disks.insert(pod.clone(), (disk.clone(), node.whole_in(&newest)));
+            if let Some(disk) = &kubernetes.mounted[number].disk {
+                nodes.disks.insert(
+                    pod.clone(),
+                    ReportedDisk { uid: disk.clone(), complete: node.complete_partitions(&newest) },
+                );
             }
             nodes.up.insert(pod);
         }
+
         let fallen: Vec<PodId> = before.difference(&nodes.up).cloned().collect();
         let now = kubernetes.world.now;
         kubernetes.world.fell.extend(fallen.into_iter().map(|pod| (pod, now)));
         let nodes = &mut kubernetes.world.nodes;
         let serving: Vec<PodId> = nodes.members.iter().filter(|pod| nodes.serves(pod)).cloned().collect();
-        let wrong = serving.len() < nodes.members.len();
+        let is_degraded = serving.len() < nodes.members.len();
         nodes.filled.extend(serving);
-        if wrong != kubernetes.wrong {
-            kubernetes.wrong = wrong;
-            self.kernel.seals.fault(wrong, self.kernel.now);
+        if is_degraded != kubernetes.is_degraded {
+            kubernetes.is_degraded = is_degraded;
+            self.kernel.seals.fault(is_degraded, self.kernel.now);
         }
     }
 
     /// Passes the nodes' responses to operators, and ends requests that have taken too long.
     fn deliver(&mut self, kubernetes: &mut Kubernetes) {
         let now = self.kernel.now;
-        let mut told: Vec<(usize, Option<Heard>)> = Vec::new();
-        for news in std::mem::take(&mut self.kernel.news) {
-            match news {
-                News::Changed { request, made } => {
-                    let operator = operator_of(request);
-                    if kubernetes.changes.get(&operator).is_some_and(|(asked, _)| *asked == request) {
-                        kubernetes.changes.remove(&operator);
-                        if made {
-                            cover!("operator.ring_changed")
-                        } else {
-                            cover!("operator.ring_refused")
-                        }
-                        kubernetes
-                            .world
-                            .nodes
-                            .pending
-                            .insert(operator, if made { ChangeResult::Done } else { ChangeResult::Failed });
-                    }
-                }
-                News::Looked { request, node, ring } => {
-                    let operator = operator_of(request);
-                    let Some(look) = kubernetes.looks.get_mut(&operator) else { continue };
-                    if !look.waits.remove(&request) {
-                        continue;
-                    }
-                    if ring.confirmed {
-                        kubernetes.looks.remove(&operator);
-                        told.push((operator, Some((node, ring))));
-                    } else if look.newest.as_ref().is_none_or(|(_, newest)| newest.version < ring.version) {
-                        look.newest = Some((node, ring));
-                    }
+        for response in std::mem::take(&mut self.kernel.operator_responses) {
+            match response {
+                OperatorResponse::Changed { request, made } => kubernetes.on_change_result(request, made),
+                OperatorResponse::Ring { request, node, ring } => {
+                    self.on_ring(kubernetes, request, RingResponse { node, ring })
                 }
             }
         }
-        kubernetes.looks.retain(|operator, look| {
-            let goes_on = !look.waits.is_empty() && now < look.since + POLL_US;
-            if !goes_on {
-                if look.newest.is_some() {
-                    cover!("operator.not_confirmed");
-                }
-                told.push((*operator, look.newest.take()));
+
+        // A read that has got no confirmed ring ends with the newest unconfirmed one.
+        let has_ended =
+            |_: &usize, read: &mut RingRead| read.open_requests.is_empty() || now >= read.since + RING_READ_US;
+        let ended: Vec<(usize, RingRead)> = kubernetes.ring_reads.extract_if(.., has_ended).collect();
+        for (operator, read) in ended {
+            if read.newest.is_some() {
+                cover!("operator.not_confirmed");
             }
-            goes_on
-        });
-        for (operator, heard) in told {
-            self.tell(kubernetes, operator, heard);
+            self.end_ring_read(kubernetes, operator, read.newest);
         }
-        let late: Vec<usize> = kubernetes
-            .changes
-            .iter()
-            .filter(|(_, (_, since))| now >= since + CHANGE_US)
-            .map(|(operator, _)| *operator)
-            .collect();
-        for operator in late {
-            kubernetes.changes.remove(&operator);
+
+        for (operator, _) in kubernetes.changes.extract_if(.., |_, change| now >= change.since + CHANGE_US) {
             kubernetes.world.nodes.pending.insert(operator, ChangeResult::Failed);
         }
     }
 
-    /// Tells an operator the ring, and the proofs of decommission of nodes that are not in it.
-    fn tell(&self, kubernetes: &mut Kubernetes, operator: usize, heard: Option<Heard>) {
-        let now = self.kernel.now;
-        let shape = &self.kernel.shape;
-        let proofs = heard.iter().filter(|(_, ring)| ring.confirmed).flat_map(|(_, ring)| {
-            let running = self.hosts.iter().enumerate().filter(|(_, host)| host.paused_until <= now);
-            let running = running.filter_map(|(number, host)| Some((shape.pod(number as u8), host.node.as_ref()?)));
-            running.filter(|(pod, _)| !ring.concerns(pod)).filter_map(|(pod, node)| Some((pod, node.proof()?)))
-        });
-        let decommission_proofs = proofs.collect();
-        if let Some((node, _)) = &heard {
-            kubernetes.asked.insert(operator, *node);
+    /// Takes one node's response to a read of the ring. The first confirmed ring ends the read.
+    fn on_ring(&self, kubernetes: &mut Kubernetes, request: u64, response: RingResponse) {
+        let operator = operator_of(request);
+        let Some(read) = kubernetes.ring_reads.get_mut(&operator) else { return };
+        if !read.open_requests.remove(&request) {
+            return;
         }
-        let ring = heard.map(|(_, ring)| *ring);
-        kubernetes.world.nodes.told.insert(operator, Some(Told { ring, proofs: decommission_proofs }));
+        if response.ring.confirmed {
+            kubernetes.ring_reads.remove(&operator);
+            self.end_ring_read(kubernetes, operator, Some(response));
+        } else if read.newest.as_ref().is_none_or(|newest| newest.ring.version < response.ring.version) {
+            read.newest = Some(response);
+        }
+    }
+
+    /// Tells an operator the ring. With a confirmed one it also gets the proofs of decommission of the nodes outside.
+    fn end_ring_read(&self, kubernetes: &mut Kubernetes, operator: usize, response: Option<RingResponse>) {
+        let mut report = RingReport::default();
+        if let Some(RingResponse { node, ring }) = response {
+            kubernetes.contacts.insert(operator, node);
+            if ring.confirmed {
+                report.proofs = self.proofs_outside(&ring);
+            }
+            report.ring = Some(*ring);
+        }
+        kubernetes.world.nodes.ring_reports.insert(operator, Some(report));
+    }
+
+    /// The proofs of decommission of the running nodes that a ring does not involve.
+    fn proofs_outside(&self, ring: &RingView) -> BTreeMap<PodId, ProofView> {
+        let mut proofs = BTreeMap::new();
+        for (number, host) in (0..).zip(&self.hosts) {
+            let pod = self.kernel.shape.pod(number);
+            if self.is_awake(number)
+                && !ring.concerns(&pod)
+                && let Some(proof) = host.node.as_ref().and_then(|node| node.proof())
+            {
+                proofs.insert(pod, proof);
+            }
+        }
+        proofs
     }
 
     /// Carries out what the model wants from the nodes.
-    fn grant(&mut self, kubernetes: &mut Kubernetes, request: AdminRequest) {
+    fn carry_out(&mut self, kubernetes: &mut Kubernetes, request: AdminRequest) {
         let shape = self.kernel.shape.clone();
         match request {
             AdminRequest::Found(pods) => {
                 cover!("operator.founded");
                 let founders = shape.plan.cluster.nodes - shape.plan.cluster.spares;
-                let same: BTreeSet<PodId> = (0..founders).map(|node| shape.pod(node)).collect();
-                if pods.iter().cloned().collect::<BTreeSet<_>>() != same {
+                let expected: BTreeSet<PodId> = (0..founders).map(|node| shape.pod(node)).collect();
+                if pods.iter().cloned().collect::<BTreeSet<_>>() != expected {
                     self.kernel.broken("operator", format!("{pods:?} are to be the first ring's members"));
                 }
             }
@@ -272,29 +301,13 @@ impl World {
                 self.stop(shape.node_of(&pod), StopOrder::DrainFirst);
                 self.kernel.changed();
             }
-            AdminRequest::Look { operator } => {
-                let mut targets = self.targets(&kubernetes.world.kube);
-                let first = kubernetes.first % targets.len().max(1);
-                targets.rotate_left(first);
-                kubernetes.first += 1;
-                let mut look = Look { since: self.kernel.now, waits: BTreeSet::new(), newest: None };
-                for node in targets.into_iter().take(ASKED_MAX) {
-                    let request = kubernetes.request(operator);
-                    look.waits.insert(request);
-                    let kernel = &mut self.kernel;
-                    if let Some(node) = &mut self.hosts[usize::from(node)].node {
-                        node.operator_looks(request, kernel);
-                    }
-                }
-                kubernetes.looks.insert(operator, look);
-            }
+            AdminRequest::ReadRing { operator } => self.read_ring(kubernetes, operator),
             AdminRequest::Change { operator, change } => {
                 let request = kubernetes.request(operator);
-                kubernetes.changes.insert(operator, (request, self.kernel.now));
-                let Some(by) = kubernetes.asked.get(&operator) else { return };
-                let host = &mut self.hosts[usize::from(*by)];
+                kubernetes.changes.insert(operator, OpenChange { request, since: self.kernel.now });
+                let Some(by) = kubernetes.contacts.get(&operator) else { return };
                 let kernel = &mut self.kernel;
-                if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= kernel.now) {
+                if let Some(node) = self.hosts[usize::from(*by)].awake_node(kernel.now) {
                     say!(kernel, "operator {operator} asks node-{by} for {change:?}");
                     node.operator_changes(request, &change, kernel);
                 }
@@ -302,14 +315,23 @@ impl World {
         }
     }
 
-    /// The nodes that operators can ask: those that are ready.
-    fn targets(&self, kube: &model::Kube) -> Vec<u8> {
-        let shape = &self.kernel.shape;
-        let responses = |node: &u8| {
-            let host = &self.hosts[usize::from(*node)];
-            host.node.is_some() && host.paused_until <= self.kernel.now
-        };
-        kube.pods.keys().map(|pod| shape.node_of(pod)).filter(responses).collect()
+    /// Asks a few running nodes for the ring. Each read begins one node further in the list of pods.
+    fn read_ring(&mut self, kubernetes: &mut Kubernetes, operator: usize) {
+        let nodes = kubernetes.world.kube.pods.keys().map(|pod| self.kernel.shape.node_of(pod));
+        let mut targets: Vec<u8> = nodes.filter(|node| self.is_awake(*node)).collect();
+        let first = kubernetes.first % targets.len().max(1);
+        targets.rotate_left(first);
+        kubernetes.first += 1;
+
+        let mut read = RingRead { since: self.kernel.now, open_requests: BTreeSet::new(), newest: None };
+        for node in targets.into_iter().take(ASKED_MAX) {
+            let request = kubernetes.request(operator);
+            read.open_requests.insert(request);
+            if let Some(node) = &mut self.hosts[usize::from(node)].node {
+                node.operator_reads_ring(request, &mut self.kernel);
+            }
+        }
+        kubernetes.ring_reads.insert(operator, read);
     }
 
     /// Runs a pod's process on the disk of its volume claim.
@@ -319,25 +341,29 @@ impl World {
         if self.hosts[usize::from(number)].node.is_some() || self.hosts[usize::from(number)].held_down > 0 {
             return;
         }
+
         let mounted = kubernetes.mounted[usize::from(number)].clone();
-        if mounted.1.as_ref() != Some(&uid) {
-            if mounted.1.is_some() {
-                self.move_to_a_new_place(kubernetes, number);
+
+        // A pod that was created again gets another address.
+        if mounted.pod.as_ref() != Some(&uid) {
+            if mounted.pod.is_some() {
+                self.assign_new_address(kubernetes, number);
             }
-            kubernetes.mounted[usize::from(number)].1 = Some(uid);
+            kubernetes.mounted[usize::from(number)].pod = Some(uid);
         }
-        if mounted.0.as_ref() != Some(disk) {
-            if mounted.0.is_some() {
+
+        // Another claim is another disk. Only a founder's first disk has the buckets already.
+        if mounted.disk.as_ref() != Some(disk) {
+            if mounted.disk.is_some() {
                 cover!("operator.new_disk");
                 say!(self.kernel, "node-{number} gets an empty disk");
                 let host = &mut self.hosts[usize::from(number)];
-                host.disk.wipe();
-                host.beside = Default::default();
+                host.wipe();
                 host.retired = false;
             } else if number < self.kernel.shape.plan.cluster.nodes - self.kernel.shape.plan.cluster.spares {
-                self.give_buckets(number);
+                self.write_initial_buckets(number);
             }
-            kubernetes.mounted[usize::from(number)].0 = Some(disk.clone());
+            kubernetes.mounted[usize::from(number)].disk = Some(disk.clone());
         } else if let Some(retired) = retired {
             self.retire(number, retired);
         }
@@ -349,31 +375,31 @@ impl World {
     fn retire(&mut self, number: u8, retired: u64) {
         let now = self.kernel.wall_ms(number);
         let host = &mut self.hosts[usize::from(number)];
-        if let Some(identity) = host.beside.identity.as_mut().filter(|identity| identity.incarnation <= retired) {
+        if let Some(identity) = host.metadata.identity.as_mut().filter(|identity| identity.incarnation <= retired) {
             cover!("operator.retired");
             say!(self.kernel, "node-{number}'s disk left in life {}, and is emptied", identity.incarnation);
-            identity.begin_incarnation(now, (retired, 0));
+            identity.begin_incarnation_above(now, retired);
             host.disk.wipe();
-            host.beside.high_water = None;
+            host.metadata.high_water = None;
             host.retired = false;
         }
     }
 
     /// Gives a new pod its own address.
-    fn move_to_a_new_place(&mut self, kubernetes: &mut Kubernetes, number: u8) {
+    fn assign_new_address(&mut self, kubernetes: &mut Kubernetes, number: u8) {
         loop {
-            kubernetes.next_place = kubernetes.next_place.wrapping_add(1);
-            if self.kernel.resident(kubernetes.next_place).is_none()
-                && kubernetes.next_place >= self.kernel.shape.nodes()
+            kubernetes.next_address = kubernetes.next_address.wrapping_add(1);
+            if self.kernel.node_at(kubernetes.next_address).is_none()
+                && kubernetes.next_address >= self.kernel.shape.nodes()
             {
                 break;
             }
         }
-        self.kernel.places[usize::from(number)] = kubernetes.next_place;
+        self.kernel.addresses[usize::from(number)] = kubernetes.next_address;
     }
 
     /// Ends the nodes whose pod or machine is gone.
-    fn sweep(&mut self, kubernetes: &mut Kubernetes) {
+    fn end_podless_nodes(&mut self, kubernetes: &mut Kubernetes) {
         let shape = self.kernel.shape.clone();
         for number in 0..shape.nodes() {
             let pod = kubernetes.world.kube.pods.get(&shape.pod(number));
@@ -389,28 +415,30 @@ impl World {
     }
 
     /// Carries out an event of the plan.
-    pub(super) fn deed(&mut self, number: u16) {
+    pub(super) fn kubernetes_event(&mut self, number: u16) {
         let Some(mut kubernetes) = self.kubernetes.take() else { return };
         let shape = self.kernel.shape.clone();
-        let deed = shape.plan.kubernetes.as_ref().map(|plan| &plan.deeds[usize::from(number)].deed);
-        if let Some(deed) = deed {
-            say!(self.kernel, "*** {deed:?}");
-            self.tell_the_truth(&mut kubernetes);
+        let event = shape.plan.kubernetes.as_ref().map(|plan| &plan.events[usize::from(number)].event);
+        if let Some(event) = event {
+            say!(self.kernel, "*** {event:?}");
+            self.update_model(&mut kubernetes);
             let hints: u64 =
                 self.hosts.iter().filter_map(|host| host.node.as_ref()).map(|node| node.hints_held()).sum();
-            perform(&mut kubernetes.world, deed, &shape, hints == 0);
+            perform(&mut kubernetes.world, event, &shape, hints == 0);
             for request in std::mem::take(&mut kubernetes.world.nodes.requests) {
-                self.grant(&mut kubernetes, request);
+                self.carry_out(&mut kubernetes, request);
             }
         }
         self.kubernetes = Some(kubernetes);
     }
 
     /// Ends all disturbances that people would end.
-    pub(super) fn calm_down(&mut self) {
+    pub(super) fn end_kubernetes_faults(&mut self) {
         if let Some(kubernetes) = &mut self.kubernetes {
             kubernetes.world.calm();
-            kubernetes.world.leaders.iter_mut().for_each(|leader| leader.asleep_until = 0);
+            for leader in &mut kubernetes.world.leaders {
+                leader.asleep_until = 0;
+            }
         }
     }
 
@@ -420,68 +448,78 @@ impl World {
     }
 
     /// Checks that nothing writes to a settled cluster.
-    pub(super) fn rests(&mut self) -> Option<Violation> {
+    pub(super) fn check_operators_rest(&mut self) -> Option<Violation> {
         self.kubernetes.as_ref()?;
-        self.run_until(self.kernel.now + REST_US.0);
-        let before =
-            self.kubernetes.as_ref().map(|kubernetes| (kubernetes.world.writes, kubernetes.world.log.len()))?;
-        self.run_until(self.kernel.now + REST_US.1);
+        self.run_until(self.kernel.now + LAST_WRITES_US);
         let world = &self.kubernetes.as_ref()?.world;
-        let log = world.log.get(before.1).cloned().unwrap_or_default();
-        let why = world.is_settled().err().or_else(|| (world.writes > before.0).then_some(log));
-        why.map(|why| Violation::new("operator", None, format!("a settled cluster is written to: {why}")))
+        let writes_before = world.writes;
+        let lines_before = world.log.len();
+
+        self.run_until(self.kernel.now + REST_US);
+        let world = &self.kubernetes.as_ref()?.world;
+        let why = match world.is_settled() {
+            Err(why) => why,
+            Ok(()) if world.writes > writes_before => world.log.get(lines_before).cloned().unwrap_or_default(),
+            Ok(()) => return None,
+        };
+        Some(Violation::new("operator", None, format!("a settled cluster is written to: {why}")))
     }
 }
 
-/// Applies an event to the model of Kubernetes.
-fn perform(world: &mut model::World<Nodes>, deed: &Deed, shape: &Shape, drained: bool) {
+/// Applies an event to the model of Kubernetes. A disk is lost only while no node holds hints.
+fn perform(world: &mut model::World<Nodes>, event: &KubernetesEvent, shape: &Shape, has_no_hints: bool) {
     let now = world.now;
     let pod = |node: &u8| shape.pod(*node);
-    match deed {
-        Deed::Scale { replicas } => world.wanted.replicas = *replicas,
-        Deed::Roll { template } => world.wanted.template.clone_from(template),
-        Deed::Reclaim { delete } => {
+    match event {
+        KubernetesEvent::Scale { replicas } => world.wanted.replicas = *replicas,
+        KubernetesEvent::Roll { template } => world.wanted.template.clone_from(template),
+        KubernetesEvent::Reclaim { delete } => {
             world.wanted.storage.on_scale_down = if *delete { Reclaim::Delete } else { Reclaim::Retain };
         }
-        Deed::Grow => world.wanted.storage.size_bytes += 1,
-        Deed::GiveUp { node } => {
-            let claim = world.kube.claims.get(&pod(node)).map(|claim| claim.uid.clone());
-            world.wanted.maintenance.replace.extend(claim.filter(|_| drained).map(|uid| (pod(node), uid)));
+        KubernetesEvent::Grow => world.wanted.storage.size_bytes += 1,
+        KubernetesEvent::GiveUp { node } => {
+            if has_no_hints && let Some(claim) = world.kube.claims.get(&pod(node)) {
+                world.wanted.maintenance.replace.extend([(pod(node), claim.uid.clone())]);
+            }
         }
-        Deed::DeletePod { node } => world.kill(&pod(node)),
-        Deed::DeleteAllPods => {
+        KubernetesEvent::DeletePod { node } => world.kill(&pod(node)),
+        KubernetesEvent::DeleteAllPods => {
             let pods: Vec<PodId> = world.kube.pods.keys().cloned().collect();
-            pods.iter().for_each(|pod| world.kill(pod));
+            for pod in &pods {
+                world.kill(pod);
+            }
         }
-        Deed::HoldUp { node, for_s } => {
+        KubernetesEvent::HoldUp { node, for_s } => {
             world.held.insert(pod(node), now + u64::from(*for_s));
             world.kill(&pod(node));
         }
-        Deed::DeleteClaim { node, pod: with } if drained && world.may_lose_a_disk(&pod(node)) => {
+        KubernetesEvent::DeleteClaim { node, pod: with_pod } if has_no_hints && world.may_lose_a_disk(&pod(node)) => {
             if let Some(claim) = world.kube.claims.get_mut(&pod(node)) {
                 claim.deleting = true;
             }
-            if *with {
+            if *with_pod {
                 world.kill(&pod(node));
             }
         }
-        Deed::LoseMachine { node } if drained && world.may_lose_a_disk(&pod(node)) => world.lose_machine(&pod(node)),
-        Deed::ScaleByHand { node } => world.scale_by_hand(&pod(node)),
-        Deed::EditByHand { node } => world.edit_by_hand(&pod(node)),
-        Deed::OperatorDies { operator, for_s } => world.dies((*operator).into(), (*for_s).into()),
-        Deed::OperatorSleeps { operator, for_s } => {
+        KubernetesEvent::LoseMachine { node } if has_no_hints && world.may_lose_a_disk(&pod(node)) => {
+            world.lose_machine(&pod(node))
+        }
+        KubernetesEvent::ScaleByHand { node } => world.scale_by_hand(&pod(node)),
+        KubernetesEvent::EditByHand { node } => world.edit_by_hand(&pod(node)),
+        KubernetesEvent::OperatorDies { operator, for_s } => world.dies((*operator).into(), (*for_s).into()),
+        KubernetesEvent::OperatorSleeps { operator, for_s } => {
             world.leaders[usize::from(*operator)].asleep_until = now + u64::from(*for_s);
         }
-        Deed::RoughWeather { for_s } => {
+        KubernetesEvent::RoughWeather { for_s } => {
             world.weather.rough = true;
             world.weather.until = now + u64::from(*for_s);
         }
-        Deed::DeleteClaim { .. } | Deed::LoseMachine { .. } => {}
+        KubernetesEvent::DeleteClaim { .. } | KubernetesEvent::LoseMachine { .. } => {}
     }
 }
 
 /// Counts which rare branches were taken in this second.
-fn count(kubernetes: &mut Kubernetes) {
+fn count_branches(kubernetes: &mut Kubernetes) {
     let world = &kubernetes.world;
     for (action, made) in &world.carried {
         match action {

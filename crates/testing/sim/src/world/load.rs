@@ -64,7 +64,7 @@ impl World {
     pub(super) fn flood(&mut self, fault: u16) {
         let shape = self.kernel.shape.clone();
         let Fault::Overload { percent, doors: listeners } = &shape.plan.faults[usize::from(fault)].what else { return };
-        if !self.active.contains(&fault) {
+        if !self.active_faults.contains(&fault) {
             return;
         }
         let nodes = usize::from(shape.nodes());
@@ -74,14 +74,16 @@ impl World {
         load.calls += 1;
         let number = load.calls;
         let listener = listeners[load.calls as usize % listeners.len()];
+
+        // At 100 percent, the calls keep all processors just busy.
         let pause_us = WORK_US * COPIES.min(nodes) as u64 * 100 / (nodes as u64 * u64::from(*percent));
         self.kernel.after(pause_us.max(1), Event::Flood { fault });
-        let host = &mut self.hosts[usize::from(listener)];
-        if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= now) {
+        if let Some(node) = self.hosts[usize::from(listener)].awake_node(now) {
             node.knock(Visit::Flood(number), &mut self.kernel);
         }
     }
 
+    /// Checks that a flood through all listeners has got its share of the processors, if there was no other fault.
     pub(super) fn flood_ends(&mut self, listeners: &[u8]) {
         let kernel = &mut self.kernel;
         let nodes = self.hosts.len() as u64;
@@ -96,10 +98,18 @@ impl World {
         kernel.after(CALM_US, Event::FloodIsOver);
     }
 
+    /// Checks that no call and no work waits any more, unless the next flood has begun.
     pub(super) fn check_calm(&mut self) {
-        for (node, host) in (0..).zip(&self.hosts).filter(|_| !self.kernel.load.is_flooded()).collect::<Vec<_>>() {
-            let is_awake = host.paused_until + LEARN_US < self.kernel.now;
-            let waiting = host.node.as_ref().filter(|_| is_awake).map_or(0, |node| node.calls_waiting());
+        if self.kernel.load.is_flooded() {
+            return;
+        }
+        for (node, host) in (0..).zip(&self.hosts) {
+            // A node that was paused needs time to catch up.
+            let has_caught_up = host.paused_until + LEARN_US < self.kernel.now;
+            let waiting = match &host.node {
+                Some(node) if has_caught_up => node.calls_waiting(),
+                _ => 0,
+            };
             if waiting > 0 || self.kernel.backlog_us(node) > 0 {
                 self.kernel.broken("overload", format!("calls still wait at node-{node}, long after a flood"));
             }

@@ -1,8 +1,12 @@
 //! One run: nodes, clients, network and faults under virtual time. The plan determines everything.
+//!
+//! The [`World`] owns the hosts and the clients, and passes each event to one of them. All of them share the
+//! [`Kernel`], which has the clock, the event queue, the network and the checkers.
 
 mod admin;
 mod api;
 mod backups;
+mod deliveries;
 mod event;
 mod faults;
 mod hosts;
@@ -11,6 +15,7 @@ mod kubernetes;
 mod load;
 mod queue;
 mod settle;
+mod shape;
 mod streams;
 mod tables;
 mod view;
@@ -24,7 +29,8 @@ use self::{backups::Backups, hosts::Host, kubernetes::Kubernetes};
 pub use self::{
     backups::{BackupEvent, RESTORE_CLIENT},
     event::{Event, NodeEvent},
-    kernel::{EPOCH_MS, Kernel, Power, Shape, id_of, index_of},
+    kernel::{EPOCH_MS, Kernel, Power},
+    shape::{Shape, id_of, index_of},
     streams::CONNECT_TIMEOUT_US,
     view::View,
 };
@@ -32,6 +38,7 @@ use crate::{
     chance::{Chance, For},
     client::Client,
     known_bad::KnownBad,
+    message::ClientRequest,
     node::{StopOrder, Visit},
     plan::Plan,
     trace::Trace,
@@ -45,7 +52,7 @@ pub struct World {
     backups: Backups,
     chance: Chance,
     /// The numbers of the faults under way.
-    active: Vec<u16>,
+    active_faults: Vec<u16>,
     /// The flapping cuts that are open now.
     flapping_open: Vec<u16>,
     /// The nodes that are down because their address changes.
@@ -64,8 +71,17 @@ impl World {
         let chance = Chance::new(plan.seed, For::Node, u64::from(u32::MAX));
         let kubernetes = Kubernetes::new(&shape, known_bad);
         let kernel = Kernel::new(shape, trace, known_bad);
-        let (backups, active, flapping_open, moved) = Default::default();
-        Self { kernel, hosts, clients, backups, chance, active, flapping_open, moved, kubernetes }
+        Self {
+            kernel,
+            hosts,
+            clients,
+            backups: Backups::default(),
+            chance,
+            active_faults: Vec::new(),
+            flapping_open: Vec::new(),
+            moved: Vec::new(),
+            kubernetes,
+        }
     }
 
     /// Runs until all faults are over and clients have stopped.
@@ -78,17 +94,21 @@ impl World {
     pub fn begin(&mut self) {
         let shape = self.kernel.shape.clone();
         if let Some(kubernetes) = &shape.plan.kubernetes {
-            self.hosts.iter_mut().for_each(|host| host.absent = true);
+            // Nodes start only when the operator has created their pods.
+            for host in &mut self.hosts {
+                host.absent = true;
+            }
             self.kernel.after(0, Event::KubernetesTick);
-            for (number, deed) in kubernetes.deeds.iter().enumerate() {
-                self.kernel.at(u64::from(deed.at_ms) * 1000, Event::Deed { number: number as u16 });
+            for (number, event) in kubernetes.events.iter().enumerate() {
+                self.kernel.at(u64::from(event.at_ms) * 1000, Event::Kubernetes { number: number as u16 });
             }
         } else {
-            (0..shape.nodes()).for_each(|node| {
-                self.give_buckets(node);
+            for node in 0..shape.nodes() {
+                self.write_initial_buckets(node);
                 self.start(node);
-            });
+            }
         }
+
         for (number, fault) in shape.plan.faults.iter().enumerate() {
             let at = u64::from(fault.at_ms) * 1000;
             if at < shape.plan.run_us() {
@@ -98,7 +118,7 @@ impl World {
         for (number, edit) in shape.plan.edits.iter().enumerate() {
             self.kernel.at(u64::from(edit.at_ms) * 1000, Event::AdminActs { edit: number as u16, tries: 0 });
         }
-        self.kernel.look_later(0);
+        self.kernel.schedule_quorum_read(0);
         self.plan_table();
         self.plan_calls();
         self.plan_backups();
@@ -107,6 +127,7 @@ impl World {
         }
     }
 
+    /// Handles all events up to this time, and then sets the clock to it.
     pub fn run_until(&mut self, until: u64) {
         while let Some(event) = self.kernel.next(until) {
             self.handle(event);
@@ -117,20 +138,11 @@ impl World {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Node { node, boot, what } => self.node_event(node, boot, what),
-            Event::Request { node, request } => {
-                self.kernel.distance.on_request(
-                    &self.kernel.shape.plan,
-                    (request.client, request.attempt),
-                    self.kernel.now,
-                );
-                if let Some((host, kernel)) = self.awake(node, |request| Event::Request { node, request }, request) {
-                    host.0.knock(Visit::Request(*host.1), kernel);
-                }
-            }
+            Event::Request { node, request } => self.client_request(node, request),
             Event::Gossip { from, to, from_boot, message } => self.gossip(from, to, from_boot, message),
             Event::ClientBegins { .. }
             | Event::Response { .. }
-            | Event::NobodyThere { .. }
+            | Event::ConnectionRefused { .. }
             | Event::ClientTimeout { .. } => self.client_event(event),
             Event::BackupBegins { number } => self.backup_begins(number),
             Event::Backup { call, at, what } => self.backup_event(call, at, what),
@@ -143,10 +155,10 @@ impl World {
             Event::Flood { fault } => self.flood(fault),
             Event::FloodIsOver => self.check_calm(),
             Event::AdminActs { edit, tries } => self.admin_acts(edit, tries),
-            Event::OperatorLooks { number } => self.operator_looks(number),
+            Event::QuorumRead { number } => self.read_register(number),
             Event::KubernetesTick => self.kubernetes_tick(),
-            Event::Deed { number } => self.deed(number),
-            Event::FaultTurns { fault, cut } => self.fault_turns(fault, cut),
+            Event::Kubernetes { number } => self.kubernetes_event(number),
+            Event::CutFlaps { fault, cut } => self.cut_flaps(fault, cut),
             _ => self.stream_event(event),
         }
     }
@@ -168,6 +180,20 @@ impl World {
         }
         let node = host.node.as_mut().expect("looked at above");
         Some(((node, what), &mut self.kernel))
+    }
+
+    /// Whether a node's process runs and is not paused.
+    fn is_awake(&self, node: u8) -> bool {
+        let host = &self.hosts[usize::from(node)];
+        host.node.is_some() && host.paused_until <= self.kernel.now
+    }
+
+    fn client_request(&mut self, node: u8, request: Box<ClientRequest>) {
+        let kernel = &mut self.kernel;
+        kernel.distance.on_request(&kernel.shape.plan, request.client, request.attempt, kernel.now);
+        if let Some(((node, request), kernel)) = self.awake(node, |request| Event::Request { node, request }, request) {
+            node.knock(Visit::Request(*request), kernel);
+        }
     }
 
     fn node_event(&mut self, node: u8, boot: u32, what: NodeEvent) {
@@ -201,7 +227,7 @@ impl World {
         let number = match &event {
             Event::ClientBegins { client }
             | Event::Response { client, .. }
-            | Event::NobodyThere { client, .. }
+            | Event::ConnectionRefused { client, .. }
             | Event::ClientTimeout { client, .. } => *client,
             _ => unreachable!("only clients' events come here"),
         };
@@ -210,12 +236,12 @@ impl World {
             Event::ClientBegins { .. } => client.begin(&mut self.kernel),
             Event::Response { attempt, response, .. } => {
                 let kernel = &mut self.kernel;
-                if let Some(what) = kernel.distance.on_response(&kernel.shape.plan, (number, attempt), kernel.now) {
+                if let Some(what) = kernel.distance.on_response(&kernel.shape.plan, number, attempt, kernel.now) {
                     kernel.broken("distance", what);
                 }
                 client.on_response(attempt, *response, kernel);
             }
-            Event::NobodyThere { attempt, .. } => client.on_nobody(attempt, &mut self.kernel),
+            Event::ConnectionRefused { attempt, .. } => client.on_connection_refused(attempt, &mut self.kernel),
             Event::ClientTimeout { attempt, .. } => client.on_timeout(attempt, &mut self.kernel),
             _ => {}
         }
@@ -229,19 +255,19 @@ impl World {
             Event::StreamFails { stream, client_boot, lost } => {
                 let (client, server, class) = self.kernel.network.ends(stream);
                 if self.kernel.boots[usize::from(client)] == client_boot {
-                    self.tell_lost(client, server, class, lost);
+                    self.report_stream_lost(client, server, class, lost);
                 }
             }
             Event::StreamBreaks { stream, generation } => {
                 let (client, server, class) = self.kernel.network.ends(stream);
                 if self.kernel.network.stream(stream).generation == generation {
-                    self.tell_lost(client, server, class, Lost::Broke);
+                    self.report_stream_lost(client, server, class, Lost::Broke);
                 }
             }
             Event::StreamSilent { stream, generation } => {
                 let (client, server, class) = self.kernel.network.ends(stream);
                 if self.kernel.give_up_if_silent(stream, generation) {
-                    self.tell_lost(client, server, class, Lost::Broke);
+                    self.report_stream_lost(client, server, class, Lost::Broke);
                 }
             }
             Event::StreamFlush { stream, generation } => self.stream_flush(stream, generation),

@@ -4,10 +4,20 @@ use std::{cmp::Reverse, collections::BinaryHeap};
 
 /// Future events. The heap has small keys, and the events themselves do not move.
 pub struct Queue<E> {
-    heap: BinaryHeap<Reverse<(u64, u64, u32)>>,
+    heap: BinaryHeap<Reverse<Key>>,
     events: Vec<Option<E>>,
+    /// The slots of `events` that are empty.
     free: Vec<u32>,
     sequence: u64,
+}
+
+/// Keys compare by their fields, in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    at: u64,
+    sequence: u64,
+    /// The index of the event in `events`.
+    slot: u32,
 }
 
 impl<E> Queue<E> {
@@ -27,16 +37,16 @@ impl<E> Queue<E> {
             }
         };
         self.sequence += 1;
-        self.heap.push(Reverse((at, self.sequence, slot)));
+        self.heap.push(Reverse(Key { at, sequence: self.sequence, slot }));
     }
 
     /// The next event and its time, if that is not after `until`.
     pub fn pop(&mut self, until: u64) -> Option<(u64, E)> {
-        let Reverse((at, ..)) = self.heap.peek()?;
+        let Reverse(Key { at, .. }) = self.heap.peek()?;
         if *at > until {
             return None;
         }
-        let Reverse((at, _, slot)) = self.heap.pop()?;
+        let Reverse(Key { at, slot, .. }) = self.heap.pop()?;
         self.free.push(slot);
         Some((at, self.events[slot as usize].take().expect("each key has its event")))
     }

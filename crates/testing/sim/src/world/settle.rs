@@ -7,7 +7,7 @@ use dynamo_version::SiblingSet;
 use smallvec::SmallVec;
 
 use super::World;
-use crate::{coverage::cover, history::Violation, world::id_of};
+use crate::{coverage::cover, history::Violation, node::Node, world::id_of};
 
 /// How often this is checked, microseconds.
 const STEP_US: u64 = 250_000;
@@ -24,10 +24,12 @@ pub struct Replica {
 impl World {
     /// Waits until everything has settled. Returns a violation if that takes too long.
     pub fn settle(&mut self) -> Option<Violation> {
-        self.clients.iter_mut().for_each(crate::client::Client::stop);
-        self.calm_down();
+        for client in &mut self.clients {
+            client.stop();
+        }
+        self.end_kubernetes_faults();
         let until = self.kernel.now + u64::from(self.kernel.shape.plan.settle_ms) * 1000;
-        self.wait_until_quiet(until).or_else(|| self.rests()).or_else(|| self.difference())
+        self.wait_until_quiet(until).or_else(|| self.check_operators_rest()).or_else(|| self.difference())
     }
 
     /// Waits. Returns what is not done in time.
@@ -57,56 +59,79 @@ impl World {
 
     /// What is still to be done, if anything.
     fn unsettled(&self) -> Option<String> {
-        let nodes: Vec<u8> = (0..self.kernel.shape.nodes()).filter(|node| !self.is_away(*node)).collect();
-        let newest = self.kernel.newest();
-        if let Some(change) = newest.ring_config.change() {
-            let said = self.hosts.iter().filter_map(|host| host.node.as_ref()?.part_in_step());
-            let said: Vec<String> = said.collect();
-            return Some(format!("a change of the ring is under way: {}; {}", change.what, said.join("; ")));
+        if let Some(change) = self.kernel.newest().ring_config.change() {
+            let steps: Vec<String> =
+                self.hosts.iter().filter_map(|host| host.node.as_ref()?.describe_ring_step()).collect();
+            return Some(format!("a change of the ring is under way: {}; {}", change.what, steps.join("; ")));
         }
-        for (number, host) in self.hosts.iter().enumerate().filter(|(_, host)| !host.retired && !host.absent) {
-            let Some(node) = &host.node else { return Some(format!("node-{number} is not running")) };
-            if node.is_starting() {
-                return Some(format!("node-{number} takes no requests yet"));
+
+        let present: Vec<u8> = (0..self.kernel.shape.nodes()).filter(|node| !self.is_away(*node)).collect();
+        for &number in &present {
+            let Some(node) = &self.hosts[usize::from(number)].node else {
+                return Some(format!("node-{number} is not running"));
+            };
+            if let Some(what) = self.unsettled_node(node, &present) {
+                return Some(what);
             }
-            let (leftovers, refilling) = node.upkeep();
-            // No node accepts data from a node that was removed for good.
-            let heard = newest.ring_config.takes_from(id_of(number as u8));
-            let (leftovers, hints) = if heard { (leftovers, node.hints_held()) } else { (0, 0) };
-            let checks = [
-                (newest.version - node.ring_version(), "versions of the ring's register to learn"),
-                (leftovers as u64, "partitions to let go"),
-                (node.leaderless() as u64, "partitions without a leader"),
-                (refilling as u64, "partitions to be filled with"),
-                (node.requests_in_flight() as u64, "requests in flight"),
-                (hints, "hints held"),
-                (node.hints_sent() as u64, "hints sent and not confirmed"),
-                (node.streams_down(&nodes) as u64, "streams to open"),
-                (node.store_waits() as u64, "operations in its store's queue"),
-            ];
-            if let Some((count, what)) = checks.iter().find(|(count, _)| *count > 0) {
-                return Some(format!("node-{number} has {count} {what}"));
-            }
-            if newest.is_member(number as u8) && node.possible_loss().is_some() {
+        }
+        self.unsettled_cluster()
+    }
+
+    /// What one node still has to do. `present` are the nodes that should run.
+    fn unsettled_node(&self, node: &Node, present: &[u8]) -> Option<String> {
+        let number = node.me;
+        let newest = self.kernel.newest();
+        if node.is_starting() {
+            return Some(format!("node-{number} takes no requests yet"));
+        }
+
+        // No node accepts data from a node that was removed for good.
+        let can_hand_over = newest.ring_config.takes_from(id_of(number));
+        let leftovers = if can_hand_over { node.leftover_partitions() } else { 0 };
+        let hints = if can_hand_over { node.hints_held() } else { 0 };
+        let backlogs = [
+            (newest.version - node.ring_version(), "versions of the ring's register to learn"),
+            (leftovers as u64, "partitions to let go"),
+            (node.leaderless() as u64, "partitions without a leader"),
+            (node.partitions_to_fill() as u64, "partitions to be filled with"),
+            (node.requests_in_flight() as u64, "requests in flight"),
+            (hints, "hints held"),
+            (node.hints_sent() as u64, "hints sent and not confirmed"),
+            (node.streams_down(present) as u64, "streams to open"),
+            (node.store_waits() as u64, "operations in its store's queue"),
+        ];
+        if let Some((count, what)) = backlogs.iter().find(|(count, _)| *count > 0) {
+            return Some(format!("node-{number} has {count} {what}"));
+        }
+
+        if newest.is_member(number) {
+            if node.possible_loss().is_some() {
                 return Some(format!("node-{number} reports a possible loss, and not all members do"));
             }
-            if newest.is_member(number as u8) && node.in_doubt() {
+            if node.is_quarantined() {
                 return Some(format!("node-{number}'s disk is in doubt"));
             }
-            if newest.is_member(number as u8) && !node.votes() {
+            if !node.votes() {
                 return Some(format!("node-{number} has no vote on the ring"));
             }
-            if !node.thinks_well_of(&nodes) {
-                return Some(format!("node-{number} takes a node for less than up"));
-            }
         }
+        if !node.believes_all_up(present) {
+            return Some(format!("node-{number} takes a node for less than up"));
+        }
+        None
+    }
+
+    /// What is left when each node by itself has settled.
+    fn unsettled_cluster(&self) -> Option<String> {
+        let newest = self.kernel.newest();
         let network = &self.kernel.network;
-        let of_the_past = |(number, stream): &(u16, &crate::network::Stream)| {
+        let leads_to_ended_process = |(number, stream): &(u16, &crate::network::Stream)| {
             stream.open && stream.server_boot != self.kernel.boots[usize::from(network.ends(*number).1)]
         };
-        if network.streams().any(|stream| of_the_past(&stream)) {
+        if network.streams().any(|stream| leads_to_ended_process(&stream)) {
             return Some("a stream is open to a node's former life".into());
         }
+
         let has_table = self.kernel.shape.plan.table.is_some();
         if has_table && !newest.ring_config.has_tables() {
             return Some("tables are not switched on".into());
@@ -116,6 +141,7 @@ impl World {
         if network.is_backed_up(self.kernel.now + if has_table { STEP_US / 5 } else { 0 } + zone_us) {
             return Some("messages are late on their streams".into());
         }
+
         let mut digests = self.hosts.iter().filter_map(|host| host.node.as_ref()).map(|node| node.buckets_digest());
         let first = digests.next();
         if !digests.all(|digest| Some(digest) == first) {
@@ -124,16 +150,18 @@ impl World {
         if self.backups.under_way() > 0 {
             return Some("a backup or a restore is under way".into());
         }
-        let waits = |key: &u16| {
+
+        let has_pending_removal = |key: &u16| {
             self.replicas(*key).iter().flat_map(|replica| &replica.set).any(SiblingSet::has_pending_removals)
         };
-        if let Some(key) = self.kernel.typed_keys.keys().copied().find(waits) {
+        if let Some(key) = self.kernel.typed_keys.keys().copied().find(has_pending_removal) {
             return Some(format!("key-{key} has a pending removal"));
         }
         let busy = self.clients.iter().filter(|client| client.is_busy()).count();
         if busy > 0 {
             return Some(format!("{busy} clients wait for answers"));
         }
+
         // This comes last, so that it is counted only if nothing else is left.
         let present = self.hosts.iter().filter(|host| !host.retired && !host.absent);
         let node = present.filter_map(|host| host.node.as_ref()).find(|node| node.short_of_disks() > 0)?;
@@ -151,9 +179,9 @@ impl World {
                 let what = format!("node-{} holds a damaged record of it", replica.node);
                 return Some(Violation::new("convergence", Some(key), what));
             }
-            let mut sound = replicas.iter();
-            let first = sound.next()?;
-            let other = sound.find(|replica| replica.digest != first.digest)?;
+            let mut others = replicas.iter();
+            let first = others.next()?;
+            let other = others.find(|replica| replica.digest != first.digest)?;
             let what = format!("node-{} and node-{} hold it differently", first.node, other.node);
             Some(Violation::new("convergence", Some(key), what))
         })

@@ -12,23 +12,24 @@ use crate::{
     chance::Chance,
     coverage::cover,
     message::{PeerRequest, ReplyStream},
-    network::Fate,
+    network::{Delivery, Stream},
 };
 
 /// How long connecting may take, microseconds.
 pub const CONNECT_TIMEOUT_US: u64 = 1_000_000;
 /// The shortest and longest time after which a stream without replies is closed.
-const SILENCE_US: (u64, u64) = (5_000_000, 10_000_000);
+const SILENCE_MIN_US: u64 = 5_000_000;
+const SILENCE_MAX_US: u64 = 10_000_000;
 /// When messages are sent again that waited for the end of a cut.
 const FLUSH_US: u64 = 250_000;
 
 impl Kernel {
-    /// Opens a stream from a node to a peer that it expects at `place`, or reports why this is not possible.
-    pub fn connect(&mut self, client: u8, server: u8, place: u8, class: Class) {
+    /// Opens a stream from a node to a peer that it expects at `address`, or reports why this is not possible.
+    pub fn connect(&mut self, client: u8, server: u8, address: u8, class: Class) {
         let stream = self.network.stream_number(client, server, class);
         let client_boot = self.boots[usize::from(client)];
         let server_boot = self.boots[usize::from(server)];
-        let power = match self.resident(place) {
+        let power = match self.node_at(address) {
             Some(found) if found == server => self.powers[usize::from(server)],
             // Another node is at this address. The caller names the node that it wants, and is refused.
             Some(other) => {
@@ -37,6 +38,7 @@ impl Kernel {
             }
             None => Power::Off,
         };
+
         let round_trip = self.network.round_trip(client, server);
         let silent = power == Power::Off || !self.network.connected(client, server);
         let (after, event) = if silent || round_trip > CONNECT_TIMEOUT_US {
@@ -69,8 +71,8 @@ impl Kernel {
     pub fn end_stream(&mut self, stream: u16) {
         let state = self.network.stream(stream);
         state.ending = true;
-        let place = ReplyStream { stream, generation: state.generation };
-        self.send_reply(place, ReplicaReply { id: 0, reply: Some(Reply::End(ReplicaEnd {})) });
+        let reply_to = ReplyStream { stream, generation: state.generation };
+        self.send_reply(reply_to, ReplicaReply { id: 0, reply: Some(Reply::End(ReplicaEnd {})) });
     }
 
     /// Breaks a stream. Its client notices a moment later.
@@ -84,54 +86,51 @@ impl Kernel {
         }
     }
 
-    /// Closes streams later that become silent now. `concerned` selects them by client and server.
-    pub fn watch_streams(&mut self, concerned: impl Fn(u8, u8) -> bool, chance: &mut Chance) {
-        let silent: Vec<(u16, u32)> = self
-            .network
-            .streams()
-            .filter(|(number, stream)| {
-                let (client, server, _) = self.network.ends(*number);
-                stream.open && concerned(client, server)
-            })
-            .map(|(number, stream)| (number, stream.generation))
-            .collect();
-        for (stream, generation) in silent {
-            let after = chance.between(SILENCE_US.0, SILENCE_US.1);
+    /// Schedules the timeout of streams that become silent now. `is_affected` selects them by client and server.
+    pub fn watch_streams(&mut self, is_affected: impl Fn(u8, u8) -> bool, chance: &mut Chance) {
+        for (stream, generation) in self.open_streams(|client, server, _| is_affected(client, server)) {
+            let after = chance.between(SILENCE_MIN_US, SILENCE_MAX_US);
             self.after(after, Event::StreamSilent { stream, generation });
         }
     }
 
+    /// The numbers and generations of the open streams that `select` takes by client, server and state.
+    pub(super) fn open_streams(&self, select: impl Fn(u8, u8, &Stream) -> bool) -> Vec<(u16, u32)> {
+        let mut selected = Vec::new();
+        for (number, stream) in self.network.streams() {
+            let (client, server, _) = self.network.ends(number);
+            if stream.open && select(client, server, stream) {
+                selected.push((number, stream.generation));
+            }
+        }
+        selected
+    }
+
     /// A path is open again. Messages that waited for it follow soon.
     pub fn flush_streams(&mut self, from: u8, to: u8) {
-        let waiting: Vec<(u16, u32)> = self
-            .network
-            .streams()
-            .filter(|(number, stream)| {
-                let (client, server, _) = self.network.ends(*number);
-                let there = (client, server) == (from, to) && !stream.waiting_there.is_empty();
-                let back = (server, client) == (from, to) && !stream.waiting_back.is_empty();
-                stream.open && (there || back)
-            })
-            .map(|(number, stream)| (number, stream.generation))
-            .collect();
-        for (stream, generation) in waiting {
+        let has_waited = |client, server, stream: &Stream| {
+            let has_requests = (client, server) == (from, to) && !stream.stalled_requests.is_empty();
+            let has_replies = (server, client) == (from, to) && !stream.stalled_replies.is_empty();
+            has_requests || has_replies
+        };
+        for (stream, generation) in self.open_streams(has_waited) {
             self.after(FLUSH_US, Event::StreamFlush { stream, generation });
         }
     }
 
     /// Sends a gossip message to the node at an address. The sender gets a receipt. If the message was meant for a
     /// certain node, the sender also hears of a loss.
-    pub fn send_gossip(&mut self, from: u8, boot: u32, (place, meant): (u8, Option<u8>), message: Message) {
-        let failed = |lost| NodeEvent::GossipFailed { peer: meant.unwrap_or(from), lost };
-        let Some(to) = self.resident(place).filter(|to| *to != from) else {
+    pub fn send_gossip(&mut self, from: u8, boot: u32, address: u8, addressee: Option<u8>, message: Message) {
+        let failed = |lost| NodeEvent::GossipFailed { peer: addressee.unwrap_or(from), lost };
+        let Some(to) = self.node_at(address).filter(|to| *to != from) else {
             cover!("gossip.nobody_there");
             return self.node_after(CONNECT_TIMEOUT_US, from, boot, failed(Lost::Timeout));
         };
         let fate = self.network.datagram(from, to);
         let lost = match (fate, self.powers[usize::from(to)]) {
-            (Fate::Lost, _) | (_, Power::Off) => Lost::Timeout,
+            (Delivery::Lost, _) | (_, Power::Off) => Lost::Timeout,
             (_, Power::Down) => Lost::Refused,
-            (Fate::Arrives { after_us, again_after_us }, Power::On) => {
+            (Delivery::Arrives { after_us, again_after_us }, Power::On) => {
                 if let Some(again) = again_after_us {
                     cover!("gossip.duplicate");
                     let message = Box::new(message.clone());
@@ -149,10 +148,10 @@ impl Kernel {
     /// Sends the receipt of a gossip message, which may be lost.
     pub fn send_receipt(&mut self, from: u8, to: u8, to_boot: u32) {
         match self.network.datagram(from, to) {
-            Fate::Arrives { after_us, .. } => {
+            Delivery::Arrives { after_us, .. } => {
                 self.node_after(after_us, to, to_boot, NodeEvent::GossipReceipt { peer: from });
             }
-            Fate::Lost => {
+            Delivery::Lost => {
                 cover!("gossip.lost");
                 let what = NodeEvent::GossipFailed { peer: from, lost: Lost::Timeout };
                 self.node_after(CONNECT_TIMEOUT_US, to, to_boot, what);
@@ -168,8 +167,8 @@ impl Kernel {
             return false;
         }
         let server_boot = state.server_boot;
-        let responses = self.is_on(server) && self.boots[usize::from(server)] == server_boot;
-        if responses && self.network.connected(client, server) {
+        let is_same_server = self.is_on(server) && self.boots[usize::from(server)] == server_boot;
+        if is_same_server && self.network.connected(client, server) {
             return false;
         }
         cover!("link.timed_out");

@@ -17,6 +17,7 @@ const SWITCH_US: u64 = 500_000;
 const STEP_US: u64 = 100_000;
 
 impl World {
+    /// Schedules the switch that turns tables on, and the plan's requests.
     pub(super) fn plan_table(&mut self) {
         let shape = self.kernel.shape.clone();
         let Some(table) = &shape.plan.table else { return };
@@ -35,7 +36,7 @@ impl World {
         self.kernel.after(SWITCH_US, Event::SwitchTablesOn);
         let members = newest.walk(Partition(0));
         let host = &mut self.hosts[usize::from(members[0])];
-        if let Some(node) = host.node.as_mut().filter(|node| node.thinks_well_of(members))
+        if let Some(node) = host.node.as_mut().filter(|node| node.believes_all_up(members))
             && host.paused_until <= self.kernel.now
         {
             node.switch_tables_on(&mut self.kernel);
@@ -59,6 +60,7 @@ impl World {
     }
 
     pub(super) fn table_retry(&mut self, attempt: u64) {
+        // The attempt's number picks the node, so a retry needs no random number.
         let Some(via) = self.serving_from((attempt % 251) as u8 % self.kernel.shape.nodes()) else { return };
         if let Some(((node, attempt), kernel)) = self.awake(via, Event::TableRetry, attempt)
             && let Some((caller, request)) = kernel.table_retry(attempt)
@@ -95,6 +97,7 @@ impl World {
         self.kernel.shape.plan.table.as_ref()?;
         let newest = self.kernel.newest();
         let what = newest.ring().partitions().iter().find_map(|partition| {
+            // The storage keys of tables begin with the partition's number and this bit.
             let prefix = &(partition.0 | TABLE_PARTITIONS_MAX as u16).to_be_bytes();
             let items = |node: u8| {
                 let limit = usize::MAX;
@@ -109,8 +112,8 @@ impl World {
             }
             let mut others =
                 (0..self.kernel.shape.nodes()).filter(|node| !replicas.contains(node) && !self.is_away(*node));
-            let keeps = others.find(|node| !items(*node).is_empty())?;
-            Some(format!("node-{keeps} is no home of p{number}, and keeps items of it"))
+            let stray = others.find(|node| !items(*node).is_empty())?;
+            Some(format!("node-{stray} is no home of p{number}, and keeps items of it"))
         });
         what.map(|what| Violation::new("convergence", None, what))
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dynamo_ring::{Partition, Ring, ring_config::RingConfig};
 use smallvec::SmallVec;
 
-use super::kernel::index_of;
+use super::index_of;
 
 /// A ring configuration with its preference lists. Nodes are given by their numbers.
 pub struct View {

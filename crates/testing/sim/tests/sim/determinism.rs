@@ -1,6 +1,6 @@
 //! The same plan gives the same run, byte for byte, on any thread and after any other runs.
 
-use dynamo_sim::{Plan, Scenario, Telling, run};
+use dynamo_sim::{Plan, Scenario, TraceMode, run};
 use dynamo_test_long::long;
 
 #[long]
@@ -9,8 +9,8 @@ fn the_same_seed_gives_the_same_run_line_by_line() {
     for scenario in Scenario::all() {
         let mut plan = scenario.plan(7);
         plan.run_ms = 12_000;
-        let once = run(&plan, Telling::Kept, None);
-        let again = std::thread::spawn(move || run(&plan, Telling::Kept, None)).join().expect("it ran once");
+        let once = run(&plan, TraceMode::Kept, None);
+        let again = std::thread::spawn(move || run(&plan, TraceMode::Kept, None)).join().expect("it ran once");
         assert!(once.lines.len() > 300, "{}: {} lines", scenario.name, once.lines.len());
         let differing = once.lines.iter().zip(&again.lines).find(|(one, other)| one != other);
         assert_eq!(differing, None, "{}", scenario.name);
@@ -23,9 +23,9 @@ fn the_same_seed_gives_the_same_run_line_by_line() {
 #[test]
 fn telling_a_run_does_not_change_it_and_another_seed_does() {
     let plan = |seed| Scenario::all()[0].plan(seed);
-    let silent = run(&plan(3), Telling::No, None);
-    assert_eq!(silent.fingerprint, run(&plan(3), Telling::Kept, None).fingerprint);
-    assert_ne!(silent.fingerprint, run(&plan(4), Telling::No, None).fingerprint);
+    let silent = run(&plan(3), TraceMode::No, None);
+    assert_eq!(silent.fingerprint, run(&plan(3), TraceMode::Kept, None).fingerprint);
+    assert_ne!(silent.fingerprint, run(&plan(4), TraceMode::No, None).fingerprint);
 }
 
 #[long]

@@ -4,10 +4,10 @@ mod determinism;
 mod documentation;
 mod regressions;
 
-use dynamo_sim::{Scenario, Telling, run};
+use dynamo_sim::{Scenario, TraceMode, run};
 
 fn passes(name: &str) {
-    let report = run(&Scenario::named(name).expect("there is such a scenario").plan(0), Telling::No, None);
+    let report = run(&Scenario::named(name).expect("there is such a scenario").plan(0), TraceMode::No, None);
     assert_eq!(report.violation, None, "{name}");
     assert!(report.events > 1000, "{name} has only {} events", report.events);
 }

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use dynamo_sim::{Plan, Scenario, Telling, coverage, run};
+use dynamo_sim::{Plan, Scenario, TraceMode, coverage, run};
 use dynamo_test_long::long;
 
 /// Each file in `regressions/`, and its branches.
@@ -67,7 +67,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
 
 /// Runs a plan, which must pass. Returns what to do if it has drifted. `source` has the flags that name the plan.
 fn drift(plan: &Plan, branches: &[&str], source: &str) -> Option<String> {
-    let report = run(plan, Telling::No, None);
+    let report = run(plan, TraceMode::No, None);
     assert_eq!(report.violation, None, "{source}, seed {}", plan.seed);
     let missed = Vec::from_iter(branches.iter().copied().filter(|branch| !report.coverage.has(branch)));
     (!missed.is_empty()).then(|| {

@@ -107,6 +107,8 @@ impl Host for MaintenanceHost<'_> {
         if self.is_in_view(to) && self.node.send(index_of(to), Class::Background, message, self.kernel).is_ok() {
             return Ok(());
         }
+
+        // In a known-bad variant, a vote that can't be requested counts as given.
         let forged = self.node.maintenance.forged_votes.of_unsent_call(call).ok_or(Unsent)?;
         self.node.maintenance.queue(forged);
         Ok(())
@@ -195,6 +197,7 @@ impl Host for MaintenanceHost<'_> {
 }
 
 impl MaintenanceHost<'_> {
+    /// Makes requests use another version of the ring configuration.
     fn adopt(&mut self, version: u64, ring_config: &Arc<RingConfig>) {
         let me = self.node.me;
         let view = self.kernel.view_of(version, ring_config);
@@ -208,6 +211,7 @@ impl MaintenanceHost<'_> {
         self.node.maintenance.unchecked.push(Unchecked::Adopted { before });
     }
 
+    /// Tells the trace and the coverage about a request to a peer.
     fn note_request(&mut self, peer: u8, request: &MaintenanceRequest) {
         let me = self.node.me;
         match request {

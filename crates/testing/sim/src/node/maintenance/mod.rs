@@ -28,7 +28,7 @@ use super::{Node, Outlived, losses::ACCEPT_REQUEST, store::Store, tables::SWITCH
 use crate::{
     known_bad::KnownBad,
     message::ReplyStream,
-    operator::{MARK as MARK_OF_OPERATORS, News},
+    operator::{OPERATOR_REQUEST, OperatorResponse},
     world::{Kernel, NodeEvent, Shape, View, id_of, say},
 };
 
@@ -55,11 +55,12 @@ pub struct MaintenanceTask {
     pub(super) sealed_version: Option<u64>,
     pub(super) start: Start,
     /// The loss that the checker has last seen here.
-    pub(super) shown: Option<Arc<PossibleLoss>>,
+    pub(super) reported_loss: Option<Arc<PossibleLoss>>,
     /// Set if the disk turned out to be old.
     pub(super) outlived: Option<Outlived>,
 }
 
+/// Something that a step has done. It is checked afterwards, because the machine can't be read during its step.
 enum Unchecked {
     /// The node has adopted the ring configuration that follows this one.
     Adopted { before: Rc<View> },
@@ -100,7 +101,7 @@ impl MaintenanceTask {
             fenced: 0,
             sealed_version: None,
             start,
-            shown: None,
+            reported_loss: None,
             outlived: None,
         })
     }
@@ -206,18 +207,18 @@ impl Node {
                 Unchecked::Answered { number, response } => self.answer_admin(number, response, kernel),
             }
         }
-        self.show_losses(kernel);
+        self.tell_loss_checker(kernel);
     }
 
     fn answer_admin(&self, number: u64, response: AdminResponse, kernel: &mut Kernel) {
-        let is_of_operator = number & MARK_OF_OPERATORS != 0;
+        let is_of_operator = number & OPERATOR_REQUEST != 0;
         match response {
             AdminResponse::BucketsChanged(result) => self.buckets_changed(number, &result, kernel),
             AdminResponse::QuorumRead(result) if is_of_operator => self.tell_operator(number, result.is_ok(), kernel),
-            AdminResponse::QuorumRead(result) => kernel.looked(number, self.me, result),
+            AdminResponse::QuorumRead(result) => kernel.on_quorum_read(number, self.me, result),
             AdminResponse::Changed(result) if is_of_operator => {
                 say!(kernel, "node-{} tells an operator what came of a change: {result:?}", self.me);
-                kernel.news.push(News::Changed { request: number, made: result.is_ok() });
+                kernel.operator_responses.push(OperatorResponse::Changed { request: number, made: result.is_ok() });
             }
             AdminResponse::Changed(result) => match number {
                 SWITCH_REQUEST => say!(kernel, "node-{} has tried to switch tables on: {result:?}", self.me),

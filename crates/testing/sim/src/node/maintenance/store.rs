@@ -16,10 +16,10 @@ use crate::{
 };
 
 impl Node {
-    /// Lets the store do it. Maintenance gets the result.
+    /// Turns a request of maintenance into operations of the store. Maintenance gets the result as an event.
     pub(super) fn store_for_maintenance(&mut self, io_id: u64, mut request: StoreRequest, kernel: &mut Kernel) {
         self.note_store_request(&mut request, kernel);
-        let (_, tombstones, _) = self.store.load();
+        let tombstones = self.store.core().counters().tombstones();
         let may_be_spent = tombstones > 0 || self.shape.plan.typed;
         let (task, operations) = match Task::begin(request, may_be_spent, |bucket| self.mode_of(bucket)) {
             Ok(begun) => begun,
@@ -34,6 +34,7 @@ impl Node {
         }
     }
 
+    /// Tells the trace, the coverage and the checkers about a request. A known-bad variant changes it.
     fn note_store_request(&mut self, request: &mut StoreRequest, kernel: &mut Kernel) {
         match request {
             // The value begins with the attested incarnation, if there is one.
@@ -61,7 +62,11 @@ impl Node {
                 cover!("maintenance.leftover_forgotten");
             }
             StoreRequest::Mend { .. } => cover!("maintenance.mended"),
-            StoreRequest::Collect { items, .. } => items.iter().for_each(|item| self.note_tombstones(item, kernel)),
+            StoreRequest::Collect { items, .. } => {
+                for item in items.iter() {
+                    self.note_tombstones(item, kernel);
+                }
+            }
             _ => {}
         }
     }
@@ -74,6 +79,7 @@ impl Node {
         let read = Read::State { key: record, hints: SmallVec::new(), mode, epoch: u64::MAX, digest_only: false };
         let Ok(OpOutcome::State(Some((set, digest)))) = self.read_now(&read) else { return };
         let Ok(set) = SiblingSet::decode(set) else { return };
+
         if digest == item.digest && self.shape.plan.typed {
             match (set.is_deleted(), set.has_pending_removals()) {
                 (true, _) => cover!("types.collected"),

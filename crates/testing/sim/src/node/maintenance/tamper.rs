@@ -20,7 +20,7 @@ pub struct ForgedVotes {
 
 struct ForgedVote {
     peer: NodeId,
-    asked_us: u64,
+    sent_us: u64,
     response: MaintenanceResponse,
 }
 
@@ -41,7 +41,7 @@ impl ForgedVotes {
             PaxosRequest::QuorumRead { .. } => return,
         };
         let response = MaintenanceResponse::Vote(RegisterResponse { from: *to, ballot: *ballot, body });
-        self.votes.insert(call, ForgedVote { peer, asked_us: now_us, response });
+        self.votes.insert(call, ForgedVote { peer, sent_us: now_us, response });
     }
 
     pub fn of_unsent_call(&mut self, call: u64) -> Option<Event<ReplyStream>> {
@@ -53,7 +53,7 @@ impl ForgedVotes {
     }
 
     pub fn of_late_calls(&mut self, now_us: u64) -> Vec<Event<ReplyStream>> {
-        self.votes.extract_if(.., |_, vote| now_us > vote.asked_us + CALL_TIMEOUT_US).map(reply).collect()
+        self.votes.extract_if(.., |_, vote| now_us > vote.sent_us + CALL_TIMEOUT_US).map(reply).collect()
     }
 }
 

@@ -13,7 +13,7 @@ use dynamo_store::{Core, Op, OpOutcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ErrorCode, ReplicaReply, ReplicaRequest, TableMessage, replica_request};
 
-use super::observe::Notes;
+use super::{OpenRequest, observe::Notes};
 use crate::{
     coverage::cover,
     known_bad::KnownBad,
@@ -28,7 +28,7 @@ const CACHED_PERMILLE: u32 = 500;
 /// Where a response goes.
 pub enum Caller {
     Client { client: u8, attempt: u32 },
-    Peer { place: ReplyStream, id: u64 },
+    Peer { stream: ReplyStream, id: u64 },
 }
 
 /// A node during one call into the request path.
@@ -36,7 +36,7 @@ pub struct SimHost<'a> {
     pub(super) node: &'a mut Node,
     pub(super) kernel: &'a mut Kernel,
     pub(super) view: Rc<View>,
-    /// Those of the request whose step this is.
+    /// The notes of the request that makes a step now.
     pub(super) notes: Notes,
 }
 
@@ -53,10 +53,10 @@ impl<'a> SimHost<'a> {
     fn run(
         &mut self,
         id: RequestId,
-        mut entry: Box<(Request<Caller>, Notes)>,
+        mut entry: Box<OpenRequest>,
         step: impl FnOnce(&mut Request<Caller>, &mut Self) -> Progress,
     ) {
-        let (request, notes) = &mut *entry;
+        let OpenRequest { request, notes } = &mut *entry;
         self.notes = std::mem::take(notes);
         let progress = step(request, self);
         if progress != Progress::Pending || request.next_time() > self.kernel.clock_us() {
@@ -132,7 +132,7 @@ impl Surroundings for SimHost<'_> {
     }
 
     fn is_quarantined(&self) -> bool {
-        self.node.in_doubt()
+        self.node.is_quarantined()
     }
 }
 
@@ -154,7 +154,7 @@ impl Host for SimHost<'_> {
         self.node.requests.last_id += 1;
         let id = RequestId(self.node.requests.last_id);
         let notes = std::mem::take(&mut self.notes);
-        self.run(id, Box::new((request, notes)), |request, host| request.start(id, host));
+        self.run(id, Box::new(OpenRequest { request, notes }), |request, host| request.start(id, host));
     }
 
     fn step(&mut self, id: RequestId, news: News<'_>) {
@@ -163,6 +163,7 @@ impl Host for SimHost<'_> {
         }
     }
 
+    /// Sends a request's result to its client, or to the peer that has forwarded it. Known-bad variants falsify it.
     fn answer(&mut self, caller: Caller, mut response: ClientResult) {
         if response.is_err() && self.notes.is_resent {
             cover!("put.failed_after_resend");
@@ -176,7 +177,7 @@ impl Host for SimHost<'_> {
             self.node.tamper_with_fetched(fetched, &set, self.notes.about.key, self.kernel);
         }
         match caller {
-            Caller::Peer { place, id } => self.reply(place, forwarded_reply(id, response)),
+            Caller::Peer { stream, id } => self.reply(stream, forwarded_reply(id, response)),
             Caller::Client { client, attempt } => {
                 let reply = message::ClientReply { response, covered: std::mem::take(&mut self.notes.covered) };
                 self.node.answer_client(client, attempt, reply, self.kernel);
@@ -202,12 +203,12 @@ impl Host for SimHost<'_> {
         self.node.send(to, class, PeerRequest { about, request }, self.kernel)
     }
 
-    fn reply(&mut self, place: ReplyStream, reply: ReplicaReply) {
-        self.kernel.send_reply(place, reply);
+    fn reply(&mut self, stream: ReplyStream, reply: ReplicaReply) {
+        self.kernel.send_reply(stream, reply);
     }
 
-    fn forwarded_by(place: ReplyStream, id: u64) -> Caller {
-        Caller::Peer { place, id }
+    fn forwarded_by(stream: ReplyStream, id: u64) -> Caller {
+        Caller::Peer { stream, id }
     }
 
     fn submit(&mut self, op: Op, waiter: Waiter<ReplyStream>) {
@@ -218,7 +219,7 @@ impl Host for SimHost<'_> {
                 self.node.store.forget(key);
             }
         }
-        let mints = self.notes.about.write.filter(|_| matches!(waiter, Waiter::Mint(..)));
+        let mints = if matches!(waiter, Waiter::Mint(..)) { self.notes.about.write } else { None };
         if let Some(write) = mints {
             self.count_dating(&op, write);
         }
@@ -232,8 +233,15 @@ impl Host for SimHost<'_> {
     /// As in the real store, only a replica's existing records are ever in memory.
     fn read_cached(&mut self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
         let of_replica = matches!(read, Read::State { hints, .. } if hints.is_empty());
-        let result = (of_replica && self.node.disk_chance.permille(CACHED_PERMILLE)).then(|| self.node.read_now(read));
-        result.filter(|result| !matches!(result, Ok(OpOutcome::State(None)))).inspect(|_| cover!("get.from_memory"))
+        if !of_replica || !self.node.disk_chance.permille(CACHED_PERMILLE) {
+            return None;
+        }
+        let result = self.node.read_now(read);
+        if matches!(result, Ok(OpOutcome::State(None))) {
+            return None;
+        }
+        cover!("get.from_memory");
+        Some(result)
     }
 
     fn random(&mut self) -> u64 {

@@ -35,21 +35,28 @@ const GETS_KEPT: usize = 64;
 const HANDOFF_WINDOW: usize = 64;
 const HANDOFF_BYTES_PER_S: u64 = 16 << 20;
 
+/// A request in flight, and what the simulator notes about it.
+struct OpenRequest {
+    request: Request<Caller>,
+    notes: Notes,
+}
+
 /// The requests in flight, and hinted handoff.
 #[derive(Default)]
 pub struct Requests {
     pub settings: Settings,
     /// A request is taken out during its step. An id is never used twice.
-    table: BTreeMap<RequestId, Box<(Request<Caller>, Notes)>>,
+    table: BTreeMap<RequestId, Box<OpenRequest>>,
     last_id: u64,
     /// When the next visit is scheduled.
     tick_at: Option<u64>,
+    /// When a foreground stream last broke.
     broke_us: Option<u64>,
     recent_gets_us: VecDeque<u64>,
     get_p95_us: Option<u64>,
     /// Taken out during its step.
     handoff: Option<Handoff>,
-    handoff_ticks: bool,
+    is_handoff_tick_scheduled: bool,
 }
 
 impl Requests {
@@ -73,7 +80,7 @@ impl Requests {
         self.handoff.as_ref().map_or(0, Handoff::unconfirmed)
     }
 
-    fn got(&mut self, took_us: u64) {
+    fn record_get_latency(&mut self, took_us: u64) {
         self.recent_gets_us.push_front(took_us);
         self.recent_gets_us.truncate(GETS_KEPT);
     }
@@ -95,8 +102,8 @@ impl Node {
     }
 
     /// Takes a peer's request.
-    pub fn serve(&mut self, place: ReplyStream, PeerRequest { about, request }: PeerRequest, kernel: &mut Kernel) {
-        let (from, ..) = kernel.network.ends(place.stream);
+    pub fn serve(&mut self, reply_to: ReplyStream, PeerRequest { about, request }: PeerRequest, kernel: &mut Kernel) {
+        let (from, ..) = kernel.network.ends(reply_to.stream);
         let host = &mut SimHost::new(self, kernel);
         host.notes.about = about;
         // In this variant an old replica goes on serving under the old ring.
@@ -107,7 +114,7 @@ impl Node {
         {
             host.view = old;
         }
-        links::on_request(id_of(from), request, place, host);
+        links::on_request(id_of(from), request, reply_to, host);
     }
 
     /// The store has created the version of a write.
@@ -185,15 +192,17 @@ impl Node {
     }
 
     pub(super) fn handoff_time(&mut self, kernel: &mut Kernel) {
-        self.requests.handoff_ticks = false;
+        self.requests.is_handoff_tick_scheduled = false;
         self.drive_handoff(kernel, |handoff, host| handoff.on_time(host));
     }
 
     fn drive_handoff(&mut self, kernel: &mut Kernel, step: impl FnOnce(&mut Handoff, &mut SimHost<'_>)) {
         let mut handoff = self.requests.handoff.take().expect("handoff has started, and is in no other step");
         step(&mut handoff, &mut SimHost::new(self, kernel));
-        if let Some(next) = handoff.next_time().filter(|_| !self.requests.handoff_ticks) {
-            self.requests.handoff_ticks = true;
+        if !self.requests.is_handoff_tick_scheduled
+            && let Some(next) = handoff.next_time()
+        {
+            self.requests.is_handoff_tick_scheduled = true;
             let after = next.saturating_sub(kernel.clock_us()).clamp(TICK_US, hinted_handoff::TICK_US);
             kernel.node_after(after, self.me, self.boot, NodeEvent::HandoffTick);
         }

@@ -43,19 +43,20 @@ impl SimHost<'_> {
         {
             say!(self.kernel, "node-{} {line}", self.node.me);
         }
+
         self.notes.needs_no_own_copy |= match observation {
             Observation::WriteSent { hint_for, .. } => hint_for == Some(self.node.id()),
             Observation::FallbackCoordinates | Observation::WriteFailed(_) | Observation::Retry { .. } => true,
             _ => false,
         };
         match observation {
-            Observation::Got { took_us, .. } => self.node.requests.got(took_us),
+            Observation::Got { took_us, .. } => self.node.requests.record_get_latency(took_us),
             Observation::Found { set, bucket, .. } if bucket.data_type.is_some() => self.note_fetched(set),
             Observation::Found { set, .. } => {
                 let history = &self.kernel.history;
                 let key = self.notes.about.key;
-                let tombstones = set.siblings().iter().filter(|one| one.payload == Payload::Tombstone);
-                self.notes.covered = tombstones.filter_map(|one| history.write_of(key, &one.dot)).collect();
+                let tombstones = set.siblings().iter().filter(|sibling| sibling.payload == Payload::Tombstone);
+                self.notes.covered = tombstones.filter_map(|sibling| history.write_of(key, &sibling.dot)).collect();
             }
             Observation::WriteSent { to, sync: true, .. } if self.notes.sent.contains(&index_of(to)) => {
                 cover!("put.resent_for_durability");
@@ -68,7 +69,7 @@ impl SimHost<'_> {
             Observation::HintSent { target, record, digest, .. }
                 if self.kernel.known_bad == Some(KnownBad::HintDroppedUnconfirmed) =>
             {
-                self.node.submit(Op::DropHint { target, key: record.clone(), digest }, Done::Nobody, self.kernel);
+                self.node.submit(Op::DropHint { target, key: record.clone(), digest }, Done::Ignored, self.kernel);
             }
             _ => {}
         }
@@ -76,7 +77,10 @@ impl SimHost<'_> {
 
     /// Counts a write that has given up on this node's own sync. The request must have handled all that is due.
     pub(super) fn count_late_sync(&self) {
-        let Some(write) = self.notes.about.write.filter(|_| !self.notes.needs_no_own_copy) else { return };
+        if self.notes.needs_no_own_copy {
+            return;
+        }
+        let Some(write) = self.notes.about.write else { return };
         let Some(minted) = self.kernel.history.write(write).minted else { return };
         let is_late = self.kernel.now >= minted.at_us + self.node.requests.settings.replica_us;
         if is_late && self.node.store.awaits_sync(write) {
@@ -103,13 +107,16 @@ impl SimHost<'_> {
         }
     }
 
+    /// Notes which updates a read of a set, a map or a counter covers. The read may be part of a removal.
     fn note_fetched(&mut self, set: &SiblingSet) {
         let About { key, write } = self.notes.about;
         let covered = self.kernel.covered(key, set.causality());
         if set.entries().len() > crate::type_client::ENTRIES_MAX {
             cover!("types.merged_beyond_limit");
         }
-        self.notes.found = self.kernel.known_bad.map(|_| Box::new(set.clone()));
+        if self.kernel.known_bad.is_some() {
+            self.notes.found = Some(Box::new(set.clone()));
+        }
         match write.and_then(|write| self.kernel.typed(key).attempts.get_mut(&write)) {
             Some(attempt) => {
                 cover!("types.read_for_removal");
@@ -126,16 +133,19 @@ impl SimHost<'_> {
     /// Tells the checkers about a version. The request may have ended by now: if a node was paused while its store had
     /// the write, the request times out before the node hears of the version.
     pub(super) fn note_minted(&mut self, write: WriteId, applied: &Applied) {
-        let (Some(dot), me, kernel) = (applied.dot, self.node.me, &mut *self.kernel) else { return };
+        let Some(dot) = applied.dot else { return };
+        let me = self.node.me;
+        let kernel = &mut *self.kernel;
         let set = SiblingSet::decode(applied.set.clone()).expect("the store has just encoded it");
         // In a last-write-wins bucket, the version may have lost at once.
-        let own = set.siblings().iter().find(|one| one.dot == dot).map(|one| one.timestamp);
+        let own = set.siblings().iter().find(|sibling| sibling.dot == dot).map(|sibling| sibling.timestamp);
         if own.is_some_and(|timestamp| timestamp.wall_ms() > kernel.wall_ms(me)) {
             cover!("clock.behind");
         }
-        if !self.node.requests.table.values().any(|entry| entry.1.about.write == Some(write)) {
+        if !self.node.requests.table.values().any(|entry| entry.notes.about.write == Some(write)) {
             cover!("put.minted_after_end");
         }
+
         let key = kernel.history.write(write).key;
         let actor = dot.actor;
         say!(
@@ -146,6 +156,7 @@ impl SimHost<'_> {
             actor.key_epoch,
             dot.counter
         );
+
         if kernel.shape.plan.typed {
             let arrived = kernel.covered(key, set.causality());
             kernel.typed(key).attempts.entry(write).or_default().arrived = arrived;
@@ -154,13 +165,15 @@ impl SimHost<'_> {
             }
         }
         kernel.history.minted(write, Minted { dot, timestamp: own.unwrap_or_default(), at_us: kernel.now });
+
         if kernel.known_bad == Some(KnownBad::ContextTooWide) {
             let bucket = &kernel.shape.bucket_of(key).name;
             let key = kernel.shape.key(key).name.as_bytes();
             let context = self.node.contexts.seal(bucket, key, set.causality(), set.max_timestamp());
-            if let Some(entry) = self.node.requests.table.values_mut().find(|entry| entry.1.about.write == Some(write))
+            if let Some(entry) =
+                self.node.requests.table.values_mut().find(|entry| entry.notes.about.write == Some(write))
             {
-                entry.1.too_wide_context = Some(context.into());
+                entry.notes.too_wide_context = Some(context.into());
             }
         }
     }

@@ -53,6 +53,7 @@ impl Tamper {
         }
     }
 
+    /// Falsifies a request to a peer, and remembers it for [`Tamper::response`].
     pub fn request(&mut self, call: u64, request: &mut ReplicationRequest) {
         let Some(variant) = self.variant else { return };
         if let ReplicationRequest::Replica { request, .. } = request {
@@ -67,6 +68,7 @@ impl Tamper {
         falsify_request(variant, request);
     }
 
+    /// Falsifies an operation of the store.
     pub fn op(&self, op: &mut TableOp, store: &Store) {
         let Some(variant) = self.variant else { return };
         match (variant, &mut *op) {
@@ -85,6 +87,7 @@ impl Tamper {
         }
     }
 
+    /// Falsifies the result for a client.
     pub fn result(&self, result: &mut Result<Response, Error>) {
         if self.variant == Some(BadTable::UnknownCalledRefused) && matches!(result, Err(Error::MayBeWritten)) {
             *result = Err(Error::NoMajority);
@@ -95,20 +98,21 @@ impl Tamper {
         if self.variant == Some(BadTable::JumpBelievedAtOnce) { 0 } else { right_us }
     }
 
+    /// Falsifies a peer's response.
     pub fn response(&mut self, call: u64, response: &mut ReplicationResponse) {
         match (self.variant, self.open_requests.remove(&call), response) {
             (Some(variant), Some(body), ReplicationResponse::Status(status)) => falsify_status(variant, &body, status),
             (
                 Some(BadTable::AnyReceiptCounts),
                 _,
-                ReplicationResponse::Recalled { idempotency_record: Some(receipt), lineage },
-            ) => lineage.chosen.push((receipt.position.ballot, receipt.position.sequence)),
+                ReplicationResponse::Recalled { idempotency_record: Some(record), lineage },
+            ) => lineage.chosen.push((record.position.ballot, record.position.sequence)),
             (Some(BadTable::TreesMissItems), _, ReplicationResponse::Outline { leaves, .. }) => *leaves = None,
             (Some(BadTable::HistoryUnchecked), _, ReplicationResponse::History(page)) => {
                 // The sums are right, and the key is not.
-                page.transitions.iter_mut().take(1).for_each(|transition| {
-                    transition.storage_key = [&transition.storage_key[..], b"?"].concat().into()
-                });
+                if let Some(transition) = page.transitions.first_mut() {
+                    transition.storage_key = [&transition.storage_key[..], b"?"].concat().into();
+                }
             }
             (
                 Some(BadTable::CopiesFromTheFuture),
@@ -135,6 +139,7 @@ impl Tamper {
     }
 }
 
+/// Whether a copied record is older than the one that the disk has.
 fn is_older(change: &Change, store: &Store) -> bool {
     let version = |record| Item::from_record(record).ok().map(|item| item.version);
     change
@@ -148,10 +153,10 @@ fn falsify_request(variant: BadTable, request: &mut ReplicationRequest) {
         (
             BadTable::ReceiptsNotSent,
             ReplicationRequest::Replica {
-                request: PartitionRequest::AppendOnce { idempotency_record: receipt, .. },
+                request: PartitionRequest::AppendOnce { idempotency_record: record, .. },
                 ..
             },
-        ) => receipt.id = u128::MAX,
+        ) => record.id = u128::MAX,
         (BadTable::LateWritesTaken, ReplicationRequest::Forward { before: Some(before), .. }) => before.us = u64::MAX,
         (
             BadTable::CandidatesDuel,
@@ -182,7 +187,8 @@ fn falsify_status(variant: BadTable, body: &PartitionRequest, status: &mut Statu
             status.blank = None
         }
         (BadTable::CandidatesDuel, PartitionRequest::Poll { .. }) => {
-            (status.leader, status.complete) = Default::default()
+            status.leader = None;
+            status.complete = LogPosition::default();
         }
         _ => {}
     }

@@ -21,9 +21,9 @@ use dynamo_scan::{Reading, TableScan};
 use dynamo_store::{OpOutcome, Read, StoreError};
 
 use self::{
-    pages::Asking,
+    pages::OpenScan,
     parts::{Backup, Part},
-    restore::{Probing, Storing},
+    restore::{KeyRestore, VacancyProbe},
 };
 use super::{Event, Kernel, World, say};
 use crate::{
@@ -49,21 +49,25 @@ pub enum BackupEvent {
     /// The call has taken too long.
     Timeout,
     /// A request reaches a node.
-    Asked(Bytes),
+    Request(Bytes),
     /// The node's store begins to read.
     Reads(Box<Read>, Reading),
     /// The node's store has read.
     HasRead(Result<OpOutcome, StoreError>, Reading),
     /// A node's response reaches the coordinator, or the news that no process listens there.
-    Answered(u8, Option<Bytes>),
+    Response(u8, Option<Bytes>),
     /// The table has answered.
     Items(Result<dynamo_item::Response, dynamo_item::Error>),
     /// A request of a restore has ended.
     Stored(message::ClientReply),
 }
 
-/// A node, and the number of its start.
-pub type Process = (u8, u32);
+/// One process of a node, from its start to its end.
+#[derive(Clone, Copy, Default)]
+pub struct Process {
+    node: u8,
+    boot: u32,
+}
 
 #[derive(Default)]
 pub struct Backups {
@@ -87,11 +91,12 @@ struct Job {
     work: Option<Work>,
 }
 
+/// What a job's present call waits for.
 enum Work {
-    Buckets(Box<Asking>),
+    Buckets(Box<OpenScan>),
     Table(Box<TableScan>),
-    Vacancy(Box<Probing>),
-    Record(Box<Storing>),
+    Vacancy(Box<VacancyProbe>),
+    Record(Box<KeyRestore>),
 }
 
 impl Backups {
@@ -103,7 +108,7 @@ impl Backups {
 impl Kernel {
     /// Schedules an event of a call. One that happens at a `node` waits while it is paused, and is lost if it crashes.
     pub fn backup_after(&mut self, delay_us: u64, call: u32, node: Option<u8>, what: BackupEvent) {
-        let at = node.map(|node| (node, self.boots[usize::from(node)]));
+        let at = node.map(|node| Process { node, boot: self.boots[usize::from(node)] });
         self.after(delay_us, Event::Backup { call, at, what: Box::new(what) });
     }
 }
@@ -122,50 +127,55 @@ impl World {
         }
         let plan = self.kernel.shape.plan.backups[usize::from(number)].clone();
         say!(self.kernel, "backup {} begins: {plan:?}", number + 1);
-        let base = self.backups.finished.get(&plan.buckets).filter(|_| plan.incremental);
+        let base = if plan.incremental { self.backups.finished.get(&plan.buckets) } else { None };
         let backup = Backup::new(u64::from(number) + 1, base.cloned(), &self.kernel);
         let chance = Chance::new(self.kernel.shape.plan.seed, For::Backups, plan.at_ms.into());
-        let mut job = Job { plan, chance, call: 0, coordinator: (0, 0), backup, unrestored: Vec::new(), work: None };
+        let mut job =
+            Job { plan, chance, call: 0, coordinator: Process::default(), backup, unrestored: Vec::new(), work: None };
         self.next_call(&mut job, 0, BackupEvent::Next);
         self.backups.jobs.insert(job.call, Box::new(job));
     }
 
+    /// Passes an event to its job. At a paused node the event waits, and at one that has crashed it is lost.
     pub(super) fn backup_event(&mut self, call: u32, at: Option<Process>, what: Box<BackupEvent>) {
         if let Some(process) = at.filter(|process| !self.runs(*process)) {
-            let until = self.hosts[usize::from(process.0)].paused_until;
+            let until = self.hosts[usize::from(process.node)].paused_until;
             if until > self.kernel.now {
                 self.kernel.at(until, Event::Backup { call, at, what });
             }
             return;
         }
         let Some(mut job) = self.backups.jobs.remove(&call) else { return };
-        self.step_job(&mut job, at.map(|(node, _)| node), *what);
+        self.step_job(&mut job, at.map(|process| process.node), *what);
         if !job.backup.is_complete() || !job.unrestored.is_empty() {
             self.backups.jobs.insert(job.call, job);
         }
     }
 
+    /// Handles an event of the job's present call. `at` is the node at which it happens.
     fn step_job(&mut self, job: &mut Job, at: Option<u8>, what: BackupEvent) {
         match (what, job.work.take()) {
             (BackupEvent::Next, _) => self.begin_work(job),
             _ if !self.is_alive(job.coordinator) => self.try_again(job),
-            (BackupEvent::Timeout, Some(Work::Buckets(asking))) if self.runs(job.coordinator) => {
-                self.step_buckets(job, asking)
+            (BackupEvent::Timeout, Some(Work::Buckets(open_scan))) if self.runs(job.coordinator) => {
+                self.step_buckets(job, open_scan)
             }
-            (BackupEvent::Timeout, Some(Work::Vacancy(probing))) if self.runs(job.coordinator) => {
-                self.end_probing(job, *probing)
+            (BackupEvent::Timeout, Some(Work::Vacancy(probe))) if self.runs(job.coordinator) => {
+                self.end_probe(job, *probe)
             }
             (BackupEvent::Timeout, _) => self.try_again(job),
-            (BackupEvent::Answered(from, response), Some(Work::Buckets(asking))) => {
-                self.answered(job, asking, from, response)
+            (BackupEvent::Response(from, response), Some(Work::Buckets(open_scan))) => {
+                self.on_scan_response(job, open_scan, from, response)
             }
-            (BackupEvent::Answered(from, response), Some(Work::Vacancy(probing))) => {
-                self.probe_answered(job, probing, from, response)
+            (BackupEvent::Response(from, response), Some(Work::Vacancy(probe))) => {
+                self.probe_answered(job, probe, from, response)
             }
             (BackupEvent::Items(result), Some(Work::Table(scan))) => self.table_answered(job, scan, result),
-            (BackupEvent::Stored(response), Some(Work::Record(storing))) => {
-                self.restore_answered(job, storing, response)
+            (BackupEvent::Stored(response), Some(Work::Record(key_restore))) => {
+                self.restore_answered(job, key_restore, response)
             }
+
+            // The other events happen at a node that serves a request of the scan.
             (what, work) => {
                 job.work = work;
                 self.answer_request(job, at.expect("a question is at a node"), what);
@@ -173,9 +183,10 @@ impl World {
         }
     }
 
+    /// Picks a coordinator, and begins the next page of the backup or the next key of its restore.
     fn begin_work(&mut self, job: &mut Job) {
         let node = job.chance.below(self.kernel.shape.nodes().into()) as u8;
-        job.coordinator = (node, self.kernel.boots[usize::from(node)]);
+        job.coordinator = Process { node, boot: self.kernel.boots[usize::from(node)] };
         let begun = self.runs(job.coordinator)
             && match job.unrestored.last() {
                 Some(&key) => self.begin_record(job, key).is_ok(),
@@ -199,12 +210,13 @@ impl World {
         self.kernel.backup_after(delay_us, job.call, None, what);
     }
 
-    fn is_alive(&self, (node, boot): Process) -> bool {
+    fn is_alive(&self, Process { node, boot }: Process) -> bool {
         self.hosts[usize::from(node)].node.is_some() && self.kernel.boots[usize::from(node)] == boot
     }
 
+    /// Whether the process is alive and not paused.
     fn runs(&self, process: Process) -> bool {
-        self.is_alive(process) && self.hosts[usize::from(process.0)].paused_until <= self.kernel.now
+        self.is_alive(process) && self.hosts[usize::from(process.node)].paused_until <= self.kernel.now
     }
 
     fn running(&mut self, node: u8) -> (&mut Node, &mut Kernel) {

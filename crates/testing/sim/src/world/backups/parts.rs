@@ -52,18 +52,26 @@ impl Backup {
         let whole =
             kernel.shape.ring.partitions().iter().map(|partition| Part { partition: partition.0, ..Part::default() });
         let unread = base.map_or_else(|| whole.collect(), VecDeque::from);
-        let (parts, degraded, partial) = Default::default();
-        Self { id, parts, began_us: kernel.now, unread, degraded, partial }
+        Self {
+            id,
+            parts: Vec::new(),
+            began_us: kernel.now,
+            unread,
+            degraded: BTreeSet::new(),
+            partial: BTreeSet::new(),
+        }
     }
 
     pub fn is_complete(&self) -> bool {
         self.unread.is_empty()
     }
 
+    /// Moves the next range to the end of the queue.
     pub fn postpone(&mut self) {
         self.unread.rotate_left(self.unread.len().min(1));
     }
 
+    /// The request for the next page.
     pub fn request(&self, plan: &PlannedBackup, shape: &Shape) -> ScanRequest {
         let Part { partition, after, until, records } = self.unread[0].clone();
         let bucket = |at: &u8| Bucket { name: shape.buckets[usize::from(*at)].name.clone(), ..Bucket::default() };
@@ -83,17 +91,26 @@ impl Backup {
 
     /// Takes the response to [`Backup::request`].
     pub fn add(&mut self, page: ScanResponse, plan: &PlannedBackup, kernel: &mut Kernel) {
-        let asked = self.unread.pop_front().expect("the page was asked for");
-        let unchanged = asked.records.iter().enumerate().filter(|(at, _)| page.is_unchanged(*at));
-        let unchanged = unchanged.inspect(|_| cover!("backup.unchanged")).map(|(_, record)| record);
-        let mut part = Part { records: unchanged.chain(&page.records).cloned().collect(), ..asked.clone() };
+        let requested = self.unread.pop_front().expect("the page was asked for");
+        // The page leaves out the records that have not changed since the last backup.
+        let mut records = Vec::new();
+        for (at, record) in requested.records.iter().enumerate() {
+            if page.is_unchanged(at) {
+                cover!("backup.unchanged");
+                records.push(record.clone());
+            }
+        }
+        records.extend_from_slice(&page.records);
+
+        let mut part = Part { records, ..requested.clone() };
         let partition = part.partition;
         if !page.next.is_empty() {
             cover!("backup.page_cut");
             part.until = page.next.clone();
-            self.unread.push_front(Part { after: page.next, ..asked });
+            self.unread.push_front(Part { after: page.next, ..requested });
         }
         self.parts.push(part);
+
         if page.partial {
             cover!("backup.partial");
             self.partial.insert(partition);
@@ -127,12 +144,17 @@ impl Backup {
             let excused = self.excused(key, kernel);
             kernel.history.backed_up.push(BackedUp { key, began_us, ended_us, found, excused });
         }
-        let items = shape.plan.table.as_ref().filter(|_| plan.buckets.is_empty()).map_or(0, |table| table.items);
+
+        // A backup of the table counts as a read of each item.
+        let items = match &shape.plan.table {
+            Some(table) if plan.buckets.is_empty() => table.items,
+            _ => 0,
+        };
         let command = if self.partial.contains(&partition) { Command::EventualGet } else { Command::Get };
         for item in (0..items).filter(|item| partition_of(*item, &shape) == partition) {
             let key = key_of(item);
             let outcome = TableCallOutcome::Done(
-                self.values(&key.partition_key, &key.sort_key).first().map(|its| number_in(its)),
+                self.values(&key.partition_key, &key.sort_key).first().map(|value| number_in(value)),
             );
             kernel.table_clients.history.push(Operation { item, command, outcome, began_us, ended_us });
         }
@@ -144,18 +166,23 @@ impl Backup {
         let shape = &kernel.shape;
         let partition = kernel.shape.partition(key);
         let loses_disk = |what: &Fault| matches!(what, Fault::Wipe { .. } | Fault::RollBack { .. });
-        let copies_go = !shape.plan.edits.is_empty() || shape.plan.faults.iter().any(|fault| loses_disk(&fault.what));
+        let may_lose_copies =
+            !shape.plan.edits.is_empty() || shape.plan.faults.iter().any(|fault| loses_disk(&fault.what));
         // Two copies are for one replica only if a fallback coordinates, or replaces a replica that answers late.
         let may_share_replica = |write: &WriteRecord| {
             write.minted.is_some_and(|minted| !shape.ring.is_replica(partition, NodeId(minted.dot.actor.node)))
                 || write.ended_us >= Some(write.began_us + Settings::default().replica_us)
         };
-        let excused = |write: &WriteRecord| match (self.degraded.contains(&partition.0), copies_go) {
-            _ if self.partial.contains(&partition.0) => true,
-            _ if shape.bucket_of(key).strict => false,
-            (false, false) => false,
-            (true, true) => true,
-            _ => may_share_replica(write),
+        let is_degraded = self.degraded.contains(&partition.0);
+        let excused = |write: &WriteRecord| {
+            if self.partial.contains(&partition.0) {
+                return true;
+            }
+            if shape.bucket_of(key).strict {
+                return false;
+            }
+            // A missing node and a lost disk each take one copy. One of them is enough if two copies share a replica.
+            (is_degraded && may_lose_copies) || ((is_degraded || may_lose_copies) && may_share_replica(write))
         };
         let writes = (0..).zip(&kernel.history.writes);
         writes.filter(|(_, write)| write.key == key && excused(write)).map(|(id, _)| id).collect()

@@ -10,7 +10,7 @@ use dynamo_ring::NodeId;
 use dynamo_scan::{NodeScanResponse, Restore, RestoreStep, Stored, Vacancy, place_of};
 use dynamo_wire::v1::{ErrorCode, Record};
 
-use super::{BackupEvent, Job, RESTORE_CLIENT, TIMEOUT_US, Work, pages::ASK_US};
+use super::{BackupEvent, Job, RESTORE_CLIENT, TIMEOUT_US, Work, pages::PEER_TIMEOUT_US};
 use crate::{
     backup_plan::Winner,
     coverage::cover,
@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// A key that is being restored.
-pub(super) struct Storing {
+pub(super) struct KeyRestore {
     restore: Restore,
     about: About,
     began_us: u64,
@@ -33,10 +33,10 @@ pub(super) struct Storing {
 }
 
 /// A key whose replicas are asked whether it is vacant.
-pub(super) struct Probing {
-    storing: Box<Storing>,
+pub(super) struct VacancyProbe {
+    key_restore: Box<KeyRestore>,
     vacancy: Vacancy,
-    asked: usize,
+    expected: usize,
     responses: Vec<(NodeId, Option<NodeScanResponse>)>,
 }
 
@@ -47,22 +47,23 @@ impl World {
         let values = job.backup.values(&name, &[]).iter().map(|value| self.original(value)).collect();
         let record = Record { key: name, values, ..Record::default() };
         let keep_existing = job.plan.restore == Some(Winner::Cluster);
-        let (node, kernel) = self.running(job.coordinator.0);
+        let (node, kernel) = self.running(job.coordinator.node);
         let about = About { key, write: None };
         let began_us = kernel.now;
         let host = SimHost::new(node, kernel);
         let bucket = &shape.bucket_of(key).name;
-        // A node asks for large groups only. Here half of the restores ask for each key.
-        let place = place_of(&*host.bucket(bucket)?, &record.key, &host).filter(|_| job.plan.at_ms % 2 == 1);
+        // A real node probes for vacancy only in large groups of keys. Here half of the restores probe each key.
+        let place = place_of(&*host.bucket(bucket)?, &record.key, &host);
+        let place = if job.plan.at_ms % 2 == 1 { place } else { None };
         let restore = Restore::new(bucket, record, keep_existing, &host)?;
-        let storing = Box::new(Storing { restore, about, began_us, seen: Vec::new(), written: None });
+        let key_restore = Box::new(KeyRestore { restore, about, began_us, seen: Vec::new(), written: None });
         match Vacancy::new(place.as_slice(), &host) {
-            None => self.step_restore(job, storing, None),
+            None => self.step_restore(job, key_restore, None),
             Some((vacancy, requests)) => {
-                let probing = Probing { storing, vacancy, asked: requests.len(), responses: Vec::new() };
-                self.next_call(job, ASK_US, BackupEvent::Timeout);
-                self.ask_all(job, requests, 0);
-                job.work = Some(Work::Vacancy(Box::new(probing)));
+                let probe = VacancyProbe { key_restore, vacancy, expected: requests.len(), responses: Vec::new() };
+                self.next_call(job, PEER_TIMEOUT_US, BackupEvent::Timeout);
+                self.send_scan_requests(job, requests, 0);
+                job.work = Some(Work::Vacancy(Box::new(probe)));
             }
         }
         Ok(())
@@ -71,27 +72,31 @@ impl World {
     pub(super) fn probe_answered(
         &mut self,
         job: &mut Job,
-        mut probing: Box<Probing>,
+        mut probe: Box<VacancyProbe>,
         from: u8,
         response: Option<Bytes>,
     ) {
-        probing
-            .responses
-            .push((id_of(from), response.map(|bytes| NodeScanResponse::decode(bytes).expect("a node has encoded it"))));
-        if probing.responses.len() == probing.asked {
-            return self.end_probing(job, *probing);
+        let response = response.map(|bytes| NodeScanResponse::decode(bytes).expect("a node has encoded it"));
+        probe.responses.push((id_of(from), response));
+        if probe.responses.len() == probe.expected {
+            return self.end_probe(job, *probe);
         }
-        job.work = Some(Work::Vacancy(probing));
+        job.work = Some(Work::Vacancy(probe));
     }
 
-    pub(super) fn end_probing(&mut self, job: &mut Job, Probing { storing, vacancy, responses, .. }: Probing) {
+    pub(super) fn end_probe(
+        &mut self,
+        job: &mut Job,
+        VacancyProbe { key_restore, vacancy, responses, .. }: VacancyProbe,
+    ) {
         let is_vacant = vacancy.vacant(&responses) == [true];
         if is_vacant {
             cover!("restore.vacant");
         }
-        self.step_restore(job, storing, is_vacant.then(Restore::nothing_found));
+        self.step_restore(job, key_restore, is_vacant.then(Restore::nothing_found));
     }
 
+    /// The value in the backup for which a restored value stands. Any other value stands for itself.
     fn original(&self, value: &Bytes) -> Bytes {
         self.backups.originals.get(value).unwrap_or(value).clone()
     }
@@ -99,74 +104,83 @@ impl World {
     pub(super) fn restore_answered(
         &mut self,
         job: &mut Job,
-        mut storing: Box<Storing>,
+        mut key_restore: Box<KeyRestore>,
         response: message::ClientReply,
     ) {
         let message::ClientReply { response: mut reply, covered } = response;
-        let About { key, write } = storing.about;
+        let About { key, write } = key_restore.about;
         match (&mut reply, write) {
             (Ok(ClientResponse::Get(found)), _) => {
                 let writes = found.values.iter().filter_map(|value| self.kernel.history.write_in(key, value));
-                storing.seen = writes.chain(covered).collect();
-                found.values.iter_mut().for_each(|value| *value = self.original(value));
+                key_restore.seen = writes.chain(covered).collect();
+                for value in &mut found.values {
+                    *value = self.original(value);
+                }
             }
             (Ok(ClientResponse::Written { context, .. }), Some(write)) => {
                 let record = &mut self.kernel.history.writes[write as usize];
                 record.outcome = WriteOutcome::Acknowledged;
                 record.ended_us = Some(self.kernel.now);
-                if storing.written.replace(context.clone()).is_some() {
+                if key_restore.written.replace(context.clone()).is_some() {
                     cover!("restore.siblings");
                 }
             }
             _ => {}
         }
-        self.step_restore(job, storing, Some(reply));
+        self.step_restore(job, key_restore, Some(reply));
     }
 
+    /// Gives the restore its last response, and sends its next request.
     fn step_restore(
         &mut self,
         job: &mut Job,
-        mut storing: Box<Storing>,
+        mut key_restore: Box<KeyRestore>,
         response: Option<dynamo_bucket_requests::ClientResult>,
     ) {
-        let mut request = match storing.restore.step(response) {
+        let mut request = match key_restore.restore.step(response) {
             RestoreStep::Request(request) => request,
-            RestoreStep::Done(result) => return self.record_ended(job, &storing, result),
+            RestoreStep::Done(result) => return self.record_ended(job, &key_restore, result),
         };
         match &mut request {
             ClientRequest::Put(put) => {
-                match (self.kernel.known_bad, &storing.written) {
+                match (self.kernel.known_bad, &key_restore.written) {
                     (Some(KnownBad::Backup(BadBackup::RestoreWithoutContext)), _) => put.context.clear(),
                     (Some(KnownBad::Backup(BadBackup::RestoreChainsContexts)), Some(last)) => {
                         put.context = last.clone()
                     }
                     _ => {}
                 }
-                let write = self.begin_restoring_write(&mut storing, false, &put.context);
+                let write = self.begin_restoring_write(&mut key_restore, false, &put.context);
                 let value = value_of(write, self.kernel.shape.plan.value_bytes);
                 self.backups.originals.insert(value.clone(), std::mem::replace(&mut put.value, value));
             }
             ClientRequest::Delete(delete) => {
                 cover!("restore.deleted");
-                self.begin_restoring_write(&mut storing, true, &delete.context);
+                self.begin_restoring_write(&mut key_restore, true, &delete.context);
             }
             ClientRequest::Get(get) if get.r == 0 => cover!("restore.read_fewer"),
             _ => {}
         }
         self.next_call(job, TIMEOUT_US, BackupEvent::Timeout);
-        let about = storing.about;
-        let (node, kernel) = self.running(job.coordinator.0);
-        say!(kernel, "restore {} begins {about} at node-{}, having seen {:?}", job.backup.id, node.me, storing.seen);
+        let about = key_restore.about;
+        let (node, kernel) = self.running(job.coordinator.node);
+        say!(
+            kernel,
+            "restore {} begins {about} at node-{}, having seen {:?}",
+            job.backup.id,
+            node.me,
+            key_restore.seen
+        );
         node.on_client(message::ClientRequest { client: RESTORE_CLIENT, attempt: job.call, about, request }, kernel);
-        job.work = Some(Work::Record(storing));
+        job.work = Some(Work::Record(key_restore));
     }
 
-    fn begin_restoring_write(&mut self, storing: &mut Storing, delete: bool, context: &Bytes) -> WriteId {
+    fn begin_restoring_write(&mut self, key_restore: &mut KeyRestore, delete: bool, context: &Bytes) -> WriteId {
         let write = self.kernel.history.begin_write(WriteRecord {
             client: RESTORE_CLIENT,
-            key: storing.about.key,
+            key: key_restore.about.key,
             delete,
-            seen: if context.is_empty() { [].into() } else { storing.seen[..].into() },
+            seen: if context.is_empty() { [].into() } else { key_restore.seen[..].into() },
             began_us: self.kernel.now,
             ended_us: None,
             outcome: WriteOutcome::Unknown,
@@ -174,12 +188,14 @@ impl World {
             guarantee: Guarantee::None,
             refused: None,
         });
-        *storing.about.write.insert(write)
+        key_restore.about.write = Some(write);
+        write
     }
 
-    fn record_ended(&mut self, job: &mut Job, storing: &Storing, result: Result<Stored, Refused>) {
-        let key = storing.about.key;
-        let began_us = storing.began_us;
+    /// Goes on with the next key. A key that has failed is tried again later, unless it has too many siblings.
+    fn record_ended(&mut self, job: &mut Job, key_restore: &KeyRestore, result: Result<Stored, Refused>) {
+        let key = key_restore.about.key;
+        let began_us = key_restore.began_us;
         let ended_us = self.kernel.now;
         say!(self.kernel, "restore {} of key-{key}: {result:?}", job.backup.id);
         match result {

@@ -43,6 +43,7 @@ impl Tamper {
         HOLDERS_LATER_US
     }
 
+    /// Falsifies a node's response.
     pub fn answer(&mut self, from: u8, response: Option<NodeScanResponse>) -> Option<NodeScanResponse> {
         let Some(variant) = self.variant else { return response };
         Some(match (variant, &self.wanted, response) {

@@ -34,6 +34,7 @@ pub mod compaction;
 pub mod consensus;
 pub mod deadlines;
 mod effect;
+mod held_responses;
 mod input;
 pub mod loss;
 pub mod message;

@@ -26,6 +26,7 @@ use dynamo_ring::NodeId;
 
 use crate::{
     effect::{Effect, StoreRequest},
+    held_responses::{HeldResponses, Released},
     input::DriverContext,
     message::{MaintenanceRequest, MaintenanceResponse},
     outbox::{Outbox, PendingIo, PendingRequest},
@@ -183,7 +184,7 @@ pub(crate) struct RollbackDetector {
     /// What this node remembers of others, by node and incarnation.
     marks: BTreeMap<(NodeId, u64), Mark>,
     /// The responses that wait until the marks are durable, each with its call.
-    waiting: Vec<(u64, MaintenanceResponse)>,
+    waiting: HeldResponses<(u64, MaintenanceResponse)>,
     /// Whether a count has risen since the marks were last given to the store.
     unwritten: bool,
     next_flush: u64,
@@ -302,11 +303,11 @@ impl RollbackDetector {
         let response = MaintenanceResponse::BootNoted { mark, newest_incarnation: self.newest_incarnation(from) };
         match self.note(from, &started) {
             Noted::NoRoom => out.push(Effect::Response { call, response: MaintenanceResponse::Unable }),
-            Noted::NoNewStart if self.waiting.is_empty() => out.push(Effect::Response { call, response }),
+            Noted::NoNewStart if self.waiting.is_settled() => out.push(Effect::Response { call, response }),
             // A known start waits too, because the write that is under way may be its own.
             noted => {
-                self.waiting.push((call, response));
-                if noted == Noted::NewStart {
+                self.waiting.hold((call, response));
+                if noted == Noted::NewStart || !self.waiting.is_writing() {
                     self.store_marks(out);
                 }
             }
@@ -315,9 +316,17 @@ impl RollbackDetector {
 
     /// The marks are durable, or could not be written.
     pub(crate) fn on_marks_stored(&mut self, is_durable: bool, out: &mut Outbox) {
-        for (call, response) in std::mem::take(&mut self.waiting) {
-            let reply = if is_durable { response } else { MaintenanceResponse::Unable };
-            out.push(Effect::Response { call, response: reply });
+        match self.waiting.on_write_ended(is_durable) {
+            Released::Durable(responses) => {
+                for (call, response) in responses {
+                    out.push(Effect::Response { call, response });
+                }
+            }
+            Released::NotStored(responses) => {
+                for (call, _) in responses {
+                    out.push(Effect::Response { call, response: MaintenanceResponse::Unable });
+                }
+            }
         }
         self.unwritten |= !is_durable;
         self.flushes += 1;
@@ -361,6 +370,10 @@ impl RollbackDetector {
 
     /// Writes the counts that have risen, if it is time.
     pub(crate) fn flush_marks(&mut self, context: &DriverContext<'_>, out: &mut Outbox) {
+        // An unbroken chain of overlapping writes would hold the responses for ever.
+        if self.waiting.is_writing() && !self.waiting.is_settled() {
+            return;
+        }
         if self.unwritten && (self.urgent || context.now >= self.next_flush) {
             self.next_flush = context.now.saturating_add(FLUSH_US);
             self.store_marks(out);
@@ -421,6 +434,7 @@ impl RollbackDetector {
 
     fn store_marks(&mut self, out: &mut Outbox) {
         self.unwritten = false;
+        self.waiting.on_write_begun();
         let value = encode_marks(&self.marks);
         out.store(PendingIo::Marks, StoreRequest::Put { key: STARTS_KEY, value });
     }

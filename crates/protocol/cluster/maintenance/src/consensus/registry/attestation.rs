@@ -21,6 +21,7 @@ use crate::effect::ChangeError;
 const ATTEST_US: u64 = 1_000_000;
 
 /// A response that waits until the first incarnations are durable.
+#[derive(Debug)]
 pub(super) struct WaitingAttestation {
     pub call: u64,
     pub incarnation: u64,
@@ -38,16 +39,19 @@ pub(super) struct StoredIncarnations {
 impl Registry {
     /// A node asks of which of its incarnations this one heard first.
     pub fn on_attest(&mut self, from: NodeId, call: u64, incarnation: u64, effects: &mut Vec<RegistryEffect>) {
-        if let Some(&first) = self.incarnations.get(&from) {
-            if self.incarnations_waiting.is_empty() {
-                return effects.push(RegistryEffect::Attested { call, incarnation: first });
-            }
-            // The write of this very incarnation may still be under way.
-            return self.incarnations_waiting.push(WaitingAttestation { call, incarnation: first });
+        let known = self.incarnations.get(&from).copied();
+        if let Some(first) = known
+            && self.incarnations_waiting.is_settled()
+        {
+            return effects.push(RegistryEffect::Attested { call, incarnation: first });
         }
-        self.incarnations.insert(from, incarnation);
-        self.incarnations_waiting.push(WaitingAttestation { call, incarnation });
-        self.put_incarnations(effects);
+
+        // A known incarnation waits too, because its own write may be under way, or may have failed.
+        let first = *self.incarnations.entry(from).or_insert(incarnation);
+        self.incarnations_waiting.hold(WaitingAttestation { call, incarnation: first });
+        if known.is_none() || !self.incarnations_waiting.is_writing() {
+            self.put_incarnations(effects);
+        }
     }
 
     /// A first member says of which incarnation of this node it heard first.
@@ -117,7 +121,8 @@ impl Registry {
         self.put_incarnations(effects);
     }
 
-    fn put_incarnations(&self, effects: &mut Vec<RegistryEffect>) {
+    fn put_incarnations(&mut self, effects: &mut Vec<RegistryEffect>) {
+        self.incarnations_waiting.on_write_begun();
         let value = encode_incarnations(self.attested.then_some(self.incarnation), &self.incarnations).into();
         effects.push(RegistryEffect::Put { write: Write::Incarnations, key: INCARNATIONS_KEY, value });
     }

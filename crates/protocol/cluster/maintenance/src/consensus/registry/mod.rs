@@ -28,6 +28,7 @@ use self::{
 use crate::{
     consensus::quorum_read::{QuorumReads, ReadEffects},
     effect::ChangeError,
+    held_responses::{HeldResponses, Released},
 };
 
 /// The key under which the store keeps the voter's state.
@@ -127,7 +128,7 @@ pub struct Registry {
     attestors: BTreeSet<NodeId>,
     /// The first incarnation of each node that this one has heard of.
     incarnations: BTreeMap<NodeId, u64>,
-    incarnations_waiting: Vec<WaitingAttestation>,
+    incarnations_waiting: HeldResponses<WaitingAttestation>,
     next_attest: u64,
     /// The changes that wait to be chosen. The first one is being made.
     proposals: VecDeque<Proposal>,
@@ -181,7 +182,7 @@ impl Registry {
             first_incarnation: incarnations.get(&me).copied(),
             attestors: BTreeSet::new(),
             incarnations,
-            incarnations_waiting: Vec::new(),
+            incarnations_waiting: HeldResponses::default(),
             next_attest: 0,
             proposals: VecDeque::new(),
             attempt: None,
@@ -291,12 +292,14 @@ impl Registry {
                 self.acceptor = Acceptor::new(self.acceptor.state().me(), self.durable.clone());
                 self.end(Err(ChangeError::Unable("this node's disk takes no writes".into())), effects);
             }
-            (Write::Incarnations, true) => {
-                for WaitingAttestation { call, incarnation } in std::mem::take(&mut self.incarnations_waiting) {
-                    effects.push(RegistryEffect::Attested { call, incarnation });
+            (Write::Incarnations, is_durable) => {
+                // After a failed write the founders get no response, and ask again.
+                if let Released::Durable(attestations) = self.incarnations_waiting.on_write_ended(is_durable) {
+                    for WaitingAttestation { call, incarnation } in attestations {
+                        effects.push(RegistryEffect::Attested { call, incarnation });
+                    }
                 }
             }
-            (Write::Incarnations, false) => self.incarnations_waiting.clear(),
         }
     }
 

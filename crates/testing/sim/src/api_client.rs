@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 
 use crate::{
     api_plan::{ApiCall, CallKind},
-    archive_client::ArchiveClient,
+    archiver::SimArchiver,
     bank_client::BankClients,
     chance::{Chance, For},
     coverage::cover,
@@ -47,7 +47,7 @@ pub struct ApiClients {
     pub repairs: u64,
     pub bank: BankClients,
     pub stream: StreamClient,
-    pub archive: ArchiveClient,
+    pub archiver: SimArchiver,
     /// The number that each item of `numbers` had in its last response.
     seen: BTreeMap<u16, Value>,
     chance: Chance,
@@ -60,7 +60,7 @@ impl ApiClients {
             repairs: 0,
             bank: BankClients::default(),
             stream: StreamClient::default(),
-            archive: ArchiveClient::default(),
+            archiver: SimArchiver::new(seed),
             seen: BTreeMap::new(),
             chance: Chance::new(seed, For::Api, 1),
         }
@@ -135,7 +135,7 @@ impl ApiClients {
             }
             Archive => return None,
             RestartArchiver => {
-                self.archive.crash();
+                self.archiver.restart();
                 return None;
             }
             CreateStreamed | EnableStream | DisableStream | Follow => {

@@ -89,9 +89,9 @@ pub enum CallKind {
     Follow,
     /// Creates `bank`. The call's item is the number of its accounts.
     CreateBank,
-    /// The archiver of `bank` asks its next requests.
+    /// A tick of the archiver: it sends its next requests.
     Archive,
-    /// It crashes, and starts again.
+    /// The archiver crashes or stops, and starts again.
     RestartArchiver,
     /// Moves money from the item to another account, in a transaction that may check a third one.
     Transfer,

@@ -14,7 +14,7 @@
 
 mod api_client;
 pub mod api_plan;
-mod archive_client;
+mod archiver;
 pub mod backup_plan;
 mod bank_client;
 mod campaign;

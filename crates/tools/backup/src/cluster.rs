@@ -1,8 +1,7 @@
 //! What backups and restores need of a cluster.
 
-use std::fmt;
-
 use async_trait::async_trait;
+use dynamo_archiver::ClusterIdentity;
 use dynamo_client::{Error, Records, Stored};
 use dynamo_ring::PartitionCount;
 use dynamo_wire::v1::{
@@ -54,36 +53,16 @@ impl Cluster for Records {
     }
 }
 
-/// Which cluster a backup or an archive is of. Two are the same only if name and id are.
-///
-/// A cluster that an earlier release has founded never gets an id, and each later one has one. So a missing id is
-/// compared like any other.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ClusterIdentity {
-    pub name: String,
-    pub id: Option<String>,
+/// Which cluster has given a description.
+pub(crate) fn identity_of(description: &DescribeDatasetsResponse) -> ClusterIdentity {
+    let id = Some(description.cluster_id.clone()).filter(|id| !id.is_empty());
+    ClusterIdentity { name: description.cluster.clone(), id }
 }
 
-impl ClusterIdentity {
-    pub fn of(description: &DescribeDatasetsResponse) -> Self {
-        let id = Some(description.cluster_id.clone()).filter(|id| !id.is_empty());
-        Self { name: description.cluster.clone(), id }
-    }
-
-    /// Whether the described cluster may go on in this one's location. A cluster of the same name may, once an
-    /// administrator has accepted its loss: its nodes have reported that they replace lost disks.
-    pub fn is_continued_by(&self, description: &DescribeDatasetsResponse) -> bool {
-        *self == Self::of(description) || (self.name == description.cluster && description.has_accepted_loss)
-    }
-}
-
-impl fmt::Display for ClusterIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.id {
-            Some(id) => write!(f, "{} with the id {id}", self.name),
-            None => f.write_str(&self.name),
-        }
-    }
+/// Whether the described cluster may go on in an earlier one's location. A cluster of the same name may, once an
+/// administrator has accepted its loss: its nodes have reported that they replace lost disks.
+pub(crate) fn may_continue(earlier: &ClusterIdentity, description: &DescribeDatasetsResponse) -> bool {
+    *earlier == identity_of(description) || (earlier.name == description.cluster && description.has_accepted_loss)
 }
 
 /// Describes a cluster, and checks its number of partitions.

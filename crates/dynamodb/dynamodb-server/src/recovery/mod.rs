@@ -19,7 +19,7 @@ use dynamo_table_layer::{
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-pub use self::orders::{Done, OrderedTable, Orders, Report, Standing, is_archiver_silent, release, report};
+pub use self::orders::{is_archiver_silent, release, report};
 pub(crate) use self::{
     backups::check_no_backup_runs,
     continuous::DAYS_MAX,

@@ -1,4 +1,4 @@
-//! The archiver's report, and the orders with which a node answers it. Both travel as JSON.
+//! Answers the archiver's [`Report`] with [`Orders`].
 //!
 //! Nodes can't call the archiver, so it reports about once a second. The node decides whether it is the cluster's one
 //! archiver, stores what it has finished, and returns all that is left to do.
@@ -7,14 +7,14 @@ use dynamo_item::{Condition, LogPosition};
 use dynamo_table_layer::{
     DatabaseError,
     archive::{
-        mailbox::{self, ArchiverState, BackupStage, Knock, MailboxRecord, OrderedBackup, RestorableRange, Restore},
+        mailbox::{self, ArchiverState, BackupStage, Knock, MailboxRecord, OrderedBackup, RestorableRange},
+        orders::{Done, OrderedTable, Orders, Report, Standing},
         remove_cursors,
-        transfer::{Transfer, TransferState},
+        transfer::Transfer,
     },
-    definition::{Definition, Encryption},
+    definition::Definition,
     streams::about_now_ms,
 };
-use serde::{Deserialize, Serialize};
 
 use super::transfers::settle;
 use crate::{Backend, Database, definition::Table, error::Result, tables::template};
@@ -24,119 +24,16 @@ const HEARTBEAT_MS: u64 = 10_000;
 /// `DescribeBackup` says for so long why a backup has failed.
 const FAILURE_MS: u64 = 7 * 24 * 3600 * 1000;
 
-/// What an archiver tells the cluster, about once a second.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Report {
-    /// Its record. The node sets the time.
-    pub state: ArchiverState,
-    /// Whether it has ever been [`Standing::Holder`]. Then it takes over from no other archiver.
-    pub has_claim: bool,
-    /// Whether it has read the archive, so that its time and its restorable ranges count.
-    pub is_loaded: bool,
-    /// Whether it archives the tables that have not asked for it, too.
-    pub wants_all: bool,
-    /// All restorable ranges, if they have changed.
-    pub windows: Option<Vec<RestorableRange>>,
-    /// The orders that it has finished.
-    pub done: Vec<Done>,
-    /// The backups that it can't make, each with its ID and the reason.
-    #[serde(default)]
-    pub failed: Vec<(String, String)>,
-    /// How far its transfers are, by their IDs. It repeats that until they leave the orders.
-    #[serde(default)]
-    pub transfers: Vec<(String, TransferState)>,
-}
-
-/// A finished order.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum Done {
-    /// A backup is made.
-    Backup {
-        /// Its ID.
-        id: String,
-        /// Its items.
-        items: u64,
-        /// Their size.
-        bytes: u64,
-        /// The time of its state.
-        time_ms: Option<u64>,
-    },
-    /// The backup with this ID is removed, or can't be made because its table is gone.
-    NoBackup(String),
-    /// A restore has ended.
-    Restore {
-        /// The new table.
-        table: String,
-        /// The number in its id.
-        id: u64,
-        /// Why it can't be finished.
-        failure: Option<String>,
-    },
-}
-
-/// Whether an archiver is the cluster's.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
-    /// The cluster needs none so far.
-    #[default]
-    Idle,
-    /// It is, and has been since its last report.
-    Holder,
-    /// Another one is, which writes to this location. Empty if the archive was ended.
-    Other(String),
-}
-
-/// What the archiver has to do.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Orders {
-    /// The other fields are set only for the holder.
-    pub standing: Standing,
-    /// The cluster's number of partitions.
-    pub partitions: u32,
-    /// See [`Backend::losses`].
-    pub losses: u64,
-    /// The cluster's time.
-    pub now_ms: u64,
-    /// All tables, except those that are being deleted.
-    pub tables: Vec<OrderedTable>,
-    /// The backups to make or to remove.
-    pub backups: Vec<OrderedBackup>,
-    /// The exports and imports that have not ended. `None` unless the archiver holds the cluster's claim.
-    #[serde(default)]
-    pub transfers: Option<Vec<Transfer>>,
-}
-
-/// A table of the cluster.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct OrderedTable {
-    /// Its name.
-    pub name: String,
-    /// The number in its id.
-    pub id: u64,
-    /// When it was created.
-    pub created_ms: u64,
-    /// Its definition, as backups hold it.
-    pub template: String,
-    /// See [`Definition::recovery_days`].
-    pub recovery_days: Option<u8>,
-    /// Set while it is not restored yet.
-    pub restore: Option<Restore>,
-    /// It is no part of the template.
-    pub encryption: Option<Encryption>,
-}
-
-impl OrderedTable {
-    fn of(table: &Table) -> Self {
-        let definition = &table.definition;
-        OrderedTable {
-            name: table.name.to_string(),
-            id: table.id.0,
-            created_ms: definition.created_ms,
-            template: template::write(definition),
-            recovery_days: definition.recovery_days,
-            restore: definition.restore.clone().filter(|restore| !restore.is_done),
-            encryption: definition.billing.encryption.clone(),
-        }
+fn ordered_table(table: &Table) -> OrderedTable {
+    let definition = &table.definition;
+    OrderedTable {
+        name: table.name.to_string(),
+        id: table.id.0,
+        created_ms: definition.created_ms,
+        template: template::write(definition),
+        recovery_days: definition.recovery_days,
+        restore: definition.restore.clone().filter(|restore| !restore.is_done),
+        encryption: definition.billing.encryption.clone(),
     }
 }
 
@@ -305,7 +202,7 @@ async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
         partitions: backend.partitions().get(),
         losses: backend.losses(),
         now_ms,
-        tables: open_tables.map(|table| OrderedTable::of(table)).collect(),
+        tables: open_tables.map(|table| ordered_table(table)).collect(),
         backups: backups.filter(|backup| needs_archiver(backup, now_ms)).collect(),
         transfers: Some(transfers),
     })

@@ -1,13 +1,11 @@
 //! What the nodes do for the archive: they choose one archiver, limit its logs, and check the calls about backups.
 
-use dynamo_dynamodb_server::{
-    Rights,
-    recovery::{self, Done, OrderedTable, Orders, Report, Standing},
-};
+use dynamo_dynamodb_server::{Rights, recovery};
 use dynamo_item::{TableId, log::archive::OPEN};
 use dynamo_table_layer::archive::{
     Collector, Round, WindowEnd, collect,
     mailbox::{ArchiverState, RestorableRange},
+    orders::{Done, OrderedTable, Orders, Report, Standing},
 };
 use dynamo_test_long::long;
 

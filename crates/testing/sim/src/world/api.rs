@@ -170,7 +170,7 @@ impl World {
         }
         let clients = &self.kernel.api_clients;
         check_archive(
-            &clients.archive,
+            &clients.archiver.record(),
             &clients.bank.history,
             self.kernel.time_error_us(),
             self.kernel.losses.were_accepted(),

@@ -3,17 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use dynamo_archiver::{Base, Contents, LogSegmentName, Reach, RecoveryWindow};
 use dynamo_item::{Key, TableId};
 use dynamo_table_layer::archive::{Archived, Break, Replay};
 use dynamo_wire::v1::Record;
 use futures_util::stream::{self, BoxStream};
 
-use super::{
-    Archive, Ending,
-    contents::{Contents, Reach},
-    format::{Base, LogSegmentName, RecoveryWindow},
-    segments::Reader,
-};
+use super::{Archive, Ending, segments::Reader};
 use crate::{
     Error,
     error::Result,

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use dynamo_archiver::{Contents, History, Reach, RecoveryWindow};
 use jiff::SignedDuration;
 
 use super::{
     Ending, RecoverOptions,
-    contents::{Contents, Reach, UncertainPeriod},
-    format::RecoveryWindow,
-    history::History,
+    contents::{UncertainPeriod, periods},
     microseconds,
     recover::UNTOUCHED,
     timestamp,
@@ -170,7 +169,7 @@ impl<'a> Chooser<'a> {
     /// Whether nothing of a history can be restored yet, not even a table that the options leave out.
     fn is_empty(&self, history: &History) -> bool {
         let mut windows = self.contents.windows.iter().filter(|window| window.history == history.number);
-        self.reaches(history.number).is_empty() && windows.all(|window| self.contents.periods(window).is_empty())
+        self.reaches(history.number).is_empty() && windows.all(|window| periods(self.contents, window).is_empty())
     }
 
     /// The refusal for a table that the history lacks, or for a history without tables.
@@ -178,7 +177,7 @@ impl<'a> Chooser<'a> {
         let location = self.location;
         let what = table.map_or("any table".to_owned(), |name| format!("the table {name}"));
         let has_table = |window: &&RecoveryWindow| {
-            table.is_none_or(|name| *name == window.table) && !self.contents.periods(window).is_empty()
+            table.is_none_or(|name| *name == window.table) && !periods(self.contents, window).is_empty()
         };
         if let Some(RecoveryWindow { history: other, cluster, .. }) = self.contents.windows.iter().rfind(has_table) {
             refuse!(
@@ -262,7 +261,7 @@ impl<'a> Chooser<'a> {
             before.is_none_or(is_left_for_good) && next.is_none_or(|window| window.table_created_ms > time_us / 1000);
         if is_named || (!was_absent && !self.options.allow_partial) {
             let windows = self.contents.windows.iter().filter(|window| window.table == *name);
-            let periods = windows.flat_map(|window| self.contents.periods(window));
+            let periods = windows.flat_map(|window| periods(self.contents, window));
             let periods = Vec::from_iter(periods.map(|period| format!("{} to {}", period.from, period.until)));
             let why = before.and_then(|reach| reach.ending).map(|why| format!(" ({why})")).unwrap_or_default();
             refuse!(

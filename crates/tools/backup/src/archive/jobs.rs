@@ -1,182 +1,156 @@
-//! The archiver's longer work. It runs beside the rounds, in two lanes: one writes backups and prunes, one restores.
+//! Carries out the archiver's [jobs](Job): it makes bases and the API's backups, prunes, and restores tables.
+//!
+//! A job that returns an error is tried again. A failure that would last is a result instead, which the client is told.
 
-use std::time::Duration;
-
+use dynamo_archiver::{BasePlan, Finished, Job, NewBase};
 use dynamo_client::Records;
-use dynamo_dynamodb_server::recovery::{Done, OrderedTable};
 use dynamo_table_layer::archive::{
-    Mark,
     mailbox::{Restore, RestoreSource},
+    orders::{Done, OrderedTable},
 };
 use dynamo_wire::v1::Dataset;
+use futures_util::future::BoxFuture;
 use jiff::Timestamp;
-use tokio::{task::JoinSet, time::Instant};
 
-use super::{Archive, RecoverOptions, contents::Contents, format::BASE, microseconds, ordered::Ready, timestamp};
+use super::{Archive, RecoverOptions, format::BASE, microseconds, ordered::Ready, timestamp};
 use crate::{
-    CreateOptions, Error, PruneOptions, Refusal, RestoreOptions, Selection, Settings, Summary, Winner,
+    CreateOptions, DatasetSummary, Error, PruneOptions, Refusal, RestoreOptions, Selection, Winner,
     error::{Result, refuse},
 };
 
-/// The pause of a lane after a failure.
-pub(super) const RETRY: Duration = Duration::from_secs(15);
-
-/// What a job has achieved.
-pub(super) enum Finished {
-    Base(NewBase),
-    Order(Done),
-    /// The ID of a backup of the API, and why it can't be made.
-    Failed(String, String),
-    /// What the archive holds afterwards, also after a failure, and the backups of the API that it has removed.
-    Pruned(Box<Contents>, Result<Vec<String>>),
-}
-
-/// A backup that waits for the round that gives it its time.
-pub(super) struct NewBase {
-    pub backup: Summary,
-    pub first_segment: u64,
-    /// For each recovery window.
-    pub marks: Vec<(u64, Mark)>,
-}
-
-/// Runs one job at a time. Dropping it cancels the job.
-#[derive(Default)]
-pub(super) struct Lane {
-    job: JoinSet<Result<Finished>>,
-    not_before: Option<Instant>,
-}
-
-impl Lane {
-    pub fn is_free(&self) -> bool {
-        self.job.is_empty() && self.not_before.is_none_or(|at| Instant::now() >= at)
-    }
-
-    pub fn start(&mut self, job: impl Future<Output = Result<Finished>> + Send + 'static) {
-        self.job.spawn(job);
-    }
-
-    /// The result of a job that has ended.
-    pub fn reap(&mut self) -> Option<Result<Finished>> {
-        let result = self.job.try_join_next()?.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
-        let has_failed = matches!(result, Err(_) | Ok(Finished::Pruned(_, Err(_))));
-        self.not_before = has_failed.then(|| Instant::now() + RETRY);
-        Some(result)
-    }
-}
-
-/// The items and bytes that a backup has of the table with this id.
-pub(super) fn size_in(backup: &Summary, table_id: u64) -> Option<(u64, u64)> {
-    let is_it = |settings: &Settings| matches!(settings, Settings::DynamoDb { id, .. } if *id == table_id);
-    backup.datasets.iter().find(|dataset| is_it(&dataset.settings)).map(|dataset| (dataset.keys, dataset.bytes))
-}
-
 /// What each job needs.
-#[derive(Clone)]
 pub(super) struct Worker {
     pub archive: Archive,
     pub cluster: Records,
 }
 
 impl Worker {
-    pub async fn base(self, tables: Vec<String>, first_segment: u64, marks: Vec<(u64, Mark)>) -> Result<Finished> {
-        let id = format!("{BASE}{}-{:08x}", Timestamp::now().strftime("%Y%m%d-%H%M%S"), rand::random::<u32>());
-        let selection = Selection { tables, buckets: Vec::new() };
-        let options = CreateOptions { selection, id: Some(id), new_cluster: true, ..CreateOptions::default() };
-        let backup = Box::pin(self.archive.inner.create(&self.cluster, &options)).await?.backup;
-        Ok(Finished::Base(NewBase { backup, first_segment, marks }))
+    /// The future has its own copy of what the job borrows, so that it can be spawned.
+    pub fn run(self, job: Job<'_>) -> BoxFuture<'static, Result<Finished<Error>>> {
+        match job {
+            Job::Base(plan) => Box::pin(self.make_base(plan)),
+            Job::OrderedBackup { order, reach, contents } => {
+                Box::pin(self.make_ordered_backup(Ready::new(contents, order, &reach)))
+            }
+            Job::Prune { now_us, unwanted } => Box::pin(self.prune(timestamp(now_us), unwanted)),
+            Job::Restore(target, restore) => Box::pin(self.restore(target.clone(), restore.clone())),
+        }
     }
 
-    pub async fn ordered_backup(self, ready: Ready) -> Result<Finished> {
+    async fn make_base(self, plan: BasePlan) -> Result<Finished<Error>> {
+        let id = format!("{BASE}{}-{:08x}", Timestamp::now().strftime("%Y%m%d-%H%M%S"), rand::random::<u32>());
+        let options = CreateOptions {
+            selection: Selection { tables: plan.tables.clone(), buckets: Vec::new() },
+            id: Some(id),
+            // The archiver has checked at its start that this cluster may write here.
+            new_cluster: true,
+            ..CreateOptions::default()
+        };
+        let backup = Box::pin(self.archive.inner.create(&self.cluster, &options)).await?.backup;
+        let table_ids = backup.datasets.iter().filter_map(DatasetSummary::table_id).collect();
+        Ok(Finished::Base(NewBase { backup: backup.id, table_ids, plan }))
+    }
+
+    async fn make_ordered_backup(self, ready: Ready) -> Result<Finished<Error>> {
         match Box::pin(self.archive.make_ordered(&ready)).await {
-            Ok(backup) => {
-                let items = backup.keys();
-                let bytes = backup.bytes();
-                let time_ms = Some(microseconds(backup.started).div_ceil(1000));
-                Ok(Finished::Order(Done::Backup { id: ready.id, items, bytes, time_ms }))
-            }
+            Ok(backup) => Ok(Finished::Order(Done::Backup {
+                id: ready.id,
+                items: backup.keys(),
+                bytes: backup.bytes(),
+                time_ms: Some(microseconds(backup.started).div_ceil(1000)),
+            })),
             Err(error @ (Error::Refused(Refusal::Incomplete, _) | Error::Damaged(_))) => {
-                Ok(Finished::Failed(ready.id, error.to_string()))
+                Ok(Finished::BackupFailed { id: ready.id, why: error.to_string() })
             }
             Err(error) => Err(error),
         }
     }
 
-    /// Missing objects make pruning fail, and the archiver needs the new listing most then.
-    pub async fn prune(self, now: Timestamp, unwanted: Vec<String>) -> Result<Finished> {
+    async fn prune(self, now: Timestamp, unwanted: Vec<String>) -> Result<Finished<Error>> {
         let removed = self.prune_and_bundle(now, unwanted).await;
-        Ok(Finished::Pruned(Box::new(self.archive.contents().await?), removed))
+        // Missing objects make pruning fail, and the archiver needs the new listing most then.
+        let found = Box::new(self.archive.contents().await?);
+        Ok(Finished::Pruned { found, removed })
     }
 
-    async fn prune_and_bundle(&self, now: Timestamp, mut unwanted: Vec<String>) -> Result<Vec<String>> {
+    /// Returns the IDs of the unwanted backups that are gone.
+    async fn prune_and_bundle(&self, now: Timestamp, unwanted: Vec<String>) -> Result<Vec<String>> {
         let pruned = Box::pin(self.archive.prune_at(&PruneOptions::default(), now, &unwanted)).await?;
         if let Some(problem) = pruned.backups.problem {
             return Err(Error::Damaged(problem));
         }
-        let wanted = unwanted.len();
-        unwanted.retain(|id| pruned.backups.kept.iter().all(|kept| kept.id != *id));
-        if unwanted.is_empty() && wanted > 0 {
+
+        let is_kept = |id: &String| pruned.backups.kept.iter().any(|kept| kept.id == *id);
+        let (kept, removed): (Vec<_>, Vec<_>) = unwanted.into_iter().partition(is_kept);
+        // The archiver prunes again at once while an unwanted backup is left. An error makes it pause first.
+        if removed.is_empty() && !kept.is_empty() {
             return Err(Error::Busy("a restore is reading a backup that is to be removed".to_owned()));
         }
+
         self.archive.bundle(&self.archive.contents().await?).await?;
-        Ok(unwanted)
+        Ok(removed)
     }
 
     /// Fills a table that a call of the API has created.
-    pub async fn restore(self, table: OrderedTable, restore: Restore) -> Result<Finished> {
-        let failure = match Box::pin(self.fill(&table, restore)).await {
+    async fn restore(self, target: OrderedTable, restore: Restore) -> Result<Finished<Error>> {
+        let result = match restore.source {
+            RestoreSource::RecoveryWindow(window) => {
+                Box::pin(self.restore_to_time(&target, restore.table, window, restore.time_us)).await
+            }
+            RestoreSource::Backup(backup) => Box::pin(self.restore_backup(&target, restore.table, backup)).await,
+        };
+        let failure = match result {
             Ok(()) => None,
             Err(error @ (Error::Refused(..) | Error::Damaged(_))) => Some(error.to_string()),
             Err(error) => return Err(error),
         };
-        Ok(Finished::Order(Done::Restore { table: table.name, id: table.id, failure }))
+        Ok(Finished::Order(Done::Restore { table: target.name, id: target.id, failure }))
     }
 
-    async fn fill(&self, target: &OrderedTable, Restore { table, source, time_us, .. }: Restore) -> Result<()> {
-        let cluster = &self.cluster;
-        let tables = vec![table];
-        let rename = Some(target.name.clone());
-        // The client may have deleted the table since the order, or have created another one in its place.
-        let check = |dataset: Dataset| {
-            if dataset.dynamodb_table().is_none_or(|table| table.id != target.id) {
-                refuse!(Conflict, "the table {} was deleted", target.name);
-            }
-            Ok(())
+    async fn restore_to_time(&self, target: &OrderedTable, source: String, window: u64, time_us: u64) -> Result<()> {
+        let options = RecoverOptions {
+            time: Some(timestamp(time_us)),
+            tables: vec![source],
+            rename: Some(target.name.clone()),
+            // The call has refused an uncertain time, unless it has asked for the latest one.
+            ignore_clocks: true,
+            window: Some(window),
+            ..RecoverOptions::default()
         };
-        match source {
-            RestoreSource::RecoveryWindow(window) => {
-                let time = Some(timestamp(time_us));
-                let recovery_window = Some(window);
-                // The call has refused a time in doubt, unless it has asked for the latest one.
-                let options = RecoverOptions {
-                    time,
-                    tables,
-                    rename,
-                    ignore_clocks: true,
-                    window: recovery_window,
-                    ..Default::default()
-                };
-                let recovery = self.archive.plan_recovery(cluster, &options).await?;
-                let result = async {
-                    check(recovery.first_target())?;
-                    recovery.apply(cluster, Some(Winner::Backup), true).await
-                }
-                .await;
-                recovery.close().await;
-                result.map(drop)
-            }
-            RestoreSource::Backup(id) => {
-                let name = tables[0].clone();
-                let selection = Selection { tables, buckets: Vec::new() };
-                let options = RestoreOptions { backup: Some(id), selection, rename, ..Default::default() };
-                let restore = self.archive.inner.plan_restore(cluster, &options).await?;
-                let result = async {
-                    check(restore.target_of(&name))?;
-                    restore.apply(cluster, Some(Winner::Backup), true).await
-                }
-                .await;
-                restore.close().await;
-                result.map(drop)
-            }
-        }
+        let recovery = self.archive.plan_recovery(&self.cluster, &options).await?;
+        let applied = match check_is_target(&recovery.first_target(), target) {
+            Ok(()) => recovery.apply(&self.cluster, Some(Winner::Backup), true).await,
+            Err(error) => Err(error),
+        };
+        // The plan holds a lock, which has to be released after a failure too.
+        recovery.close().await;
+        applied?;
+        Ok(())
     }
+
+    async fn restore_backup(&self, target: &OrderedTable, source: String, backup: String) -> Result<()> {
+        let options = RestoreOptions {
+            backup: Some(backup),
+            selection: Selection { tables: vec![source.clone()], buckets: Vec::new() },
+            rename: Some(target.name.clone()),
+            ..RestoreOptions::default()
+        };
+        let restore = self.archive.inner.plan_restore(&self.cluster, &options).await?;
+        let applied = match check_is_target(&restore.target_of(&source), target) {
+            Ok(()) => restore.apply(&self.cluster, Some(Winner::Backup), true).await,
+            Err(error) => Err(error),
+        };
+        restore.close().await;
+        applied?;
+        Ok(())
+    }
+}
+
+/// Refuses a restore whose plan would write to another table than the ordered one. The client may have deleted the
+/// table since the order, or have created another one in its place.
+fn check_is_target(planned: &Dataset, target: &OrderedTable) -> Result<()> {
+    if planned.dynamodb_table().is_none_or(|table| table.id != target.id) {
+        refuse!(Conflict, "the table {} was deleted", target.name);
+    }
+    Ok(())
 }

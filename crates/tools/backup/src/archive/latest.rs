@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use dynamo_archiver::{Contents, RecoveryWindow};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Archive, RecoverOptions,
     choose::{Choice, LAG_MAX},
-    contents::Contents,
-    format::RecoveryWindow,
+    contents::{Inspection, has_successor_in},
     microseconds,
     recover::UNTOUCHED,
     timestamp,
@@ -41,12 +41,12 @@ impl Archive {
         if selection.tables.is_empty() && !selection.buckets.is_empty() {
             return Ok(Newest::NoArchive);
         }
-        let contents = self.contents().await?;
+        let Inspection { contents, unreadable, .. } = self.inspect().await?;
         let mut windows = Vec::from_iter(windows_of(&contents, &selection.tables));
         let history = windows.iter().map(|window| window.history).max();
         windows.retain(|window| Some(window.history) == history);
         let mut until_us = windows.iter().map(|window| contents.until_us_of(window.segments())).max();
-        if !contents.unreadable.is_empty() {
+        if !unreadable.is_empty() {
             // An unreadable window may be of these tables, and may reach to the last segment.
             until_us = Some(contents.until_us_of(0..u64::MAX));
         }
@@ -74,7 +74,7 @@ impl Archive {
         let catalog = self.outer.catalog().await?;
         for backup in catalog.iter().flat_map(|entry| &entry.summary) {
             let mut deleted = choice.reaches.iter().map(|reach| reach.window).filter(|window| window.was_deleted());
-            if let Some(RecoveryWindow { table, .. }) = deleted.find(|window| window.has_successor_in(backup)) {
+            if let Some(RecoveryWindow { table, .. }) = deleted.find(|window| has_successor_in(window, backup)) {
                 refuse!(
                     Incomplete,
                     "the archive has only a deleted table {table}, and the backup {id} has a later one of that name: \
@@ -100,12 +100,13 @@ impl Archive {
     }
 
     /// What the archive holds. If the time has passed and the archiver is about to store it, this waits for that.
-    pub(super) async fn contents_reaching(&self, options: &RecoverOptions) -> Result<Contents> {
-        let contents = self.contents().await?;
-        let is_followed = windows_of(&contents, &options.tables).any(|window| window.end.is_none());
+    pub(super) async fn inspect_when_reached(&self, options: &RecoverOptions) -> Result<Inspection> {
+        let inspection = self.inspect().await?;
+        let contents = &inspection.contents;
+        let is_followed = windows_of(contents, &options.tables).any(|window| window.end.is_none());
         let time = match options.time {
             Some(time) if is_followed => time,
-            _ => return Ok(contents),
+            _ => return Ok(inspection),
         };
         let is_coming = |until_us: u64| {
             let now = Timestamp::now();
@@ -113,7 +114,7 @@ impl Archive {
         };
         let mut until_us = contents.until_us();
         if !is_coming(until_us) {
-            return Ok(contents);
+            return Ok(inspection);
         }
         let meter = Meter::start(&self.inner.listener, Phase::Wait, 1);
         let first_new_segment = contents.next_segment();
@@ -124,7 +125,7 @@ impl Archive {
             until_us = new_segments.map(|name| name.until_us).fold(until_us, u64::max);
             meter.report_activity();
         }
-        self.contents().await
+        self.inspect().await
     }
 }
 

@@ -6,47 +6,48 @@
 //!
 //! | module | subject |
 //! | --- | --- |
-//! | `format` | recovery windows and log segments, without I/O |
-//! | `contents`, `history` | what the archive holds, and the times that each history can restore |
+//! | `format` | encodes recovery windows and log segments |
+//! | `contents` | reads what the archive holds, and shows the times that can be restored |
 //! | `segments` | reads segments, and joins old ones |
-//! | `archiver`, `session`, `jobs` | the process that writes it, its rounds, and its longer work |
+//! | `archiver`, `host`, `jobs`, `sentences` | the process that writes it, as the host of [`dynamo_archiver`] |
 //! | `ordered` | makes the backups of the DynamoDB API from it |
 //! | `transfers` | the API's exports to S3 and imports from there |
 //! | `choose`, `recover`, `changes` | what a restore to a time takes, how it goes, and its replay |
 //! | `other_datasets` | the ordinary backup from which such a restore takes what the archive lacks |
 //! | `latest` | whether the archive is newer than the backups, and the wait for its next round |
-//! | `upkeep` | verifies and prunes it |
+//! | `verify`, `prune` | check it, and delete what is too old |
 
 mod archiver;
 mod changes;
 mod choose;
 mod contents;
 mod format;
-mod history;
+mod host;
 mod jobs;
 mod latest;
 mod ordered;
 mod other_datasets;
+mod prune;
 mod recover;
 mod segments;
-mod session;
+mod sentences;
 #[cfg(test)]
 mod tests;
 mod transfers;
-mod upkeep;
+mod verify;
 
+pub use dynamo_archiver::Ending;
+use dynamo_archiver::{ClusterIdentity, RecoveryWindow, WINDOWS};
 use jiff::Timestamp;
 
-use self::format::RecoveryWindow;
 pub use self::{
     archiver::{ArchiveOptions, Archiver, end_archive},
     contents::{ArchiveListing, Period, UncertainPeriod},
-    format::Ending,
     latest::Newest,
+    prune::ArchivePruned,
     recover::{RecoverOptions, Recovery, RecoveryPlan, TablePlan},
-    upkeep::ArchivePruned,
 };
-use crate::{Repository, cluster::ClusterIdentity, error::Result};
+use crate::{Repository, error::Result};
 
 /// The archive of a location.
 #[derive(Clone)]
@@ -67,7 +68,7 @@ impl Repository {
 impl Archive {
     /// Whether an archiver has ever written here.
     pub async fn exists(&self) -> Result<bool> {
-        Ok(self.inner.has_marker().await? || !self.inner.location.list(format::WINDOWS).await?.is_empty())
+        Ok(self.inner.has_marker().await? || !self.inner.location.list(WINDOWS).await?.is_empty())
     }
 
     /// The cluster that has archived here last.
@@ -77,7 +78,7 @@ impl Archive {
     }
 
     async fn write_window(&self, window: &RecoveryWindow) -> Result<()> {
-        self.inner.put(&window.object(), window.encode()).await
+        self.inner.put(&window.object(), format::encode_window(window)).await
     }
 }
 

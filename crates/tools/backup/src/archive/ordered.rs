@@ -5,14 +5,14 @@
 
 use std::ops::Range;
 
+use dynamo_archiver::{Contents, LogSegmentName, Reach};
 use dynamo_table_layer::archive::mailbox::OrderedBackup;
 use dynamo_wire::v1::Record;
 
 use super::{
     Archive,
     changes::{Changes, LastValues, ReplaySource},
-    contents::{Contents, UncertainPeriod},
-    format::LogSegmentName,
+    contents::UncertainPeriod,
     segments::Reader,
     timestamp,
 };
@@ -41,23 +41,13 @@ pub(super) struct Ready {
 }
 
 impl Ready {
-    /// `None` while the order has to wait for a round or a base.
-    pub fn find(contents: &Contents, order: &OrderedBackup) -> Option<Ready> {
+    /// `reach` is the result of [`Contents::reach_for`].
+    pub fn new(contents: &Contents, order: &OrderedBackup, reach: &Reach<'_>) -> Ready {
         let ordered_us = order.created_ms * 1000;
-        let newest = contents.histories().pop()?;
-        let windows = contents
-            .windows
-            .iter()
-            .filter(|window| window.table_id == order.table_id && window.history == newest.number);
-        let mut reaches = Vec::from_iter(windows.flat_map(|window| contents.reaches(window)));
-        reaches.retain(|reach| reach.base.from_us <= reach.until_us);
-        // If no reach has the time of the call, the backup gets the first later time.
-        let exact = reaches.iter().rfind(|reach| reach.base.from_us <= ordered_us && ordered_us <= reach.until_us);
-        let reach = exact.or(reaches.iter().find(|reach| reach.base.from_us > ordered_us))?;
         let mut changes = Changes::default();
         changes.add(contents, reach, ordered_us.max(reach.base.from_us));
         let segments = contents.segments_from(reach.window, reach.window.first_segment).to_vec();
-        Some(Ready { id: order.id.clone(), ordered_us, changes, segments })
+        Ready { id: order.id.clone(), ordered_us, changes, segments }
     }
 
     /// The one table that is replayed.

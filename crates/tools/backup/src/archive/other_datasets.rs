@@ -6,20 +6,14 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    Ending, RecoverOptions,
-    choose::Choice,
-    contents::{Contents, Reach},
-    format::RecoveryWindow,
-    recover::UNTOUCHED,
-    timestamp,
-};
+use super::{Ending, RecoverOptions, choose::Choice, contents::has_successor_in, recover::UNTOUCHED, timestamp};
 use crate::{
     DatasetSummary, Label, Repository, Selection, Summary,
     dataset::list_labels,
     error::{Result, refuse},
     restore::check_is_no_best_effort,
 };
+use dynamo_archiver::{Contents, Reach, RecoveryWindow};
 
 /// What becomes of the datasets that are not restored from the archive.
 pub(super) struct OtherDatasets {
@@ -256,6 +250,6 @@ impl<'a> Chooser<'a> {
         };
         let Some(last) = self.contents.windows.iter().rfind(is_relevant) else { return false };
         let was_absent = last.was_deleted() || last.identity() != choice.history.cluster || is_too_young(last);
-        was_absent && !choice.lacking.contains(&dataset.name) && !last.has_successor_in(backup)
+        was_absent && !choice.lacking.contains(&dataset.name) && !has_successor_in(last, backup)
     }
 }

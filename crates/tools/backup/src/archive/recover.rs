@@ -2,6 +2,7 @@
 //!
 //! The plan reads all that the restore needs, so a gap or damage shows before anything is written.
 
+use dynamo_archiver::{Contents, Reach};
 use dynamo_wire::v1::{Dataset, NodeStatus};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -10,7 +11,8 @@ use super::{
     Archive, Ending,
     changes::{ArchiveLog, Changes},
     choose::{Choice, choose},
-    contents::{Contents, Reach},
+    contents::Inspection,
+    microseconds,
     other_datasets::OtherDatasets,
     timestamp,
 };
@@ -105,8 +107,9 @@ pub struct Recovery {
 impl Archive {
     /// Chooses the bases, reads all that the restore needs, and compares it with the cluster. Writes nothing there.
     pub async fn plan_recovery(&self, cluster: &dyn Cluster, options: &RecoverOptions) -> Result<Recovery> {
-        let contents = self.contents_reaching(options).await?.judged_at(Timestamp::now());
-        if let Some((object, corruption)) = contents.unreadable.first() {
+        let Inspection { contents, unreadable, .. } = self.inspect_when_reached(options).await?;
+        let contents = contents.judged_at(microseconds(Timestamp::now()));
+        if let Some((object, corruption)) = unreadable.first() {
             let advice =
                 format!("{UNTOUCHED}, because it may be the history of a chosen table; put it back, or delete it");
             return Err(self.inner.unusable(object, *corruption, &advice));

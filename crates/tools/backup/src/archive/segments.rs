@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use dynamo_archiver::{Bundle, Contents, Listing, LogSegmentName, SEGMENTS};
 use dynamo_item::{clock::AHEAD_US, codec::Codec};
 use dynamo_table_layer::archive::LogSegment;
 use futures_util::{
@@ -14,8 +15,7 @@ use futures_util::{
 
 use super::{
     Archive,
-    contents::Contents,
-    format::{Bundle, LogSegmentName, SEGMENTS},
+    format::{pack_segment, unpack_segment},
 };
 use crate::{
     error::Result,
@@ -30,18 +30,6 @@ const DAY_US: u64 = 24 * HOUR_US;
 const FULL_BYTES: u64 = 8 << 20;
 /// One upkeep reads so many at most, because backups wait for it.
 const JOINED_MAX: usize = 20_000;
-
-/// The segments of an archive, without those that a bundle has.
-#[derive(Default)]
-pub(super) struct Listing {
-    /// In order.
-    pub names: Vec<LogSegmentName>,
-    /// Those that are not worth joining.
-    pub large: BTreeSet<LogSegmentName>,
-    /// Those that are in a bundle, and not deleted yet.
-    pub bundled: Vec<LogSegmentName>,
-    pub bytes: u64,
-}
 
 /// The outer error is the store's. The inner one says what is wrong with the object.
 type SegmentRead = (LogSegmentName, Result<Result<LogSegment, Corruption>>);
@@ -89,7 +77,7 @@ impl Archive {
         let read = move |name: LogSegmentName| async move {
             let segment = async {
                 let content = self.inner.get(&name.object()).await?;
-                Ok(compute(move || name.unpack(&content.ok_or(Corruption::Missing)?)).await)
+                Ok(compute(move || unpack_segment(name, &content.ok_or(Corruption::Missing)?)).await)
             };
             (name, segment.await)
         };
@@ -180,7 +168,7 @@ impl Archive {
         let bundle = Some(Bundle { from_us, plain_bytes });
         let name =
             LogSegmentName { number: first.number, last, until_us: segment.until_us, run: rand::random(), bundle };
-        self.inner.put(&name.object(), compute(move || name.pack(&segment)).await).await
+        self.inner.put(&name.object(), compute(move || pack_segment(name, &segment)).await).await
     }
 }
 

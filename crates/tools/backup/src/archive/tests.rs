@@ -3,18 +3,14 @@
 
 use std::sync::Arc;
 
+use dynamo_archiver::{Base, Contents, End, LogSegmentName, RecoveryWindow};
 use dynamo_item::{Key, TableId, log::archive::OPEN};
 use dynamo_table_layer::archive::{Archived, LogSegment, Run, WindowSegment};
 use object_store::memory::InMemory;
 
 use super::{
-    Archive, Ending, RecoverOptions,
-    changes::Changes,
-    choose::choose,
-    contents::Contents,
-    format::{Base, End, LogSegmentName, RecoveryWindow},
-    ordered::Ready,
-    timestamp,
+    Archive, Ending, RecoverOptions, changes::Changes, choose::choose, contents::periods, format::pack_segment,
+    ordered::Ready, timestamp,
 };
 use crate::{Repository, location::Location};
 
@@ -81,8 +77,8 @@ impl Writer {
             let runs = Vec::from_iter(has_change.then_some(Run { partition: 0, after, last: *position, changes }));
             segment.windows.push(WindowSegment { window: TableId(window.id), positions: *position, runs });
         }
-        let name = LogSegmentName::new(self.segments, until_us);
-        self.archive.inner.put(&name.object(), name.pack(&segment)).await.unwrap();
+        let name = LogSegmentName::new(self.segments, until_us, rand::random());
+        self.archive.inner.put(&name.object(), pack_segment(name, &segment)).await.unwrap();
         self.segments += 1;
         self.now_s += seconds;
     }
@@ -197,7 +193,7 @@ async fn times_that_are_ahead_are_uncertain_from_the_leap_on_and_prune_waits_a_d
     for seconds in [10, 600, 10, 40 * DAY_S, 10, 600, 10] {
         writer.round(seconds, true).await;
     }
-    let contents = writer.contents().await.judged_at(timestamp((START_S + 2000) * SECOND));
+    let contents = writer.contents().await.judged_at((START_S + 2000) * SECOND);
     assert_eq!(contents.windows[0].uncertainties, [((START_S + 620) * SECOND + 1, OPEN)]);
     assert_eq!(writer.restore(&contents, &at(620)).await, Ok((1, "orders".into(), 3)));
     assert!(writer.restore(&contents, &at(700)).await.unwrap_err().contains("the clocks were wrong"));
@@ -223,8 +219,8 @@ async fn old_segments_become_a_bundle_for_each_day_or_hour_and_restore_as_before
     let bundles = Vec::from_iter(after.segments.names.iter().filter(|name| name.bundle.is_some()));
     assert_eq!(Vec::from_iter(bundles.iter().map(|name| (name.number, name.last))), [(0, 358), (359, 538), (539, 718)]);
     assert_eq!((after.segments.names.len(), after.segments.bundled.len()), (3 + 181, 0));
-    let periods = |contents: &Contents| format!("{:?}", contents.periods(&contents.windows[0]));
-    assert_eq!(periods(&before), periods(&after));
+    let shown = |contents: &Contents| format!("{:?}", periods(contents, &contents.windows[0]));
+    assert_eq!(shown(&before), shown(&after));
     for (seconds, changes) in [(9, 0), (10, 1), (210, 2), (2 * 3600 + 10, 37), (5 * 3600, 90)] {
         // The first listing is that of a restore which has begun before the log segments were joined.
         for contents in [&before, &after] {
@@ -277,7 +273,9 @@ async fn a_backup_whose_base_is_late_is_made_only_if_the_table_has_not_changed_a
             "id": "id", "name": "weekly", "table": "orders", "table_id": 0, "table_created_ms": 0, "template": "",
             "created_ms": created_ms, "stage": "Creating",
         });
-        let ready = Ready::find(&writer.contents().await, &serde_json::from_value(order).unwrap()).unwrap();
+        let order = serde_json::from_value(order).unwrap();
+        let contents = writer.contents().await;
+        let ready = Ready::new(&contents, &order, &contents.reach_for(&order).unwrap());
         assert_eq!(writer.archive.has_changed_late(&ready).await.unwrap(), is_late, "{asked_s} {changed_s}");
     }
 }

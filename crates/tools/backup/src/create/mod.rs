@@ -22,8 +22,7 @@ use self::{base::Base, scan::Scanner, source::Source, writer::Writer};
 use crate::{
     Cluster, DatasetSummary, Error, Label, Phase, Repository, Selection, Summary,
     catalog::Entry,
-    check_id,
-    cluster::{self, ClusterIdentity},
+    check_id, cluster,
     dataset::list_labels,
     error::{Result, refuse},
     format::{
@@ -208,8 +207,9 @@ impl Repository {
             clusters.extend(self.archive().newest_cluster().await?);
         }
         let location = &self.location;
-        let own = ClusterIdentity::of(description);
-        let may_continue = options.new_cluster || clusters.iter().any(|earlier| earlier.is_continued_by(description));
+        let own = cluster::identity_of(description);
+        let may_continue =
+            options.new_cluster || clusters.iter().any(|earlier| cluster::may_continue(earlier, description));
         if !may_continue && let Some(other) = clusters.first() {
             refuse!(
                 OtherCluster,
@@ -273,7 +273,7 @@ fn new_summary(description: DescribeDatasetsResponse, options: &CreateOptions, s
     Ok(Summary {
         id,
         sequence: 0,
-        cluster_id: ClusterIdentity::of(&description).id,
+        cluster_id: cluster::identity_of(&description).id,
         cluster: description.cluster,
         partitions: description.partitions,
         started,

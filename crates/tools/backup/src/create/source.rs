@@ -9,7 +9,7 @@ use prost::Message;
 
 use crate::{
     Cluster, DatasetSummary, Error, Label, Summary, Traffic,
-    cluster::{ClusterIdentity, check_page, new_scan},
+    cluster::{check_page, identity_of, new_scan},
     dataset::list_labels,
     error::{Result, refuse},
     format::manifest::Manifest,
@@ -143,7 +143,7 @@ impl<'a> Source<'a> {
     /// the scan may have seen half of one, and that must not become its last good backup.
     pub async fn conclude(&self, Manifest { summary, groups }: &mut Manifest) -> Result<Vec<String>> {
         let description = self.cluster.describe(self.coverage).await?;
-        let present = ClusterIdentity::of(&description);
+        let present = identity_of(&description);
         if present != summary.identity() && !description.partial {
             refuse!(
                 OtherCluster,

@@ -1,10 +1,11 @@
 //! The summary of a backup: the JSON at the start of its manifest.
 
+use dynamo_archiver::ClusterIdentity;
 use dynamo_wire::v1::{Bucket, BucketMode, Dataset, DynamoDbTable, dataset::Kind};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{Label, cluster::ClusterIdentity};
+use crate::Label;
 
 /// The group of all buckets that are no tables.
 pub const BUCKETS: &str = "buckets";

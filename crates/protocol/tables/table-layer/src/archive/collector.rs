@@ -1,4 +1,4 @@
-//! The archiver's decisions. It works in *rounds*: each asks all partitions, and ends with a log segment.
+//! Decides what log segments hold. The archiver works in *rounds*: each asks all partitions, and ends with a segment.
 //!
 //! The caller stores each segment before it asks for the next one. It calls [`Collector::confirm`] only if all segments
 //! so far are stored. After a failure it begins again with a new collector.

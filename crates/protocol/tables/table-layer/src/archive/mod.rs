@@ -6,6 +6,7 @@
 //! | `collector` | the archiver | turns the responses of all partitions into log segments |
 //! | `replay` | a restore | takes the changes up to a time from the segments |
 //! | [`mailbox`] | a node | the records through which the archiver and the API's calls talk |
+//! | [`orders`] | both | the archiver's report, and a node's response to it |
 //! | [`transfer`] | both | the records of exports to S3 and imports from there |
 //!
 //! Two [tasks](crate::tasks) watch the archive's age, and take a cursor away that holds too much.
@@ -13,6 +14,7 @@
 mod collect;
 mod collector;
 pub mod mailbox;
+pub mod orders;
 mod replay;
 pub mod transfer;
 

@@ -31,7 +31,7 @@ use self::{backend::SimBackend, tamper::Tamper};
 use super::{Guest, Node, TableCaller, Visit};
 use crate::{
     api_plan::{ApiCall, CallKind},
-    archive_client::ArchiveResponse,
+    archiver::{ArchiveResponse, Tick},
     bank_client::TOKEN_MS,
     chance::{Chance, For},
     coverage::cover,
@@ -64,7 +64,7 @@ pub enum Owner {
 
 enum Output {
     Call(usize, CallOutcome),
-    Archiver(u64, Result<ArchiveResponse, DatabaseError>),
+    Archiver(u64, Result<ArchiveResponse, ApiError>),
     Region(u64, Result<Bytes, ApiError>),
     Tasks(Worked),
 }
@@ -105,7 +105,7 @@ impl ApiTask {
 impl Node {
     pub fn begin_call(&mut self, planned: ApiCall, kernel: &mut Kernel) {
         if planned.what == CallKind::Archive {
-            return self.ask_for_archiver(kernel);
+            return self.tick_archiver(kernel);
         }
         let Some((number, operation, body)) = kernel.api_call(planned) else { return };
         // The calls with which a run is checked come in crowds, and have no time in the plan.
@@ -150,12 +150,18 @@ impl Node {
         self.poll_api(owner, kernel);
     }
 
-    fn ask_for_archiver(&mut self, kernel: &mut Kernel) {
-        let partitions = self.shape.ring.partitions().get() as u16;
-        for (number, request) in kernel.api_clients.archive.tick(partitions, kernel.now, kernel.known_bad) {
-            say!(kernel, "node-{} gets question {number} of the archiver: {request:?}", self.me);
+    fn tick_archiver(&mut self, kernel: &mut Kernel) {
+        let tick = Tick {
+            now_us: kernel.now,
+            partitions: self.shape.ring.partitions().get() as u16,
+            may_fail: kernel.now < u64::from(self.shape.plan.run_ms) * 1000,
+            known_bad: kernel.known_bad,
+        };
+        for (number, request) in kernel.api_clients.archiver.tick(tick) {
+            say!(kernel, "node-{} gets request {number} of the archiver: {request:?}", self.me);
+            let api = self.api.api.clone();
             let backend = self.api.backend.clone();
-            let future = async move { Output::Archiver(number, request.ask(&backend).await) };
+            let future = async move { Output::Archiver(number, request.serve(&api.database, &backend).await) };
             self.api.futures.insert(Owner::Archiver(number), Box::pin(future));
             self.poll_api(Owner::Archiver(number), kernel);
         }
@@ -265,7 +271,7 @@ impl Node {
                 self.leave(Guest::Api(number), kernel);
                 kernel.api_answer(number, &outcome.result);
             }
-            Output::Archiver(number, response) => kernel.api_clients.archive.answer(number, response, kernel.known_bad),
+            Output::Archiver(number, response) => kernel.api_clients.archiver.on_response(number, response, kernel.now),
             Output::Region(number, response) => {
                 kernel.region_responses.push((number, response.map_err(|error| error.to_string())))
             }

@@ -6,9 +6,9 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use bytes::Bytes;
-use dynamo_dynamodb_server::recovery::Orders;
+use dynamo_archiver::{Contents, Reach, RecoveryWindow};
 use dynamo_item::{Key, clock::AHEAD_US};
-use dynamo_table_layer::archive::{Archived, transfer::Export};
+use dynamo_table_layer::archive::{Archived, orders::Orders, transfer::Export};
 
 use super::{
     Job, Stop,
@@ -19,8 +19,7 @@ use crate::{
     Error,
     archive::{
         changes::{Changes, ReplaySource},
-        contents::{Contents, Reach, UncertainPeriod},
-        format::RecoveryWindow,
+        contents::UncertainPeriod,
         ordered::MEMORY_BYTES,
     },
     format::{
@@ -118,7 +117,7 @@ impl Plan {
         let ReplaySource { window, base, .. } = self.source();
         let mut files = ExportFiles::open(job, &self.export, self.source()).await?;
         let group = job.archive.inner.table_in(&base.backup, window.table_id, ADVICE).await?.group;
-        let mut position = files.position();
+        let mut position = files.position(group.segments.len())?;
         while !position.partitions.is_empty() {
             let Range { start, end } = position.partitions;
             let positions = u64::from(start) * width(window.partitions)..u64::from(end) * width(window.partitions);

@@ -21,8 +21,9 @@ use super::{
     lines::{Line, LineFormat},
 };
 use crate::{
-    Error,
+    Error, Repository,
     archive::{changes::ReplaySource, timestamp},
+    format::Corruption,
     location::bucket::S3Bucket,
     tasks::compute,
 };
@@ -39,6 +40,21 @@ const LINE_BYTES: usize = 128;
 pub(super) struct Position {
     pub partitions: Range<u32>,
     pub segments: usize,
+}
+
+impl Position {
+    /// Refuses a position that no export of a base with so many partitions and segments can have. A checkpoint has no
+    /// checksum, so a damaged one may still be valid JSON. The error names the checkpoint's `object` in `archive`.
+    fn check(&self, partitions: u32, segments: usize, archive: &Repository, object: &str) -> Result<(), Error> {
+        let Range { start, end } = self.partitions;
+        // An empty range ends the export. Anywhere but at the end it would leave items out unnoticed.
+        let is_finished = start == partitions && end == partitions;
+        let is_within = start < end && end <= partitions;
+        if (is_finished || is_within) && self.segments <= segments {
+            return Ok(());
+        }
+        Err(archive.unusable(object, Corruption::Malformed, "this export can't go on; start another one"))
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -90,8 +106,16 @@ impl<'a> ExportFiles<'a> {
         })
     }
 
-    pub fn position(&self) -> Position {
-        self.checkpoint.position.clone()
+    /// Where the export goes on. Its base has `segments` segments.
+    pub fn position(&self, segments: usize) -> Result<Position, Error> {
+        let position = self.checkpoint.position.clone();
+        position.check(
+            self.source.window.partitions,
+            segments,
+            &self.job.archive.inner,
+            &checkpoint_object(self.job),
+        )?;
+        Ok(position)
     }
 
     pub async fn add(&mut self, line: Line) -> Result<(), Stop> {
@@ -246,4 +270,38 @@ fn pack(line_format: &LineFormat, lines: &[Line]) -> Result<DataFile, ApiError> 
     let content = packer.finish().expect("it writes to memory");
     let md5 = Md5::digest(&content).into();
     Ok(DataFile { content, md5, item_bytes: bytes })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use object_store::memory::InMemory;
+
+    use super::*;
+    use crate::location::Location;
+
+    /// Checks a stored position against a base with 8 partitions and 3 segments.
+    fn check(start: u32, end: u32, segments: usize) -> Result<(), Error> {
+        let archive = Repository::new(Location::of_store(Arc::new(InMemory::new()), "memory"));
+        let json = serde_json::json!({ "partitions": { "start": start, "end": end }, "segments": segments });
+        serde_json::from_value::<Position>(json).unwrap().check(8, 3, &archive, "exports/the-id")
+    }
+
+    #[test]
+    fn an_export_goes_on_from_any_position_that_it_can_have_stored() {
+        for (start, end, segments) in [(0, 8, 0), (0, 8, 3), (4, 6, 1), (8, 8, 0)] {
+            assert!(check(start, end, segments).is_ok(), "{start}..{end}, {segments}");
+        }
+    }
+
+    #[test]
+    fn a_damaged_position_that_is_valid_json_is_an_error_that_names_the_checkpoint() {
+        for (start, end, segments) in [(0, 8, 4), (0, 9, 0), (0, u32::MAX, 0), (6, 4, 0), (4, 4, 0), (9, 9, 0)] {
+            let Err(Error::Damaged(message)) = check(start, end, segments) else {
+                panic!("{start}..{end}, {segments} is taken");
+            };
+            assert!(message.contains("exports/the-id is damaged"), "{message}");
+        }
+    }
 }

@@ -7,15 +7,18 @@ mod lines;
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use dynamo_archiver::{Contents, JOB_RETRY};
 use dynamo_client::Records;
-use dynamo_dynamodb_server::recovery::Orders;
-use dynamo_table_layer::archive::transfer::{Transfer, TransferOutcome, TransferState, Work, touches};
+use dynamo_table_layer::archive::{
+    orders::Orders,
+    transfer::{Transfer, TransferOutcome, TransferState, Work, touches},
+};
 use dynamo_text::counted;
 use dynamo_wire::v1::DynamoDbTable;
 use parking_lot::Mutex;
 use tokio::{task::JoinSet, time::Instant};
 
-use super::{Archive, Archiver, contents::Contents, jobs::RETRY};
+use super::{Archive, ArchiveOptions};
 use crate::{
     Error,
     location::{self, bucket::S3Bucket},
@@ -76,33 +79,29 @@ struct TrackedTransfer {
     not_before: Instant,
 }
 
-pub(super) struct Transfers<'a> {
-    archiver: &'a Archiver,
+/// The transfers of one session of the archiver.
+pub(super) struct Transfers {
     archive: Archive,
+    cluster: Records,
+    options: ArchiveOptions,
     /// By their IDs.
     transfers: BTreeMap<String, TrackedTransfer>,
 }
 
-impl<'a> Transfers<'a> {
-    pub fn new(archiver: &'a Archiver, archive: Archive) -> Self {
-        Self { archiver, archive, transfers: BTreeMap::new() }
-    }
-
-    pub fn are_idle(&self) -> bool {
+impl dynamo_archiver::Transfers for Transfers {
+    fn are_idle(&self) -> bool {
         self.transfers.values().all(|transfer| transfer.attempt.is_empty())
     }
 
-    /// The states that the cluster does not have yet.
-    pub fn states(&mut self) -> Vec<(String, TransferState)> {
+    fn states(&mut self) -> Vec<(String, TransferState)> {
         for transfer in self.transfers.values_mut() {
-            transfer.reap(self.archiver);
+            transfer.reap(&self.options);
         }
         let states = self.transfers.values().map(|transfer| (&transfer.order, transfer.state.lock().clone()));
         states.filter(|(order, state)| order.state != *state).map(|(order, state)| (order.id.clone(), state)).collect()
     }
 
-    /// Tracks the transfers that the orders name, drops all others, and starts the attempts that are due.
-    pub fn follow(&mut self, orders: &Orders, contents: &Contents) {
+    fn follow(&mut self, orders: &Orders, contents: &Contents) {
         let Some(transfers) = &orders.transfers else { return };
         self.transfers.retain(|id, _| transfers.iter().any(|order| order.id == *id));
         for order in transfers {
@@ -115,6 +114,12 @@ impl<'a> Transfers<'a> {
             self.transfers.entry(order.id.clone()).or_insert_with(new).order.state = order.state.clone();
         }
         self.start_attempts(orders, contents);
+    }
+}
+
+impl Transfers {
+    pub fn new(archive: Archive, cluster: Records, options: ArchiveOptions) -> Self {
+        Self { archive, cluster, options, transfers: BTreeMap::new() }
     }
 
     /// One export and one import run at a time.
@@ -132,8 +137,8 @@ impl<'a> Transfers<'a> {
                 order: transfer.order.clone(),
                 state: transfer.state.clone(),
                 archive: self.archive.clone(),
-                cluster: self.archiver.cluster.clone(),
-                s3: self.archiver.options.s3.clone(),
+                cluster: self.cluster.clone(),
+                s3: self.options.s3.clone(),
             };
             match transfer.order.work.clone() {
                 Work::Export(export) => {
@@ -163,7 +168,7 @@ impl<'a> Transfers<'a> {
 
 impl TrackedTransfer {
     /// Takes the result of the attempt, if it has ended.
-    fn reap(&mut self, archiver: &Archiver) {
+    fn reap(&mut self, options: &ArchiveOptions) {
         let Some(joined) = self.attempt.try_join_next() else { return };
         // A panic fails only this transfer. Otherwise one bad object would end the archiver after each start.
         let result = joined.unwrap_or_else(|panic| Err(Stop::Final("InternalServerError", panic.to_string())));
@@ -173,13 +178,13 @@ impl TrackedTransfer {
             Err(Stop::Final(_, why)) => format!("has failed: {why}"),
         };
         let kind = if self.order.is_export() { "export" } else { "import" };
-        (archiver.options.tell)(format!("the {kind} {} of the table {} {news}", self.order.id, self.order.table));
+        (options.tell)(format!("the {kind} {} of the table {} {news}", self.order.id, self.order.table));
 
         self.state.lock().outcome = match result {
             Ok(()) => Some(TransferOutcome::Finished),
             Err(Stop::Transient(_)) => None,
             Err(Stop::Final(code, why)) => Some(TransferOutcome::Failed(code.to_owned(), why)),
         };
-        self.not_before = Instant::now() + RETRY;
+        self.not_before = Instant::now() + JOB_RETRY;
     }
 }

@@ -3,18 +3,37 @@
 //! A new one begins when another cluster takes the location over, after a rollback of all disks, after a possible loss,
 //! and when the logs' clocks are set back. A restore takes all its tables from one history.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{collections::BTreeMap, fmt, ops::Range};
 
-use super::{
-    Ending,
-    format::{End, RecoveryWindow},
-};
-use crate::cluster::ClusterIdentity;
+use crate::{End, Ending, RecoveryWindow};
 
+/// Which cluster a backup or an archive is of. Two are the same only if name and id are.
+///
+/// A cluster that an earlier release has founded never gets an id, and each later one has one. So a missing id is
+/// compared like any other.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClusterIdentity {
+    /// The cluster's name.
+    pub name: String,
+    /// Tells it from other clusters of that name.
+    pub id: Option<String>,
+}
+
+impl fmt::Display for ClusterIdentity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.id {
+            Some(id) => write!(f, "{} with the id {id}", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
+}
+
+/// An unbroken life of one cluster. It is not stored, but follows from its recovery windows.
 #[derive(Debug, Clone)]
-pub(super) struct History {
+pub struct History {
     /// From 1 on.
     pub number: u32,
+    /// The cluster that it is of.
     pub cluster: ClusterIdentity,
     /// The cluster's count of possible losses when it began.
     pub losses: u64,
@@ -33,7 +52,7 @@ impl History {
 
 /// Gives a history to each window of release 0.3.0, and returns the ids of these. The recovery windows are in the order
 /// of their beginnings. That release began a history with another cluster and with a possible loss.
-pub(super) fn number(windows: &mut [RecoveryWindow]) -> Vec<u64> {
+pub(crate) fn number(windows: &mut [RecoveryWindow]) -> Vec<u64> {
     let mut numbered = Vec::new();
     let mut highest = 0;
     let mut rest = windows;
@@ -74,7 +93,7 @@ fn first_history(windows: &[RecoveryWindow]) -> FirstHistory {
 }
 
 /// The histories of these windows, the oldest first.
-pub(super) fn of(windows: &[RecoveryWindow]) -> Vec<History> {
+pub(crate) fn of(windows: &[RecoveryWindow]) -> Vec<History> {
     let mut by_number = BTreeMap::new();
     for window in windows {
         let history = by_number.entry(window.history).or_insert_with(|| History {
@@ -108,7 +127,7 @@ pub(super) fn of(windows: &[RecoveryWindow]) -> Vec<History> {
 }
 
 /// Ends the windows with their histories. A replaced archiver may have stored one again before it has noticed.
-pub(super) fn end_windows(windows: &mut [RecoveryWindow]) {
+pub(crate) fn end_windows(windows: &mut [RecoveryWindow]) {
     for History { number, segments, ending, .. } in of(windows) {
         for window in windows.iter_mut() {
             if window.history == number && window.end_segment() > segments.end {

@@ -5,50 +5,15 @@
 
 use std::collections::VecDeque;
 
-use dynamo_client::Records;
-use dynamo_item::{TableId, codec::Codec, log::archive::OPEN};
-use dynamo_table_layer::archive::{ClockReport, Collect, Collected, LogSegment, Round, WindowEnd};
-use dynamo_wire::v1::{ArchiveRequest, archive_request::Call};
-use futures_util::{StreamExt, stream::FuturesUnordered};
-use tokio::time::Instant;
+use dynamo_item::{TableId, log::archive::OPEN};
+use dynamo_table_layer::archive::{LogSegment, Round, WindowEnd};
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 
 use super::Session;
-use crate::{
-    archive::{
-        Ending,
-        contents::UncertainPeriod,
-        format::{Base, LogSegmentName},
-        jobs::{NewBase, size_in},
-        timestamp,
-    },
-    cluster::bad_response,
-    error::Result,
-    tasks::compute,
-};
+use crate::{Base, Contents, Ending, Event, Host, LogSegmentName, NewBase, archiver::Result};
 
 /// The partitions that it asks at once. Each response has a few MiB at most.
 const CALLS: usize = 16;
-/// A round stores a segment as soon as it holds this much.
-const SEGMENT_BYTES: usize = 16 << 20;
-
-/// A partition's response in a round.
-struct PartitionChanges {
-    partition: u16,
-    collected: Collected,
-    clock: ClockReport,
-}
-
-async fn collect(cluster: Records, request: Collect, archived_us: u64) -> Result<PartitionChanges> {
-    let partition = request.partition;
-    let call = ArchiveRequest { call: Some(Call::Collect(request.encode())), archived_us };
-    let response = cluster.archive(call, Some(partition)).await?;
-
-    let collected = Collected::decode(response.answer).filter(|collected| collected.logs.len() == request.logs.len());
-    let clock =
-        if response.clock.is_empty() { Some(ClockReport::default()) } else { ClockReport::decode(response.clock) };
-    let (collected, clock) = collected.zip(clock).ok_or_else(|| bad_response("unreadable changes"))?;
-    Ok(PartitionChanges { partition, collected, clock })
-}
 
 fn ending_of(why: WindowEnd) -> Ending {
     match why {
@@ -60,12 +25,14 @@ fn ending_of(why: WindowEnd) -> Ending {
     }
 }
 
-impl Session<'_> {
+impl<H: Host> Session<'_, H> {
     /// Makes a round, and returns its clock.
-    pub(super) async fn round(&mut self) -> Result<u64> {
+    pub(super) async fn round(&mut self) -> Result<u64, H> {
         self.check_is_not_replaced().await?;
+        self.host.observe(Event::RoundBegins);
         self.collect_partitions().await?;
         let round = self.collector.end_round();
+        self.host.observe(Event::RoundCollected { clock_us: round.clock_us });
         self.save_uncertainties(&round).await?;
 
         // A window ends before the first segment without it is stored, and after its own last one.
@@ -87,14 +54,15 @@ impl Session<'_> {
         }
 
         if self.quick_rounds > 0 && self.live().any(|window| self.collector.mark(TableId(window.id)).is_none()) {
-            self.round_at = Instant::now();
+            self.round_at = self.host.now();
             self.quick_rounds -= 1;
         }
         Ok(clock_us)
     }
 
     /// Asks each partition until it has given all its changes.
-    async fn collect_partitions(&mut self) -> Result<()> {
+    async fn collect_partitions(&mut self) -> Result<(), H> {
+        let host = self.host;
         let mut waiting = VecDeque::from_iter((0..self.partitions).map(|partition| partition as u16));
         let mut calls = FuturesUnordered::new();
         loop {
@@ -102,16 +70,16 @@ impl Session<'_> {
                 && let Some(partition) = waiting.pop_front()
             {
                 let request = self.collector.request(partition);
-                calls.push(collect(self.worker.cluster.clone(), request, self.collector.archived_us()));
+                let call = host.collect(request, self.collector.archived_us());
+                calls.push(call.map(move |response| (partition, response)));
             }
-            let Some(changes) = calls.next().await else { return Ok(()) };
-            let PartitionChanges { partition, collected, clock } = changes?;
+            let Some((partition, response)) = calls.next().await else { return Ok(()) };
 
-            let is_done = self.collector.on_collected(partition, (collected, clock));
+            let is_done = self.collector.on_collected(partition, response?);
             if !is_done {
                 waiting.push_back(partition);
             }
-            if self.collector.bytes() >= SEGMENT_BYTES {
+            if self.collector.bytes() >= self.archiver.settings.segment_bytes {
                 let segment = self.collector.take_segment();
                 self.store(segment).await?;
             }
@@ -119,7 +87,7 @@ impl Session<'_> {
     }
 
     /// The windows must have the clock uncertainties of a round before its segment makes their times restorable.
-    async fn save_uncertainties(&mut self, round: &Round) -> Result<()> {
+    async fn save_uncertainties(&mut self, round: &Round) -> Result<(), H> {
         let lead = match self.history() {
             Some(history) if round.ahead_us > 0 => {
                 Some(self.contents.uncertainty_of_lead(&history, round.clock_us, round.ahead_us))
@@ -144,17 +112,17 @@ impl Session<'_> {
                 self.save(window).await?;
             }
         }
-        if let Some(uncertainty) = newest.map(UncertainPeriod::of) {
-            self.tell(format!(
-                "the clocks are in doubt {uncertainty}: a restore to such a time is refused; see `dynamo status`"
-            ));
+        if let Some(uncertainty) = newest {
+            self.host.observe(Event::ClocksUncertain(uncertainty));
         }
         Ok(())
     }
 
-    async fn store(&mut self, segment: LogSegment) -> Result<()> {
-        let name = LogSegmentName::new(self.contents.next_segment(), segment.until_us);
-        self.worker.archive.inner.put(&name.object(), compute(move || name.pack(&segment)).await).await?;
+    async fn store(&mut self, segment: LogSegment) -> Result<(), H> {
+        let name = LogSegmentName::new(self.contents.next_segment(), segment.until_us, self.host.random());
+        self.host.write_segment(name, segment).await?;
+
+        // A base becomes restorable with the first segment that reaches its time.
         let until_us = self.contents.until_us();
         let opens = |base: &Base| until_us < base.from_us && base.from_us <= name.until_us;
         let opens_range = self.live().filter_map(|window| window.bases.last()).any(opens);
@@ -164,27 +132,25 @@ impl Session<'_> {
     }
 
     /// Makes a backup a base of its windows. It has no change that is later than `from_us`.
-    async fn add_base(&mut self, NewBase { backup, first_segment, marks }: NewBase, from_us: u64) -> Result<()> {
-        self.contents.good.insert(backup.id.clone());
-        for (id, positions) in marks {
-            let found = self.live().find(|window| window.id == id && size_in(&backup, window.table_id).is_some());
+    async fn add_base(&mut self, NewBase { backup, table_ids, plan }: NewBase, from_us: u64) -> Result<(), H> {
+        self.contents.good.insert(backup.clone());
+        for (id, positions) in plan.marks {
+            assert_eq!(positions.len(), self.partitions as usize, "a mark has a position for each partition");
+            // The window may have ended during the backup, or its table may have been deleted before it.
+            let found = self.live().find(|window| window.id == id && table_ids.contains(&window.table_id));
             let Some(mut window) = found.cloned() else { continue };
-            if self.contents.reaches(&window).is_empty() && !window.is_for_backup {
-                self.tell(format!(
-                    "the table {} can be restored from {:.0} on",
-                    window.table,
-                    timestamp(from_us + 999_999)
-                ));
+            if self.contents.reaches(&window).is_empty() {
+                self.host.observe(Event::Restorable(&window, from_us));
             }
-            window.bases.retain(|base| {
-                self.contents.good.contains(&base.backup)
-                    || self.contents.backups.iter().any(|listed| listed.id == base.backup)
-            });
-            window.bases.push(Base { backup: backup.id.clone(), first_segment, positions, from_us });
+
+            // The window forgets the bases whose backups are pruned.
+            let Contents { good, backups, .. } = &self.contents;
+            window.bases.retain(|base| good.contains(&base.backup) || backups.contains(&base.backup));
+            window.bases.push(Base { backup: backup.clone(), first_segment: plan.first_segment, positions, from_us });
             self.save(window).await?;
         }
         // Only the next round reaches the base's time.
-        self.round_at = Instant::now();
+        self.round_at = self.host.now();
         Ok(())
     }
 }

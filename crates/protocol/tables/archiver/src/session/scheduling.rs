@@ -1,18 +1,18 @@
-//! Chooses the archiver's next [jobs](crate::archive::jobs), and takes the results of those that have ended.
+//! Chooses the archiver's next [jobs](crate::Job), and takes the results of those that have ended.
 
 use std::time::Duration;
 
-use dynamo_dynamodb_server::recovery::{Done, Orders};
 use dynamo_item::{TableId, clock::AHEAD_US};
-use dynamo_table_layer::archive::{Mark, mailbox::OrderedBackup};
-use tokio::time::Instant;
-
-use super::{Session, TICK_WORKING, is_wanted};
-use crate::{
-    Error,
-    archive::{contents::Contents, format::RecoveryWindow, jobs::Finished, ordered::Ready, timestamp},
+use dynamo_table_layer::archive::{
+    Mark,
+    mailbox::OrderedBackup,
+    orders::{Done, Orders},
 };
 
+use super::{Session, TICK_WORKING, is_wanted};
+use crate::{BasePlan, Contents, Event, Finished, Host, Job, RecoveryWindow};
+
+/// The longest time between two prunings.
 const PRUNE_EVERY: Duration = Duration::from_secs(3600);
 
 /// A table that needs a new base.
@@ -23,71 +23,62 @@ struct DueBase {
     mark: Mark,
 }
 
-impl Session<'_> {
+impl<H: Host> Session<'_, H> {
     pub(super) fn reap_jobs(&mut self) {
         for result in [self.backup_lane.reap(), self.restore_lane.reap()].into_iter().flatten() {
             match result {
                 Ok(finished) => self.on_finished(finished),
-                Err(error) => self.tell_of_failed_job(&error),
+                Err(error) => self.host.observe(Event::JobFailed(&error)),
             }
         }
     }
 
-    fn on_finished(&mut self, finished: Finished) {
+    fn on_finished(&mut self, finished: Finished<H::Error>) {
         match finished {
             Finished::Base(base) => {
                 self.new_base = Some(base);
-                self.round_at = Instant::now();
+                self.round_at = self.host.now();
             }
             Finished::Order(done) => {
-                match &done {
-                    Done::Restore { table, failure: None, .. } => self.tell(format!("the table {table} is restored")),
-                    Done::Restore { table, failure: Some(why), .. } => {
-                        self.tell(format!("the table {table} is not restored: {why}"));
-                        // It may have met damage, which the listing after a pruning shows.
-                        self.prune_at = Instant::now();
-                    }
-                    Done::Backup { id, .. } | Done::NoBackup(id) => self.tell(format!("the backup {id} is finished")),
+                self.host.observe(Event::OrderDone(&done));
+                if matches!(done, Done::Restore { failure: Some(_), .. }) {
+                    // It may have met damage, which the listing after a pruning shows.
+                    self.prune_at = self.host.now();
                 }
                 self.done.push(done);
             }
-            Finished::Failed(id, why) => {
-                self.tell(format!("the backup {id} has failed: {why}"));
+            Finished::BackupFailed { id, why } => {
+                self.host.observe(Event::BackupFailed { id: &id, why: &why });
                 self.failed.push((id, why));
-                self.prune_at = Instant::now();
+                self.prune_at = self.host.now();
             }
-            Finished::Pruned(found, removed) => {
+            Finished::Pruned { found, removed } => {
                 self.on_pruned(*found);
                 match removed {
                     Ok(removed) => self.done.extend(removed.into_iter().map(Done::NoBackup)),
-                    Err(error) => self.tell_of_failed_job(&error),
+                    Err(error) => self.host.observe(Event::JobFailed(&error)),
                 }
             }
         }
-    }
-
-    fn tell_of_failed_job(&self, error: &Error) {
-        self.tell(format!("{error}. The archiver goes on, and tries that again"));
     }
 
     /// Forgets what is gone. The listing is older than the last segments and windows.
     fn on_pruned(&mut self, found: Contents) {
         let were_whole =
             Vec::from_iter(self.live().filter(|window| self.contents.usable_base(window).is_some()).cloned());
+
+        // The listing replaces the known segments, except those that were stored after it.
         let own = &mut self.contents;
-        let last = found.segments.names.last().map(|name| name.last);
-        let newer = std::mem::replace(&mut own.segments, found.segments).names.into_iter();
-        own.segments.names.extend(newer.filter(|name| Some(name.number) > last));
+        let last_listed = found.segments.names.last().map(|name| name.last);
+        let known = std::mem::replace(&mut own.segments, found.segments).names.into_iter();
+        own.segments.names.extend(known.filter(|name| Some(name.number) > last_listed));
         own.windows.retain(|window| window.end.is_none() || found.windows.iter().any(|listed| listed.id == window.id));
         own.backups = found.backups;
         own.good = found.good;
         self.are_ranges_new = true;
+
         for window in were_whole.iter().filter(|window| self.contents.usable_base(window).is_none()) {
-            self.tell(format!(
-                "the archive of the table {} has lost objects, so it has a gap until a new backup has ended: find out \
-                 what deletes objects there, and run `dynamo backup verify`",
-                window.table
-            ));
+            self.host.observe(Event::ObjectsLost(window));
         }
     }
 
@@ -107,15 +98,14 @@ impl Session<'_> {
             Vec::from_iter(restores.filter(|(_, restore)| restore.failure.is_none() && restore.import().is_none()));
         if !restores.is_empty() {
             // By chance, so that one that keeps failing does not hold up the others.
-            let (table, restore) = restores[rand::random_range(0..restores.len())];
-            self.restore_lane.start(self.worker.clone().restore(table.clone(), restore.clone()));
+            let (table, restore) = restores[self.host.random() as usize % restores.len()];
+            self.restore_lane.start(Job::Restore(table, restore));
         }
     }
 
     fn start_backup_or_pruning(&mut self, orders: &Orders) {
         let (wanted, unwanted): (Vec<_>, Vec<_>) = orders.backups.iter().partition(|backup| is_wanted(backup));
-        let ready = wanted.iter().find_map(|order| Ready::find(&self.contents, order));
-        if ready.is_none() {
+        if wanted.iter().all(|order| self.contents.reach_for(order).is_none()) {
             for order in &wanted {
                 self.fail_or_hasten(order, orders.now_ms);
             }
@@ -124,16 +114,16 @@ impl Session<'_> {
         // A window's first base comes before an ordered backup, and its later ones come after.
         let due = self.due_for_base(orders);
         let have_bases = due.iter().all(|due| self.has_base(due.window));
-        let worker = self.worker.clone();
-        if have_bases && let Some(ready) = ready {
-            self.backup_lane.start(worker.ordered_backup(ready));
+        let ready = wanted.iter().find_map(|order| Some((*order, self.contents.reach_for(order)?)));
+        if have_bases && let Some((order, reach)) = ready {
+            self.backup_lane.start(Job::OrderedBackup { order, reach, contents: &self.contents });
         } else if !due.is_empty() {
             let (tables, marks) = due.into_iter().map(|due| (due.table, (due.window, due.mark))).unzip();
-            self.backup_lane.start(worker.base(tables, self.contents.next_segment(), marks));
-        } else if wanted.is_empty() && (!unwanted.is_empty() || Instant::now() >= self.prune_at) {
-            self.prune_at = Instant::now() + PRUNE_EVERY.min(self.archiver.options.base_every);
+            self.backup_lane.start(Job::Base(BasePlan { tables, first_segment: self.contents.next_segment(), marks }));
+        } else if wanted.is_empty() && (!unwanted.is_empty() || self.host.now() >= self.prune_at) {
+            self.prune_at = self.host.now() + PRUNE_EVERY.min(self.archiver.settings.base_every);
             let unwanted = unwanted.into_iter().map(|backup| backup.id.clone()).collect();
-            self.backup_lane.start(worker.prune(timestamp(orders.now_ms * 1000), unwanted));
+            self.backup_lane.start(Job::Prune { now_us: orders.now_ms * 1000, unwanted });
         }
     }
 
@@ -145,7 +135,7 @@ impl Session<'_> {
         } else if order.created_ms > now_ms + AHEAD_US / 1000 {
             self.failed.push((order.id.clone(), "the cluster's time has gone back".to_owned()));
         } else if order.created_ms <= now_ms && order.created_ms * 1000 > self.contents.until_us() {
-            self.round_at = self.round_at.min(Instant::now() + TICK_WORKING / 2);
+            self.round_at = self.round_at.min(self.host.now() + TICK_WORKING / 2);
         }
     }
 
@@ -155,7 +145,7 @@ impl Session<'_> {
 
     /// The tables that need a backup. Those that would need one soon come along.
     fn due_for_base(&self, orders: &Orders) -> Vec<DueBase> {
-        let every_us = self.archiver.options.base_every.as_micros() as u64;
+        let every_us = self.archiver.settings.base_every.as_micros() as u64;
         let age_us = |window: &RecoveryWindow| {
             let base = self.contents.usable_base(window);
             base.map_or(u64::MAX, |base| (orders.now_ms * 1000).saturating_sub(base.from_us))

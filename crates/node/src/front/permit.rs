@@ -2,7 +2,9 @@
 
 use std::{borrow::Cow, sync::Arc};
 
-use dynamo_admission::{Caller, Cost, Demand, Direction, Intent, Kind, Limit, LimitId, Rights, Seat, Tab};
+use dynamo_admission::{
+    Caller, Cost, Demand, Direction, Intent, Kind, Limit, LimitId, QueuePermit, Reservation, Rights,
+};
 use dynamo_dynamodb_server::{CallOutcome, LimitKind, Meter, TableLimits};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
@@ -44,12 +46,12 @@ struct Notes {
     /// When the call arrived, or [`NEVER_BEGUN`].
     began_us: u64,
     /// Its part of the window. A call without cost has none.
-    seat: Option<Seat>,
+    queue_permit: Option<QueuePermit>,
     /// How long it has waited for that.
     waited_us: u64,
     cost: Cost,
     /// The units that the call has reserved from limits, until they are settled.
-    tab: Tab,
+    reservation: Reservation,
     ids: Option<RequestIds>,
     /// Its slowest request, if the call is slow.
     slow: Option<Box<SlowPart>>,
@@ -143,10 +145,10 @@ impl Permit {
     }
 
     /// The call has got its part of the window. The permit returns that when the call ends.
-    pub(super) fn take_seat(&self, seat: Seat, now_us: u64) {
+    pub(super) fn hold_queue_permit(&self, queue_permit: QueuePermit, now_us: u64) {
         let mut notes = self.0.notes.lock();
-        assert!(notes.seat.is_none(), "a call is admitted once");
-        notes.seat = Some(seat);
+        assert!(notes.queue_permit.is_none(), "a call is admitted once");
+        notes.queue_permit = Some(queue_permit);
         notes.waited_us = now_us.saturating_sub(self.0.admitted_us);
     }
 
@@ -201,12 +203,12 @@ impl Permit {
         notes.set_dataset_of(outcome);
         notes.set_result_of(outcome);
         notes.cost = cost_of(outcome, requests);
-        let tab = std::mem::take(&mut notes.tab);
+        let reservation = std::mem::take(&mut notes.reservation);
         drop(notes);
 
         // The call has reserved an estimate from its limits. Only now are its units known.
-        if !tab.is_empty() {
-            self.with_limits(|limits, now_us| limits.settle(now_us, tab, caller, &report.usage));
+        if !reservation.is_empty() {
+            self.with_limits(|limits, now_us| limits.settle(now_us, reservation, caller, &report.usage));
         }
         for usage in &report.usage {
             front.usage.used(caller, usage);
@@ -221,7 +223,7 @@ impl Permit {
     pub(super) fn note_refusal(&self, refusal: &Refusal) {
         let node = &self.0.node;
         let mut notes = self.0.notes.lock();
-        assert!(notes.seat.is_none(), "a refused call has not begun");
+        assert!(notes.queue_permit.is_none(), "a refused call has not begun");
         if matches!(refusal, Refusal::Overloaded) {
             // Only a name that exists gets a label.
             let name = notes.dataset();
@@ -281,8 +283,8 @@ impl Meter for Permit {
     }
 
     fn take(&self, demands: &[(Limit, Demand)]) -> Result<(), usize> {
-        let tab = &mut self.0.notes.lock().tab;
-        self.with_limits(|limits, now_us| limits.take(now_us, demands, tab))
+        let reservation = &mut self.0.notes.lock().reservation;
+        self.with_limits(|limits, now_us| limits.take(now_us, demands, reservation))
     }
 }
 
@@ -295,8 +297,8 @@ impl Drop for Admitted {
         let notes = self.notes.get_mut();
         let now_us = node.clock.now_us();
 
-        if let Some(seat) = notes.seat.take() {
-            node.front.queue.finish(now_us, seat, notes.cost);
+        if let Some(queue_permit) = notes.queue_permit.take() {
+            node.front.queue.finish(now_us, queue_permit, notes.cost);
         }
 
         // Other calls wait by design, so only their requests can be slow.

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_admission::{Claim, Cost, FairQueue, Intent, Kind, Seat, TICK_US};
+use dynamo_admission::{Claim, Cost, FairQueue, Intent, Kind, QueuePermit, TICK_US};
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 use tokio::{
@@ -126,23 +126,23 @@ impl Queue {
 
         let mut fair_queue = self.fair_queue.lock();
         let was_pressed = fair_queue.is_pressed(now_us);
-        let seat = fair_queue.try_begin(now_us, &mut claim);
-        if !was_pressed && (seat.is_none() || fair_queue.is_pressed(now_us)) {
+        let queue_permit = fair_queue.try_begin(now_us, &mut claim);
+        if !was_pressed && (queue_permit.is_none() || fair_queue.is_pressed(now_us)) {
             // An idle node measures and reports nothing. Both begin with this call.
             self.wake.notify_one();
             permit.node().front.report_due.notify_one();
         }
-        let Some(seat) = seat else { return Some(QueueEntrance { queue: self, fair_queue, claim }) };
+        let Some(seat) = queue_permit else { return Some(QueueEntrance { queue: self, fair_queue, claim }) };
         drop(fair_queue);
 
-        permit.take_seat(seat, now_us);
+        permit.hold_queue_permit(seat, now_us);
         None
     }
 
     /// A call has ended.
-    pub fn finish(&self, now_us: u64, seat: Seat, cost: Cost) {
+    pub fn finish(&self, now_us: u64, queue_permit: QueuePermit, cost: Cost) {
         let mut fair_queue = self.fair_queue.lock();
-        fair_queue.finish(now_us, seat, cost);
+        fair_queue.finish(now_us, queue_permit, cost);
         self.begin_next(fair_queue, now_us);
     }
 
@@ -163,8 +163,8 @@ impl Queue {
         let admitted: SmallVec<[_; 4]> = std::iter::from_fn(|| fair_queue.next_turn()).collect();
         drop(fair_queue);
 
-        for (Waiter { permit, next }, seat) in admitted {
-            permit.take_seat(seat, now_us);
+        for (Waiter { permit, next }, queue_permit) in admitted {
+            permit.hold_queue_permit(queue_permit, now_us);
             self.decide(next, Ok(permit));
         }
     }

@@ -38,7 +38,7 @@ const REPORTED_FLOWS: usize = 4;
 
 /// The permit of an admitted call: its part of the window. Give it back with [`FairQueue::finish`].
 #[derive(Debug)]
-pub struct Seat {
+pub struct QueuePermit {
     flow: FlowId,
     kind: Kind,
     estimate: u64,
@@ -127,7 +127,7 @@ impl<W> FairQueue<W> {
     }
 
     /// Admits a call that has just arrived, if it need not wait. Otherwise pass it to [`FairQueue::wait`] at once.
-    pub fn try_begin(&mut self, now_us: u64, claim: &mut Claim) -> Option<Seat> {
+    pub fn try_begin(&mut self, now_us: u64, claim: &mut Claim) -> Option<QueuePermit> {
         self.advance_clock(now_us);
         if self.flows.len() >= FLOWS_MAX && !self.flows.contains_key(&claim.flow) {
             let caller = if self.callers.contains_key(&claim.flow.caller) { claim.flow.caller } else { 0 };
@@ -193,31 +193,31 @@ impl<W> FairQueue<W> {
 
     /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`FairQueue::next_turn`]
     /// afterwards.
-    pub fn finish(&mut self, now_us: u64, seat: Seat, cost: Cost) {
+    pub fn finish(&mut self, now_us: u64, queue_permit: QueuePermit, cost: Cost) {
         self.advance_clock(now_us);
-        let has_expired = self.tick >= seat.tick + EXPIRY_TICKS as u64;
+        let has_expired = self.tick >= queue_permit.tick + EXPIRY_TICKS as u64;
         if !has_expired {
-            self.running_in(seat.lane).remove(seat.tick, seat.estimate);
-            self.activity.completed += seat.estimate;
+            self.running_in(queue_permit.lane).remove(queue_permit.tick, queue_permit.estimate);
+            self.activity.completed += queue_permit.estimate;
         }
 
-        let flow = self.flows.get_mut(&seat.flow).expect("a flow stays while its calls run");
-        flow.running -= seat.estimate;
+        let flow = self.flows.get_mut(&queue_permit.flow).expect("a flow stays while its calls run");
+        flow.running -= queue_permit.estimate;
         if cost == Cost::NONE {
             return;
         }
-        flow.record_cost(seat.kind, cost);
+        flow.record_cost(queue_permit.kind, cost);
 
         // Shares only matter while the flow competes with others.
         if !flow.queue.is_empty() {
-            let caller = self.callers.get_mut(&seat.flow.caller).expect("each flow has its caller");
-            flow.share.correct(seat.estimate, cost.0.into());
-            caller.share.correct(seat.estimate, cost.0.into());
+            let caller = self.callers.get_mut(&queue_permit.flow.caller).expect("each flow has its caller");
+            flow.share.correct(queue_permit.estimate, cost.0.into());
+            caller.share.correct(queue_permit.estimate, cost.0.into());
         }
     }
 
     /// Admits the next waiting call, if the window has room. Repeat this until it returns `None`.
-    pub fn next_turn(&mut self) -> Option<(W, Seat)> {
+    pub fn next_turn(&mut self) -> Option<(W, QueuePermit)> {
         while self.backlog.calls > 0 && self.in_window.total < self.window.size {
             let caller_id = self.scheduler.pop().expect("the caller of each waiting call is scheduled");
             let caller = self.callers.get_mut(&caller_id).expect("a caller stays while it is scheduled");
@@ -340,7 +340,7 @@ impl<W> FairQueue<W> {
         refused
     }
 
-    fn admit(&mut self, claim: &Claim, lane: Lane) -> Seat {
+    fn admit(&mut self, claim: &Claim, lane: Lane) -> QueuePermit {
         let flow = self.flows.get_mut(&claim.flow).expect("`try_begin` has created the flow");
         let estimate = flow.estimate(claim);
         flow.running += estimate;
@@ -348,7 +348,7 @@ impl<W> FairQueue<W> {
         let tick = self.tick;
         self.running_in(lane).add(tick, estimate);
         self.activity.peak = self.activity.peak.max(self.in_window.total);
-        Seat { flow: claim.flow, kind: claim.kind, estimate, tick, lane }
+        QueuePermit { flow: claim.flow, kind: claim.kind, estimate, tick, lane }
     }
 
     fn running_in(&mut self, lane: Lane) -> &mut RunningWork {

@@ -33,11 +33,11 @@ mod units;
 mod window;
 
 pub use caller::{Caller, Denial};
-pub use fair_queue::{FairQueue, Seat};
+pub use fair_queue::{FairQueue, QueuePermit};
 pub use flow::{Claim, FlowId};
 pub use folders::{is_in_folders, is_s3_folder};
 pub use intent::{Cost, Intent, Kind};
-pub use limits::{Demand, Limit, LimitId, Limits, Spending, Tab};
+pub use limits::{Demand, Limit, LimitId, Limits, Reservation, Spending};
 pub use repeats::Repeats;
 pub use rights::{Access, Right, Rights};
 pub use units::{Direction, Usage};

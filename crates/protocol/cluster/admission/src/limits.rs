@@ -68,9 +68,9 @@ pub enum Demand {
 
 /// What one call has reserved.
 #[derive(Debug, Default)]
-pub struct Tab(BTreeMap<LimitId, Reserved>);
+pub struct Reservation(BTreeMap<LimitId, Reserved>);
 
-impl Tab {
+impl Reservation {
     /// Whether the call has met no limit.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -249,7 +249,12 @@ impl Limits {
     ///
     /// # Errors
     /// The index in `demands` of a limit that is used up.
-    pub fn take(&mut self, now_us: u64, demands: &[(Limit, Demand)], tab: &mut Tab) -> Result<(), usize> {
+    pub fn take(
+        &mut self,
+        now_us: u64,
+        demands: &[(Limit, Demand)],
+        reservation: &mut Reservation,
+    ) -> Result<(), usize> {
         if let Some(index) = demands.iter().position(|(limit, _)| self.bucket(now_us, *limit).balance <= 0) {
             return Err(index);
         }
@@ -266,7 +271,7 @@ impl Limits {
             let halves = bucket.estimate(demand, burst_us);
             self.is_urgent |= bucket.spend(now_us, halves, burst_us);
 
-            let reserved = tab.0.entry(limit.id).or_default();
+            let reserved = reservation.0.entry(limit.id).or_default();
             reserved.halves += halves;
             reserved.demands += 1;
             reserved.is_page = demand == Demand::Page;
@@ -275,8 +280,8 @@ impl Limits {
     }
 
     /// A call has ended. Replaces what it has reserved by what it has used.
-    pub fn settle(&mut self, now_us: u64, tab: Tab, caller: &Caller, usage: &[Usage]) {
-        for (id, reserved) in tab.0 {
+    pub fn settle(&mut self, now_us: u64, reservation: Reservation, caller: &Caller, usage: &[Usage]) {
+        for (id, reserved) in reservation.0 {
             let Some(bucket) = self.buckets.get_mut(&id) else { continue };
             let is_of_this_limit = |Usage { table, index, direction, .. }: &&Usage| {
                 id == LimitId::of_caller(caller, *direction)

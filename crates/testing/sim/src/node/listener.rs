@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_admission::{Caller, Claim, Cost, FairQueue, Intent, Kind, Pressure, Rights, Seat, TICK_US};
+use dynamo_admission::{Caller, Claim, Cost, FairQueue, Intent, Kind, Pressure, QueuePermit, Rights, TICK_US};
 use dynamo_bucket_requests::Refused;
 use dynamo_dynamodb_server::{ApiError, Operation};
 use dynamo_wire::v1::ErrorCode;
@@ -65,7 +65,7 @@ pub enum ListenerEvent {
 pub struct Listener {
     queue: FairQueue<Waiting>,
     /// The permits of the calls that have begun.
-    seats: BTreeMap<Guest, Seat>,
+    seats: BTreeMap<Guest, QueuePermit>,
     /// Counts the ticks while there are any.
     ticks: Option<u64>,
     /// When the next tick comes, unless the node is paused.
@@ -150,7 +150,7 @@ impl Node {
         let mut claim = Claim::new(&caller, &intent, usize::MAX);
 
         match self.listener.queue.try_begin(now_us, &mut claim) {
-            Some(seat) => self.admit_call(visit, Some(seat), kernel),
+            Some(queue_permit) => self.admit_call(visit, Some(queue_permit), kernel),
             None => {
                 cover!("door.waited");
                 if let Visit::Api { number, .. } = visit {
@@ -165,8 +165,8 @@ impl Node {
     }
 
     /// Begins a call. It holds its permit, if it has one, until [`Node::leave`].
-    fn admit_call(&mut self, visit: Visit, seat: Option<Seat>, kernel: &mut Kernel) {
-        if let Some(seat) = seat {
+    fn admit_call(&mut self, visit: Visit, queue_permit: Option<QueuePermit>, kernel: &mut Kernel) {
+        if let Some(seat) = queue_permit {
             self.listener.seats.insert(visit.guest(), seat);
         }
         match visit {
@@ -203,9 +203,9 @@ impl Node {
     /// Returns the permit of a call that has ended. The next call begins in an event of its own, because this may run
     /// within the step of a request.
     pub(super) fn leave(&mut self, guest: Guest, kernel: &mut Kernel) {
-        let Some(seat) = self.listener.seats.remove(&guest) else { return };
+        let Some(queue_permit) = self.listener.seats.remove(&guest) else { return };
         let cost = if matches!(guest, Guest::Flood(_)) { FLOOD_CALL_COST } else { Cost(1) };
-        self.listener.queue.finish(kernel.clock_us(), seat, cost);
+        self.listener.queue.finish(kernel.clock_us(), queue_permit, cost);
         if self.listener.queue.waiting() > 0 {
             self.schedule_at_listener(0, ListenerEvent::Next, kernel);
         }
@@ -227,8 +227,8 @@ impl Node {
                 }
             }
         }
-        while let Some((Waiting { visit, .. }, seat)) = self.listener.queue.next_turn() {
-            self.admit_call(visit, Some(seat), kernel);
+        while let Some((Waiting { visit, .. }, queue_permit)) = self.listener.queue.next_turn() {
+            self.admit_call(visit, Some(queue_permit), kernel);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_admission::{Claim, Cost, FairQueue, Intent, Kind, Pressure, Seat, TICK_US};
+use dynamo_admission::{Claim, Cost, FairQueue, Intent, Kind, Pressure, QueuePermit, TICK_US};
 use proptest::prelude::*;
 
 use crate::caller;
@@ -59,7 +59,7 @@ struct World {
 
 enum Event {
     Arrives(usize),
-    Ends((usize, u64), Seat),
+    Ends((usize, u64), QueuePermit),
     Tick,
 }
 
@@ -84,12 +84,12 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 let kind = if apps[app].cost > 1 { Kind::Range } else { Kind::Read };
                 let mut claim = claim_of(apps[app].caller, apps[app].table, kind, 0);
                 match queue.try_begin(now_us, &mut claim) {
-                    Some(seat) => begun.push(((app, now_us), seat)),
+                    Some(queue_permit) => begun.push(((app, now_us), queue_permit)),
                     None => queue.wait(now_us, claim, (app, now_us)).unwrap(),
                 }
             }
-            Event::Ends((app, arrived_us), seat) => {
-                queue.finish(now_us, seat, Cost(apps[app].cost));
+            Event::Ends((app, arrived_us), queue_permit) => {
+                queue.finish(now_us, queue_permit, Cost(apps[app].cost));
                 got[app].work_us += u64::from(counts) * u64::from(apps[app].cost) * UNIT_US;
                 if counts {
                     got[app].latencies_us.push(now_us - arrived_us);
@@ -109,10 +109,10 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 later.push((now_us + TICK_US, Event::Tick));
             }
         }
-        for (call, seat) in begun.into_iter().chain(std::iter::from_fn(|| queue.next_turn())) {
+        for (call, queue_permit) in begun.into_iter().chain(std::iter::from_fn(|| queue.next_turn())) {
             busy_until_us = busy_until_us.max(now_us) + u64::from(apps[call.0].cost) * UNIT_US;
             let stall_us = if world.has_stalls && busy_until_us.is_multiple_of(11) { 2_000_000 } else { 0 };
-            later.push((busy_until_us + world.trip_us + stall_us, Event::Ends(call, seat)));
+            later.push((busy_until_us + world.trip_us + stall_us, Event::Ends(call, queue_permit)));
         }
         for (at_us, event) in later {
             number += 1;
@@ -223,7 +223,7 @@ proptest! {
     ) {
         let mut queue = FairQueue::new(TIMEOUT_US, 20);
 let mut now_us = 0;
-        let mut seats = Vec::<Seat>::new();
+        let mut seats = Vec::<QueuePermit>::new();
 let mut ended = Vec::new();
 let mut arrived = 0;
         for (step, who, table, cost, pause) in steps {
@@ -235,13 +235,13 @@ let mut arrived = 0;
                 _ => {
                     arrived += 1;
                     match queue.try_begin(now_us, &mut claim) {
-                        Some(seat) => (seats.push(seat), ended.push(arrived)).1,
+                        Some(queue_permit) => (seats.push(queue_permit), ended.push(arrived)).1,
                         None => ended.extend(queue.wait(now_us, claim, arrived).err()),
                     }
                 }
             }
-            while let Some((call, seat)) = queue.next_turn() {
-                seats.push(seat);
+            while let Some((call, queue_permit)) = queue.next_turn() {
+                seats.push(queue_permit);
                 ended.push(call);
             }
             prop_assert!(queue.waiting() == 0 || queue.is_pressed(now_us));

@@ -1,6 +1,6 @@
 //! Nodes that report to each other ten times a second, and clients that ask for far more than their limit.
 
-use dynamo_admission::{Demand, Direction, Limit, LimitId, Limits, Tab, Usage};
+use dynamo_admission::{Demand, Direction, Limit, LimitId, Limits, Reservation, Usage};
 
 use crate::caller;
 
@@ -36,14 +36,14 @@ fn run(flood: &Flood, seconds: u64) -> Vec<u64> {
     for ms in 0..seconds * 1000 {
         let now_us = ms * 1000;
         for node in (flood.targets)(ms).flat_map(|node| [node; 8]) {
-            let mut tab = Tab::default();
-            if nodes[node].take(now_us, &[(limit(flood.units), flood.demand)], &mut tab).is_ok() {
-                running.push((ms + CALL_MS, node, tab));
+            let mut reservation = Reservation::default();
+            if nodes[node].take(now_us, &[(limit(flood.units), flood.demand)], &mut reservation).is_ok() {
+                running.push((ms + CALL_MS, node, reservation));
                 used[ms as usize / 1000] += u64::from(flood.halves);
             }
         }
-        for (_, node, tab) in running.extract_if(.., |(end_ms, ..)| *end_ms == ms) {
-            nodes[node].settle(now_us, tab, &caller("a"), &usage(flood.halves));
+        for (_, node, reservation) in running.extract_if(.., |(end_ms, ..)| *end_ms == ms) {
+            nodes[node].settle(now_us, reservation, &caller("a"), &usage(flood.halves));
         }
         for from in 0..nodes.len() {
             if (ms + 17 * from as u64).is_multiple_of(100) || (nodes[from].is_urgent() && ms.is_multiple_of(10)) {
@@ -98,15 +98,15 @@ fn nodes_that_were_cut_off_leave_no_debt_behind() {
 fn a_refusal_takes_nothing_and_a_call_without_usage_gets_its_units_back() {
     let mut node = Limits::new(SECOND_US);
     let key = Limit { id: LimitId::of_caller(&caller("a"), Direction::Read), units: 2 };
-    let mut first = Tab::default();
-    let mut second = Tab::default();
+    let mut first = Reservation::default();
+    let mut second = Reservation::default();
     let both = [(key, Demand::Item(2)), (limit(1), Demand::Item(2))];
     assert_eq!(node.take(0, &both, &mut first), Ok(()));
     assert_eq!([(); 3].map(|()| node.take(0, &both, &mut second)), [Err(1); 3]);
     node.settle(0, first, &caller("a"), &[]);
     assert_eq!(node.take(0, &both, &mut second), Ok(()));
     node.settle(0, second, &caller("a"), &usage(20));
-    assert_eq!(node.take(3 * SECOND_US, &both, &mut Tab::default()), Err(0));
-    assert_eq!(node.take(5 * SECOND_US, &both, &mut Tab::default()), Err(1));
+    assert_eq!(node.take(3 * SECOND_US, &both, &mut Reservation::default()), Err(0));
+    assert_eq!(node.take(5 * SECOND_US, &both, &mut Reservation::default()), Err(1));
     assert!(node.report(100 * SECOND_US).is_empty());
 }

@@ -51,7 +51,7 @@ impl Operation {
     pub fn intent(self, body: &[u8]) -> Intent<'_> {
         let (kind, dataset) = self.preview(body);
         let intent = Intent::new(self.name(), kind, dataset);
-        if kind == Kind::Change { intent } else { intent.with_turn(body.len()) }
+        if kind == Kind::Change { intent } else { intent.queued(body.len()) }
     }
 
     /// The sort of work, and the first table. The name is empty if the body shows none.
@@ -79,7 +79,7 @@ impl Operation {
             Self::ExportTableToPointInTime => (Kind::Change, named("TableArn")),
             Self::DeleteBackup => (Kind::Change, named("BackupArn")),
             Self::RestoreTableFromBackup | Self::RestoreTableToPointInTime => (Kind::Change, named("TargetTableName")),
-            _ => (Kind::Look, table()),
+            _ => (Kind::Describe, table()),
         };
         let name = name.unwrap_or_default();
         let in_arn = name.split_once(":table/").and_then(|(_, rest)| rest.split('/').next());

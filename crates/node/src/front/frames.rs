@@ -65,7 +65,7 @@ impl Framed for SessionService {
         cluster_check::check(cluster, headers).map_err(status)?;
         // Each request of the session is admitted by itself.
         let principal = self.node.front.identify(ListenerKind::Frames, tls_peer, headers);
-        check(&self.node, &principal, &Intent::new("session", Kind::Look, "").needing(Right::Read))?;
+        check(&self.node, &principal, &Intent::new("session", Kind::Describe, "").needing(Right::Read))?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));
         Ok((Session { open: self.closing.admit()?, principal }, ours.into_iter().collect()))

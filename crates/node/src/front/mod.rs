@@ -170,7 +170,7 @@ pub fn audited(node: &Arc<LocalNode>, acceptor: Acceptor) -> Acceptor {
     let node = node.clone();
     acceptor.on_refusal(move |from| {
         let principal = Principal::unauthenticated(Caller::UNKNOWN, from, ListenerKind::Tls);
-        let intent = Intent::new("handshake", Kind::Look, "");
+        let intent = Intent::new("handshake", Kind::Describe, "");
         node.front.audit.denied(node.clock.now_us(), &principal, &intent, "Unauthenticated");
     })
 }
@@ -245,7 +245,7 @@ async fn call(node: &Arc<LocalNode>, principal: &Arc<Principal>, request: Client
 
 fn intent_of(request: &ClientRequest) -> Intent<'_> {
     match request.written_bytes() {
-        None => Intent::new("get", Kind::Read, bucket_or_default(request.bucket())).needing(Right::Read).with_turn(0),
+        None => Intent::new("get", Kind::Read, bucket_or_default(request.bucket())).needing(Right::Read).queued(0),
         Some(bytes) => intent_to_put(request.bucket(), bytes),
     }
 }
@@ -259,7 +259,7 @@ fn intent_of_write(write: &WriteRequest) -> Intent<'_> {
 }
 
 fn intent_to_put(bucket: &str, bytes: usize) -> Intent<'_> {
-    Intent::new("put", Kind::Write, bucket_or_default(bucket)).needing(Right::Write).with_turn(bytes)
+    Intent::new("put", Kind::Write, bucket_or_default(bucket)).needing(Right::Write).queued(bytes)
 }
 
 fn bucket_or_default(bucket: &str) -> &str {

@@ -160,7 +160,7 @@ impl Queue {
 
     /// Begins all waiting calls for which the window has room.
     fn begin_next(&self, mut fair_queue: MutexGuard<'_, FairQueue<Waiter>>, now_us: u64) {
-        let admitted: SmallVec<[_; 4]> = std::iter::from_fn(|| fair_queue.next_turn()).collect();
+        let admitted: SmallVec<[_; 4]> = std::iter::from_fn(|| fair_queue.admit_next()).collect();
         drop(fair_queue);
 
         for (Waiter { permit, next }, queue_permit) in admitted {
@@ -237,7 +237,7 @@ async fn run_ticks(node: &Arc<LocalNode>) {
     loop {
         if !queue.needs_delay(node.clock.now_us()) {
             node.front.usage.sample(0, 0);
-            queue.fair_queue.lock().rest();
+            queue.fair_queue.lock().reset_delay();
             probe = DelayProbe::default();
             queue.wake.notified().await;
         }

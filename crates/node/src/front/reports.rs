@@ -75,7 +75,7 @@ async fn send_rounds(node: &Arc<LocalNode>, peers: &Arc<PeerCalls>) {
         let up = view.peers().iter().filter(|peer| peer.id != node.cluster.me && peer.standing() != Standing::Down);
         let up: Vec<NodeId> = up.map(|peer| peer.id).collect();
         // Peers that are down count too. In a large cluster, few quorums have both a silent and a slow node.
-        front.queue.fair_queue.lock().on_asked((view.peers().len() - 1).min(PEERS_IN_A_ROUND));
+        front.queue.fair_queue.lock().expect_reports((view.peers().len() - 1).min(PEERS_IN_A_ROUND));
 
         // Each round goes on where the last one has ended, so that all peers get reports.
         first_index = (first_index + PEERS_IN_A_ROUND) % up.len().max(1);

@@ -62,7 +62,7 @@ pub struct World {
     /// What was sent, and by which node, since the test last cleared this.
     pub sent: Vec<(NodeId, Target, Message)>,
     /// Each node that has changed its opinion of a peer, with the peer and its new state. Tests clear this.
-    pub turns: Vec<(NodeId, NodeId, PeerState)>,
+    pub state_changes: Vec<(NodeId, NodeId, PeerState)>,
     nodes: Vec<Node>,
     cuts: BTreeSet<(usize, usize)>,
     /// Nodes whose own machine refuses everything that they send.
@@ -124,7 +124,7 @@ impl World {
             doubled: 0,
             delay: ROUND / 20,
             sent: Vec::new(),
-            turns: Vec::new(),
+            state_changes: Vec::new(),
             nodes: machines.enumerate().map(node).collect(),
             cuts: BTreeSet::new(),
             without_network: BTreeSet::new(),
@@ -280,7 +280,7 @@ impl World {
                     self.sent.push((self.nodes[node].id, to.clone(), message.clone()));
                     self.send(node, to, message);
                 }
-                Effect::StateChanged { id: of, to, .. } => self.turns.push((self.nodes[node].id, of, to)),
+                Effect::StateChanged { id: of, to, .. } => self.state_changes.push((self.nodes[node].id, of, to)),
                 Effect::MembersChanged | Effect::BucketsChanged => {}
             }
         }

@@ -250,7 +250,7 @@ impl Port {
             Err(_) => Caller::ANONYMOUS.to_owned(),
         };
         let principal = Principal::unauthenticated(&name, from, ListenerKind::DynamoDb);
-        let intent = Intent::new(operation.unwrap_or_default(), Kind::Look, "");
+        let intent = Intent::new(operation.unwrap_or_default(), Kind::Describe, "");
         let node = &self.api.node;
         node.front.audit.denied(node.clock.now_us(), &principal, &intent, error.name());
     }

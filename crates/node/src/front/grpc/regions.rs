@@ -45,7 +45,7 @@ struct FairLinkAdmission<'a> {
 }
 
 impl LinkAdmission for FairLinkAdmission<'_> {
-    fn turn<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>> {
+    fn admit<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>> {
         Box::pin(async move {
             let intent = Intent { cost: Cost::of(items, 0, bytes), ..Intent::new("receive", Kind::Bulk, table) };
             let admit = || front::admit(self.node, self.principal, intent);

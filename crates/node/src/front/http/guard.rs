@@ -47,7 +47,7 @@ impl HttpApi {
         front::check(
             &self.node,
             &principal,
-            &Intent::new(operation.name(), Kind::Look, bucket).needing(operation.right()),
+            &Intent::new(operation.name(), Kind::Describe, bucket).needing(operation.right()),
         )?;
         cluster_check::check(&self.node.cluster.name, &head.headers)?;
         Ok(principal)

@@ -191,7 +191,7 @@ impl<W> FairQueue<W> {
         Ok(())
     }
 
-    /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`FairQueue::next_turn`]
+    /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`FairQueue::admit_next`]
     /// afterwards.
     pub fn finish(&mut self, now_us: u64, queue_permit: QueuePermit, cost: Cost) {
         self.advance_clock(now_us);
@@ -217,7 +217,7 @@ impl<W> FairQueue<W> {
     }
 
     /// Admits the next waiting call, if the window has room. Repeat this until it returns `None`.
-    pub fn next_turn(&mut self) -> Option<(W, QueuePermit)> {
+    pub fn admit_next(&mut self) -> Option<(W, QueuePermit)> {
         while self.backlog.calls > 0 && self.in_window.total < self.window.size {
             let caller_id = self.scheduler.pop().expect("the caller of each waiting call is scheduled");
             let caller = self.callers.get_mut(&caller_id).expect("a caller stays while it is scheduled");
@@ -245,7 +245,7 @@ impl<W> FairQueue<W> {
     }
 
     /// Adapts the window to the delay that the node has just measured in its queues. Returns the calls that have waited
-    /// for too long. Call [`FairQueue::next_turn`] afterwards.
+    /// for too long. Call [`FairQueue::admit_next`] afterwards.
     pub fn tick(&mut self, now_us: u64, delay_us: u64) -> Vec<W> {
         self.advance_clock(now_us);
         let mut activity = std::mem::replace(&mut self.activity, Activity { peak: self.in_window.total, completed: 0 });
@@ -274,7 +274,7 @@ impl<W> FairQueue<W> {
     }
 
     /// The node has asked so many peers for their reports.
-    pub fn on_asked(&mut self, peers: usize) {
+    pub fn expect_reports(&mut self, peers: usize) {
         self.window.reports_expected = peers;
     }
 
@@ -284,7 +284,7 @@ impl<W> FairQueue<W> {
     }
 
     /// The node has stopped measuring its delay.
-    pub fn rest(&mut self) {
+    pub fn reset_delay(&mut self) {
         self.window.delay_us = 0;
     }
 

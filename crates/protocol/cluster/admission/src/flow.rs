@@ -35,7 +35,7 @@ impl Claim {
     /// `room_bytes` is the memory in which the calls of its listener wait.
     pub fn new(caller: &Caller, intent: &Intent<'_>, room_bytes: usize) -> Self {
         // Requests for a table's definition get a flow of their own, so they do not wait behind its data.
-        let dataset = xxh3_64_with_seed(intent.dataset.as_bytes(), u64::from(intent.kind == Kind::Look));
+        let dataset = xxh3_64_with_seed(intent.dataset.as_bytes(), u64::from(intent.kind == Kind::Describe));
         let &Intent { kind, cost, bytes, .. } = intent;
         Self { flow: FlowId { caller: caller.id(), dataset }, kind, cost, bytes, room_bytes }
     }
@@ -52,7 +52,7 @@ enum CostClass {
 impl CostClass {
     fn of(kind: Kind) -> Self {
         match kind {
-            Kind::Read | Kind::Look => Self::Read,
+            Kind::Read | Kind::Describe => Self::Read,
             Kind::Write | Kind::Bulk | Kind::Change => Self::Write,
             Kind::Range => Self::Range,
         }
@@ -120,7 +120,7 @@ impl<W> Flow<W> {
 
     /// Counts a call that has arrived, whether or not it is admitted.
     pub fn record_arrival(&mut self, kind: Kind, estimate: u64) {
-        if kind != Kind::Look {
+        if kind != Kind::Describe {
             self.demand_now += estimate;
         }
         self.last_class = CostClass::of(kind);

@@ -31,7 +31,7 @@ impl<'a> Intent<'a> {
 
     /// The same for a call that brings so many bytes, and has to be admitted by the fair queue.
     #[must_use]
-    pub fn with_turn(self, bytes: usize) -> Self {
+    pub fn queued(self, bytes: usize) -> Self {
         let written_bytes = if self.kind == Kind::Write { bytes } else { 0 };
         Self { cost: Cost::of(1, 0, written_bytes), bytes, ..self }
     }
@@ -55,7 +55,7 @@ pub enum Kind {
     /// Is one of the many calls of a listing, a backup or a restore. Only its writes wait for admission.
     Bulk,
     /// Reads the state of the cluster, or definitions.
-    Look,
+    Describe,
     /// Changes the ring, a bucket, a table or a backup.
     Change,
 }

@@ -134,10 +134,10 @@ impl Node {
         let (intent, client) = match &visit {
             Visit::Request(ClientRequest { client, request, .. }) => {
                 let kind = if request.written_bytes().is_some() { Kind::Write } else { Kind::Read };
-                (Intent::new("request", kind, request.bucket()).with_turn(0), usize::from(*client))
+                (Intent::new("request", kind, request.bucket()).queued(0), usize::from(*client))
             }
             Visit::Api { number, operation, body, .. } => (operation.intent(body), number % 4),
-            Visit::Flood(_) => (Intent::new("flood", Kind::Range, "").with_turn(0), 0),
+            Visit::Flood(_) => (Intent::new("flood", Kind::Range, "").queued(0), 0),
         };
         if intent.cost == Cost::NONE || kernel.known_bad == Some(KnownBad::NoTurns) {
             return self.admit_call(visit, None, kernel);
@@ -227,7 +227,7 @@ impl Node {
                 }
             }
         }
-        while let Some((Waiting { visit, .. }, queue_permit)) = self.listener.queue.next_turn() {
+        while let Some((Waiting { visit, .. }, queue_permit)) = self.listener.queue.admit_next() {
             self.admit_call(visit, Some(queue_permit), kernel);
         }
     }
@@ -266,14 +266,14 @@ impl Node {
             if self.listener.has_slow_beside_silent(peers, now_us) {
                 cover!("door.slow_beside_silent");
             }
-            self.listener.queue.on_asked(peers);
+            self.listener.queue.expect_reports(peers);
             for peer in (0..self.shape.nodes()).filter(|peer| *peer != self.me) {
                 self.report_to(peer, true, kernel);
             }
         }
 
         if !self.needs_ticks(now_us) {
-            return self.listener.queue.rest();
+            return self.listener.queue.reset_delay();
         }
         self.listener.ticks = Some(ticks + 1);
         self.schedule_at_listener(TICK_US, ListenerEvent::Tick, kernel);

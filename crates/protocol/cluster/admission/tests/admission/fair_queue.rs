@@ -64,7 +64,7 @@ enum Event {
 }
 
 fn claim_of(caller_name: &str, table: &str, kind: Kind, bytes: usize) -> Claim {
-    Claim::new(&caller(caller_name), &Intent::new("call", kind, table).with_turn(bytes), 4000)
+    Claim::new(&caller(caller_name), &Intent::new("call", kind, table).queued(bytes), 4000)
 }
 
 fn run(apps: &[App], world: &World) -> Vec<Got> {
@@ -97,7 +97,7 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 later.push((now_us + apps[app].pause_us, Event::Arrives(app)));
             }
             Event::Tick => {
-                queue.on_asked(world.peers.len() + world.silent_peers);
+                queue.expect_reports(world.peers.len() + world.silent_peers);
                 for (peer, report) in (0..).zip(&world.peers) {
                     queue.on_report(now_us, peer, report.clone());
                 }
@@ -109,7 +109,7 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 later.push((now_us + TICK_US, Event::Tick));
             }
         }
-        for (call, queue_permit) in begun.into_iter().chain(std::iter::from_fn(|| queue.next_turn())) {
+        for (call, queue_permit) in begun.into_iter().chain(std::iter::from_fn(|| queue.admit_next())) {
             busy_until_us = busy_until_us.max(now_us) + u64::from(apps[call.0].cost) * UNIT_US;
             let stall_us = if world.has_stalls && busy_until_us.is_multiple_of(11) { 2_000_000 } else { 0 };
             later.push((busy_until_us + world.trip_us + stall_us, Event::Ends(call, queue_permit)));
@@ -240,7 +240,7 @@ let mut arrived = 0;
                     }
                 }
             }
-            while let Some((call, queue_permit)) = queue.next_turn() {
+            while let Some((call, queue_permit)) = queue.admit_next() {
                 seats.push(queue_permit);
                 ended.push(call);
             }

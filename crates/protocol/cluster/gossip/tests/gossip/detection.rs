@@ -20,7 +20,7 @@ fn world_of_peers(nodes: usize, seed: u64) -> World {
     let mut world = World::of_members(nodes, seed);
     let all = move |world: &World| pairs(nodes).all(|(one, other)| world.state(one, other) == PeerState::Up);
     world.rounds_until(40, "all hear all", all);
-    world.turns.clear();
+    world.state_changes.clear();
     world
 }
 
@@ -34,7 +34,7 @@ fn others_heard_us(world: &World, node: usize, of: usize) -> u64 {
 }
 
 fn state_changes(world: &World, node: usize, of: usize) -> Vec<PeerState> {
-    let turns = world.turns.iter().filter(|(who, whom, _)| (*who, *whom) == (id(node), id(of)));
+    let turns = world.state_changes.iter().filter(|(who, whom, _)| (*who, *whom) == (id(node), id(of)));
     turns.map(|(.., state)| *state).collect()
 }
 
@@ -51,7 +51,7 @@ proptest! {
             prop_assert_eq!(state_changes(&world, node, 4), [PeerState::Suspect, PeerState::Down]);
             prop_assert_eq!(others_heard_us(&world, node, 4), 0, "nobody heard it, so nobody says so");
         }
-        prop_assert_eq!(world.turns.len(), 4 * 2, "nothing else turned: {:?}", &world.turns);
+        prop_assert_eq!(world.state_changes.len(), 4 * 2, "nothing else turned: {:?}", &world.state_changes);
         let configuration = (0..4).map(configured).collect();
         world.restart(4, Gossip::new(info(4), 2, Vec::new(), configuration, SETTINGS));
         // The peer is the only silent one, so each node asks it in each round.
@@ -71,7 +71,7 @@ proptest! {
         world.rounds_until(DOWN_BOUND, "down at both ends", |world| ends(world) == [PeerState::Down; 2]);
         world.run(3);
         for (one, other) in pairs(5).filter(|pair| ![(0, 1), (1, 0)].contains(pair)) {
-            prop_assert!(state_changes(&world, one, other).is_empty(), "{one} of {other}: {:?}", &world.turns);
+            prop_assert!(state_changes(&world, one, other).is_empty(), "{one} of {other}: {:?}", &world.state_changes);
         }
         for _ in 0..10 {
             world.run(1);
@@ -107,7 +107,7 @@ proptest! {
         let mut world = world_of_peers(5, seed);
         world.stop(4, Health::Gone);
         world.run(DOWN_BOUND);
-        world.turns.clear();
+        world.state_changes.clear();
         world.take_network(4);
         let configuration = (0..4).map(configured).collect();
         world.restart(4, Gossip::new(info(4), 2, Vec::new(), configuration, SETTINGS));

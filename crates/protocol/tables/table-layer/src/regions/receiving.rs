@@ -32,14 +32,14 @@ pub type PlacedVersion = (Version, Vec<IndexKey>);
 /// Shares a node between a link and the clients.
 pub trait LinkAdmission: Sync {
     /// Waits for a permit to write so many items and bytes to a table. The permit ends when it is dropped.
-    fn turn<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>>;
+    fn admit<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>>;
 }
 
 /// For a node without a front end: each write begins at once.
 pub struct AdmitAll;
 
 impl LinkAdmission for AdmitAll {
-    fn turn<'a>(&'a self, _: &'a str, _: usize, _: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>> {
+    fn admit<'a>(&'a self, _: &'a str, _: usize, _: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>> {
         Box::pin(async { Ok(Box::new(()) as Box<dyn Send>) })
     }
 }
@@ -174,7 +174,7 @@ impl<S: TableSchema> Receiver<'_, S> {
 
     async fn permit(&self, group: &[PlacedVersion]) -> Result<Box<dyn Send>, Error> {
         let bytes = group.iter().map(|(version, _)| version.bytes()).sum();
-        self.admission.turn(&self.table.name, group.len(), bytes).await
+        self.admission.admit(&self.table.name, group.len(), bytes).await
     }
 
     async fn items(&self, partition: u16, keys: Vec<Key>) -> Result<Vec<Option<Item>>> {

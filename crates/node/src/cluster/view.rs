@@ -11,7 +11,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use dynamo_bucket_requests::{Standing, average_latency_us};
+use dynamo_bucket_requests::{Availability, average_latency_us};
 use dynamo_peer_link::Class;
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 
@@ -24,7 +24,7 @@ use crate::{
 pub struct Peer {
     /// Its id in the ring.
     pub id: NodeId,
-    standing: AtomicU8,
+    availability: AtomicU8,
     latency_us: AtomicU32,
     /// `None` for this node itself.
     pub links: Option<Links>,
@@ -51,23 +51,23 @@ impl Links {
 impl Peer {
     /// A new member. It counts as down until its stream opens, unless it is this node.
     pub fn new(id: NodeId, links: Option<Links>) -> Self {
-        let standing = if links.is_some() { Standing::Down } else { Standing::Up };
-        Self { id, standing: AtomicU8::new(standing as u8), latency_us: AtomicU32::new(0), links }
+        let availability = if links.is_some() { Availability::Down } else { Availability::Up };
+        Self { id, availability: AtomicU8::new(availability as u8), latency_us: AtomicU32::new(0), links }
     }
 
     /// Its state, according to gossip.
-    pub fn standing(&self) -> Standing {
-        match self.standing.load(Ordering::Relaxed) {
-            0 => Standing::Up,
-            2 => Standing::ReadOnly,
-            3 => Standing::Suspect,
-            _ => Standing::Down,
+    pub fn availability(&self) -> Availability {
+        match self.availability.load(Ordering::Relaxed) {
+            0 => Availability::Up,
+            2 => Availability::ReadOnly,
+            3 => Availability::Suspect,
+            _ => Availability::Down,
         }
     }
 
     /// Sets the state that requests use from now on.
-    pub fn set_standing(&self, standing: Standing) {
-        self.standing.store(standing as u8, Ordering::Relaxed);
+    pub fn set_availability(&self, availability: Availability) {
+        self.availability.store(availability as u8, Ordering::Relaxed);
     }
 
     /// The moving average of its response times.

@@ -7,7 +7,7 @@
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use dynamo_admission::{FlowId, Limit, LimitId, Pressure, Spending};
-use dynamo_bucket_requests::Standing;
+use dynamo_bucket_requests::Availability;
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{
     DoorFlow, DoorReport, DoorSpending, door_peer_client::DoorPeerClient, door_peer_server::DoorPeer,
@@ -72,7 +72,8 @@ async fn send_rounds(node: &Arc<LocalNode>, peers: &Arc<PeerCalls>) {
         }
 
         let view = Arc::clone(&node.cluster.view());
-        let up = view.peers().iter().filter(|peer| peer.id != node.cluster.me && peer.standing() != Standing::Down);
+        let up =
+            view.peers().iter().filter(|peer| peer.id != node.cluster.me && peer.availability() != Availability::Down);
         let up: Vec<NodeId> = up.map(|peer| peer.id).collect();
         // Peers that are down count too. In a large cluster, few quorums have both a silent and a slow node.
         front.queue.fair_queue.lock().expect_reports((view.peers().len() - 1).min(PEERS_IN_A_ROUND));

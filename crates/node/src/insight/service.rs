@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_admission::Right;
-use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused, Standing};
+use dynamo_bucket_requests::{Availability, ClientRequest, ClientResponse, Refused};
 use dynamo_item::partition_of;
 use dynamo_ring::{NodeId, Partition, Ring};
 use dynamo_wire::v1::{
@@ -55,8 +55,8 @@ impl InsightService {
     }
 
     /// The members, and those that join or leave, because clients may reach them too.
-    fn nodes(&self) -> Vec<(NodeId, Standing)> {
-        self.node.cluster.view().peers().iter().map(|peer| (peer.id, peer.standing())).collect()
+    fn nodes(&self) -> Vec<(NodeId, Availability)> {
+        self.node.cluster.view().peers().iter().map(|peer| (peer.id, peer.availability())).collect()
     }
 
     fn peer(&self, id: NodeId) -> Result<InsightPeerClient<Channel>, Status> {
@@ -181,7 +181,7 @@ impl Insight for InsightService {
     }
 
     async fn load(&self, _: Request<LoadRequest>) -> Result<Response<LoadResponse>, Status> {
-        let running = self.nodes().into_iter().filter(|(_, standing)| *standing != Standing::Down);
+        let running = self.nodes().into_iter().filter(|(_, availability)| *availability != Availability::Down);
         let loads = join_all(running.map(|(id, _)| self.load_of(id))).await;
         Ok(Response::new(LoadResponse { nodes: loads.into_iter().flatten().collect() }))
     }

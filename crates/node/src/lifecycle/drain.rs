@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_bucket_requests::Standing;
+use dynamo_bucket_requests::Availability;
 use dynamo_gossip::Phase;
 use dynamo_node_drivers::stop::{self, Action, Host, Sequence, Shutdown};
 use dynamo_ring::NodeId;
@@ -110,10 +110,10 @@ impl Host for StoppingNode {
         held.iter().filter(|(_, hints)| hints.count > 0).map(|(target, _)| *target).collect()
     }
 
-    fn standing_of_member(&self, node: NodeId) -> Option<Standing> {
+    fn availability_of_member(&self, node: NodeId) -> Option<Availability> {
         let view = self.node.cluster.view();
         view.ring().member(node)?;
-        view.peer(node).map(|peer| peer.standing())
+        view.peer(node).map(|peer| peer.availability())
     }
 }
 

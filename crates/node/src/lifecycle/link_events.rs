@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use dynamo_bucket_requests::{Standing, coordinator, hinted_handoff};
+use dynamo_bucket_requests::{Availability, coordinator, hinted_handoff};
 use dynamo_node_drivers::{
     links::{self, ClientHost},
     maintenance,
@@ -45,8 +45,8 @@ impl LinkEvents for LinkRouter {
 impl ClientHost for &LinkRouter {
     type ReplyPermit = OwnedPermit<ReplicaReply>;
 
-    fn standing(&self, peer: NodeId) -> Option<Standing> {
-        self.node.cluster.view().peer(peer).map(|peer| peer.standing())
+    fn availability(&self, peer: NodeId) -> Option<Availability> {
+        self.node.cluster.view().peer(peer).map(|peer| peer.availability())
     }
 
     fn bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply) {

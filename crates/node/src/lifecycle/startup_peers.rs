@@ -93,7 +93,11 @@ impl Host for StartingNode<'_> {
         let mut peers = Vec::new();
         for peer in self.node.cluster.view().peers() {
             if let Some(links) = &peer.links {
-                peers.push(PeerLink { id: peer.id, standing: peer.standing(), is_open: links.foreground.is_open() });
+                peers.push(PeerLink {
+                    id: peer.id,
+                    availability: peer.availability(),
+                    is_open: links.foreground.is_open(),
+                });
             }
         }
         peers

@@ -7,8 +7,8 @@ use std::{
 
 use arc_swap::Guard;
 use dynamo_bucket_requests::{
-    ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId, Settings, Standing,
-    Surroundings, Waiter,
+    Availability, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId,
+    Settings, Surroundings, Waiter,
     buckets::BucketSettings,
     memory::{BUFFERED_BYTES, Lease},
 };
@@ -99,7 +99,7 @@ impl Surroundings for NodeHost<'_> {
 
     fn member(&self, index: usize) -> PeerStatus {
         let peer = self.view().member(index);
-        PeerStatus { standing: peer.standing(), latency_us: peer.latency_us() }
+        PeerStatus { availability: peer.availability(), latency_us: peer.latency_us() }
     }
 
     fn is_connected(&self, peer: NodeId, class: Class) -> bool {
@@ -241,7 +241,7 @@ impl Host for NodeHost<'_> {
             Notice::NewerRing(peer) => maintenance.report(Event::NewerRing(peer)),
             Notice::OlderRing(peer) => maintenance.report(Event::OlderRing(peer)),
             Notice::Damaged(record) => maintenance.report(Event::Damaged(record.as_bytes().clone())),
-            Notice::ReadOnly => self.view().me().set_standing(Standing::ReadOnly),
+            Notice::ReadOnly => self.view().me().set_availability(Availability::ReadOnly),
             Notice::Latency(peer, us) => {
                 if let Some(peer) = self.view().peer(peer) {
                     peer.record_latency(us);

@@ -3,7 +3,7 @@
 //! Buckets, tables, hinted handoff and maintenance share the two streams to a peer. A new kind of message between nodes
 //! gets its route here. This module does not open streams, and does not look into the messages.
 
-use dynamo_bucket_requests::{Notice, Standing, hinted_handoff, replica};
+use dynamo_bucket_requests::{Availability, Notice, hinted_handoff, replica};
 use dynamo_peer_link::{Class, Lost};
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply::Reply, replica_request::Request};
@@ -24,7 +24,7 @@ pub trait ClientHost {
     type ReplyPermit;
 
     /// The peer's state, as requests use it. `None` if the node has no links to the peer.
-    fn standing(&self, peer: NodeId) -> Option<Standing>;
+    fn availability(&self, peer: NodeId) -> Option<Availability>;
 
     /// Calls [`coordinator::on_reply`](dynamo_bucket_requests::coordinator::on_reply).
     fn bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply);
@@ -67,7 +67,7 @@ pub fn on_stream_open(peer: NodeId, class: Class, host: &mut impl ClientHost) {
         // If only the background stream was broken, the peer's state has not changed, and no other event would report
         // that it is reachable.
         Class::Background => {
-            if host.standing(peer) == Some(Standing::Up) {
+            if host.availability(peer) == Some(Availability::Up) {
                 host.tell_handoff(hinted_handoff::Event::Reachable(peer, true));
             }
         }

@@ -3,7 +3,7 @@
 //!
 //! The driver does not encode messages, and does not know how they travel.
 
-use dynamo_bucket_requests::{Standing, hinted_handoff};
+use dynamo_bucket_requests::{Availability, hinted_handoff};
 use dynamo_gossip::{
     Bucket, BucketTable, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase, Target,
 };
@@ -43,9 +43,9 @@ pub trait Host {
     fn save_buckets(&mut self, table: &BucketTable);
 
     /// Sets the state of this node, as requests use it.
-    fn set_own_standing(&mut self, standing: Standing);
+    fn set_own_availability(&mut self, availability: Availability);
     /// Sets the state of a peer with links, and the address of those links.
-    fn set_peer(&mut self, peer: &NodeInfo, standing: Standing);
+    fn set_peer(&mut self, peer: &NodeInfo, availability: Availability);
     /// Replaces the table of buckets that requests use.
     fn set_buckets(&mut self, table: &BucketTable);
     /// Sets whether that table is complete: a bucket that is not in it does not exist.
@@ -209,7 +209,7 @@ impl Driver {
             DiskState::Full => Disk::Full,
             DiskState::Failing => Disk::Failing,
         };
-        host.set_own_standing(if disk == Disk::Ok { Standing::Up } else { Standing::ReadOnly });
+        host.set_own_availability(if disk == Disk::Ok { Availability::Up } else { Availability::ReadOnly });
 
         let mut load = host.load();
         load.disk_free -= load.disk_free % DISK_FREE_STEP_BYTES;
@@ -261,9 +261,9 @@ impl Driver {
         for (info, detector) in self.machine.members() {
             host.tell_maintenance(info.id, info.ring_version);
             if host.has_links(info.id) {
-                let standing = Standing::of(detector.state(), info);
-                host.set_peer(info, standing);
-                host.tell_handoff(hinted_handoff::Event::Reachable(info.id, standing == Standing::Up));
+                let availability = Availability::of(detector.state(), info);
+                host.set_peer(info, availability);
+                host.tell_handoff(hinted_handoff::Event::Reachable(info.id, availability == Availability::Up));
             }
         }
     }

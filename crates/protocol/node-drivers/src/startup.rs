@@ -7,7 +7,7 @@
 //! The host first greets the nodes of its configuration, and starts its links, gossip and maintenance. Then it carries
 //! out each [`Action`] of [`Startup::next_action`], and waits until that one is done before it asks for the next.
 
-use dynamo_bucket_requests::Standing;
+use dynamo_bucket_requests::Availability;
 use dynamo_gossip::{Gossip, PeerState};
 use dynamo_maintenance::start::{Start, Verdict};
 use dynamo_ring::NodeId;
@@ -47,7 +47,7 @@ pub struct PeerLink {
     /// The peer.
     pub id: NodeId,
     /// Its state, as requests use it.
-    pub standing: Standing,
+    pub availability: Availability,
     /// Whether the foreground stream to it is open.
     pub is_open: bool,
 }
@@ -148,7 +148,8 @@ impl Startup {
         let timeout_at_us = now + self.connect_timeout_us;
         match &mut self.stage {
             Stage::ConnectGreeted(wait) => {
-                let is_awaited = |peer: &PeerLink| self.greeted.contains(&peer.id) && peer.standing == Standing::Down;
+                let is_awaited =
+                    |peer: &PeerLink| self.greeted.contains(&peer.id) && peer.availability == Availability::Down;
                 if !wait.is_over(!host.peers().iter().any(is_awaited), host) {
                     return Some(Action::Sleep(POLL_US));
                 }
@@ -295,13 +296,13 @@ mod tests {
             let settings = Settings { down_after_us: DOWN_AFTER_US };
             let mut gossip = Gossip::new(info(ME), 1, Vec::new(), vec![info(PEER)], settings);
             gossip.on_tick(0, 0, &mut Effects::new());
-            let peer = PeerLink { id: PEER, standing: Standing::Down, is_open: false };
+            let peer = PeerLink { id: PEER, availability: Availability::Down, is_open: false };
             Self { now_us: 0, gossip, peer, ring_members: ring_members.to_vec(), is_told_to_stop: false }
         }
 
         fn connect(&mut self) {
             self.gossip.heard_from(PEER, self.now_us, &mut Effects::new());
-            self.peer = PeerLink { id: PEER, standing: Standing::Up, is_open: true };
+            self.peer = PeerLink { id: PEER, availability: Availability::Up, is_open: true };
         }
 
         /// Runs until the node has started, or for `limit_us`. Returns the actions other than sleeps.

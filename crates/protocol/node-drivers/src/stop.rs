@@ -7,7 +7,7 @@
 //! The host carries out each [`Action`] of a [`Sequence`], and waits until that one is done before it asks for the
 //! next. After a shutdown it ends the streams of its peers, and closes the store.
 
-use dynamo_bucket_requests::Standing;
+use dynamo_bucket_requests::Availability;
 use dynamo_ring::NodeId;
 
 /// The time limit for telling all peers.
@@ -32,7 +32,7 @@ pub trait Host {
     /// The nodes for which this one holds hints.
     fn hint_targets(&self) -> Vec<NodeId>;
     /// The state of a member of the ring, as requests use it. `None` if the node is no member.
-    fn standing_of_member(&self, node: NodeId) -> Option<Standing>;
+    fn availability_of_member(&self, node: NodeId) -> Option<Availability>;
 }
 
 /// What the host has to do next.
@@ -134,7 +134,8 @@ impl Sequence for Drain {
 /// Whether the node holds hints for nodes that are up, or for nodes that have left the ring, whose keys have other
 /// replicas now.
 fn has_deliverable_hints(host: &impl Host) -> bool {
-    let is_deliverable = |target| host.standing_of_member(target).is_none_or(|standing| standing == Standing::Up);
+    let is_deliverable =
+        |target| host.availability_of_member(target).is_none_or(|availability| availability == Availability::Up);
     host.hint_targets().into_iter().any(is_deliverable)
 }
 
@@ -203,7 +204,7 @@ mod tests {
         leads_until_us: u64,
         is_busy_until_us: u64,
         has_hint_until_us: u64,
-        hint_target: Option<Standing>,
+        hint_target: Option<Availability>,
     }
 
     impl Host for Node {
@@ -223,7 +224,7 @@ mod tests {
             if self.now_us < self.has_hint_until_us { vec![NodeId(2)] } else { Vec::new() }
         }
 
-        fn standing_of_member(&self, _: NodeId) -> Option<Standing> {
+        fn availability_of_member(&self, _: NodeId) -> Option<Availability> {
             self.hint_target
         }
     }
@@ -260,7 +261,9 @@ mod tests {
 
     #[test]
     fn a_drain_waits_only_for_hints_that_it_can_deliver() {
-        for (hint_target, delivered_us) in [(Some(Standing::Up), SECOND), (None, SECOND), (Some(Standing::Down), 0)] {
+        for (hint_target, delivered_us) in
+            [(Some(Availability::Up), SECOND), (None, SECOND), (Some(Availability::Down), 0)]
+        {
             let node = Node { has_hint_until_us: SECOND, hint_target, ..Node::default() };
             assert_eq!(run(Drain::new(5 * SECOND, 0), node).1, delivered_us + QUIET_US, "{hint_target:?}");
         }

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    ClientRequest, ClientResponse, ClientResult, Refused, Standing, Surroundings, buckets::BucketSettings, types,
+    Availability, ClientRequest, ClientResponse, ClientResult, Refused, Surroundings, buckets::BucketSettings, types,
 };
 use dynamo_ring::Position;
 use dynamo_version::Mode;
@@ -207,7 +207,9 @@ fn widest_read(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) ->
     let ring = node.ring();
     let walk = ring.walk_ids(ring.partitions().partition_of(Position::of(key)));
     let candidates = if bucket.strict { &walk[..ring.replicas()] } else { walk };
-    let is_up = |index: &&u16| matches!(node.member(usize::from(**index)).standing, Standing::Up | Standing::ReadOnly);
+    let is_up = |index: &&u16| {
+        matches!(node.member(usize::from(**index)).availability, Availability::Up | Availability::ReadOnly)
+    };
     let reachable = candidates.iter().filter(is_up).take(ring.replicas()).count() as u32;
     let bucket_r = u32::from(bucket.r.unwrap_or(ring.n() / 2 + 1));
     if reachable > bucket_r { reachable } else { 0 }

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, mem::take};
 
-use dynamo_bucket_requests::{Standing, Surroundings};
+use dynamo_bucket_requests::{Availability, Surroundings};
 use dynamo_peer_link::Class;
 use dynamo_ring::{NodeId, Partition};
 
@@ -98,7 +98,7 @@ impl Round {
         let is_backed_off = |id: NodeId| survey.is_backed_off(id, node.now_us());
         let is_down = |id: NodeId| {
             let index = node.ring().members().iter().position(|member| member.id == id);
-            id != node.me() && index.is_some_and(|index| node.member(index).standing == Standing::Down)
+            id != node.me() && index.is_some_and(|index| node.member(index).availability == Availability::Down)
         };
         let candidates = self.unsurveyed.iter().chain(&self.holders).chain(&self.replicas).copied();
         let mut skipped: BTreeSet<NodeId> = candidates.filter(|id| is_backed_off(*id) || is_down(*id)).collect();

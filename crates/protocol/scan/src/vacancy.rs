@@ -5,7 +5,7 @@
 //! order of the replicas' disks, so one short range covers many of them.
 
 use bytes::Bytes;
-use dynamo_bucket_requests::{Standing, Surroundings, buckets::BucketSettings};
+use dynamo_bucket_requests::{Availability, Surroundings, buckets::BucketSettings};
 use dynamo_ring::{NodeId, Position};
 use dynamo_store::RecordKey;
 
@@ -34,7 +34,7 @@ impl Vacancy {
         let first = keys.iter().min()?;
         let last = keys.iter().max()?;
         let partition = first.partition();
-        let is_up = |index: &u16| node.member(usize::from(*index)).standing == Standing::Up;
+        let is_up = |index: &u16| node.member(usize::from(*index)).availability == Availability::Up;
         if last.partition() != partition || !ring.walk_ids(partition)[..ring.replicas()].iter().all(is_up) {
             return None;
         }

@@ -5,8 +5,8 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    ClientRequest, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
-    RequestId, Settings, Standing, Surroundings, Waiter,
+    Availability, ClientRequest, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused,
+    Request, RequestId, Settings, Surroundings, Waiter,
     buckets::{BucketSettings, BucketTable},
     coordinator, forwarded_reply,
     memory::Lease,
@@ -52,7 +52,7 @@ pub struct Node {
     pub store: Core,
     pub phase: Phase,
     /// What all nodes believe about it, and whether their streams to it are open.
-    pub standing: Standing,
+    pub availability: Availability,
     pub connected: bool,
 }
 
@@ -82,7 +82,7 @@ impl Cluster {
                 leaf_notes: LEAF_NOTES,
             };
             let (store, _) = Core::open(Arc::new(MemoryEngine::new()), settings, OpenFacts::NothingKept).unwrap();
-            Node { store, phase: Phase::Serving, standing: Standing::Up, connected: true }
+            Node { store, phase: Phase::Serving, availability: Availability::Up, connected: true }
         };
         Self {
             nodes: ring.members().iter().map(|member| node(member.id)).collect(),
@@ -188,7 +188,7 @@ impl Surroundings for Cluster {
     }
 
     fn member(&self, index: usize) -> PeerStatus {
-        PeerStatus { standing: self.nodes[index].standing, latency_us: 100 }
+        PeerStatus { availability: self.nodes[index].availability, latency_us: 100 }
     }
 
     fn is_connected(&self, peer: NodeId, _: Class) -> bool {

@@ -8,7 +8,7 @@ use dynamo_table_layer::{
     DatabaseError,
     archive::{
         mailbox::{self, ArchiverState, BackupStage, Knock, MailboxRecord, OrderedBackup, RestorableRange},
-        orders::{Done, OrderedTable, Orders, Report, Standing},
+        orders::{ArchiverRole, Done, OrderedTable, Orders, Report},
         remove_cursors,
         transfer::Transfer,
     },
@@ -42,9 +42,9 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
     if !backend.are_tables_active().await? {
         return Ok(Orders::default());
     }
-    let standing = claim(database, backend, &report).await?;
-    if standing != Standing::Holder {
-        return Ok(Orders { standing, ..Orders::default() });
+    let role = claim(database, backend, &report).await?;
+    if role != ArchiverRole::Holder {
+        return Ok(Orders { role, ..Orders::default() });
     }
 
     for done in report.done {
@@ -61,7 +61,7 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
 }
 
 /// Decides whether the reporting archiver is the cluster's, and stores its record if so.
-async fn claim(database: &Database, backend: &dyn Backend, report: &Report) -> Result<Standing> {
+async fn claim(database: &Database, backend: &dyn Backend, report: &Report) -> Result<ArchiverRole> {
     let (holder, version) = mailbox::get::<ArchiverState>(backend, "").await?.unzip();
     let state = ArchiverState { seen_ms: about_now_ms(backend), ..report.state.clone() };
     match &holder {
@@ -75,14 +75,14 @@ async fn claim(database: &Database, backend: &dyn Backend, report: &Report) -> R
                     store(backend, &state, version).await?;
                 }
             }
-            return Ok(Standing::Holder);
+            return Ok(ArchiverRole::Holder);
         }
         Some(holder) if report.has_claim || !may_replace(&state, holder) => {
-            return Ok(Standing::Other(holder.location.clone()));
+            return Ok(ArchiverRole::Other(holder.location.clone()));
         }
         // Its record is gone, so the archive was ended.
-        None if report.has_claim => return Ok(Standing::Other(String::new())),
-        None if !is_needed(database, backend, report.wants_all).await? => return Ok(Standing::Idle),
+        None if report.has_claim => return Ok(ArchiverRole::Other(String::new())),
+        None if !is_needed(database, backend, report.wants_all).await? => return Ok(ArchiverRole::Idle),
         Some(_) | None => {}
     }
 
@@ -90,7 +90,7 @@ async fn claim(database: &Database, backend: &dyn Backend, report: &Report) -> R
     let until_us = holder.and_then(|holder| holder.until_us);
     store(backend, &ArchiverState { until_us, ..state }, version).await?;
     mailbox::delete(backend, &Knock {}).await?;
-    Ok(Standing::Holder)
+    Ok(ArchiverRole::Holder)
 }
 
 /// Whether an archiver may take over. A new process for the same location does so at once, because that is a restart.
@@ -198,7 +198,7 @@ async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
     let open_tables = tables.iter().filter(|table| !table.definition.deleting && table.definition.is_open());
     let now_ms = about_now_ms(backend);
     Ok(Orders {
-        standing: Standing::Holder,
+        role: ArchiverRole::Holder,
         partitions: backend.partitions().get(),
         losses: backend.losses(),
         now_ms,

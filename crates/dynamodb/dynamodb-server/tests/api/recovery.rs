@@ -5,7 +5,7 @@ use dynamo_item::{TableId, log::archive::OPEN};
 use dynamo_table_layer::archive::{
     Collector, Round, WindowEnd, collect,
     mailbox::{ArchiverState, RestorableRange},
-    orders::{Done, OrderedTable, Orders, Report, Standing},
+    orders::{ArchiverRole, Done, OrderedTable, Orders, Report},
 };
 use dynamo_test_long::long;
 
@@ -237,15 +237,15 @@ fn a_backup_describes_its_table_and_a_restore_keeps_the_encryption() {
 #[test]
 fn a_restart_takes_over_at_once_and_another_location_only_after_a_silence() {
     let node = Node::with_table("N");
-    let standing = |report| send(&node, report).standing;
-    assert_eq!(standing(Report { wants_all: false, ..archiver(1, "here") }), Standing::Idle);
-    assert_eq!(standing(archiver(1, "here")), Standing::Holder);
-    assert_eq!(standing(archiver(2, "there")), Standing::Other("here".into()));
-    assert_eq!(standing(archiver(3, "here")), Standing::Holder);
-    assert_eq!(standing(Report { has_claim: true, ..archiver(1, "here") }), Standing::Other("here".into()));
+    let role = |report| send(&node, report).role;
+    assert_eq!(role(Report { wants_all: false, ..archiver(1, "here") }), ArchiverRole::Idle);
+    assert_eq!(role(archiver(1, "here")), ArchiverRole::Holder);
+    assert_eq!(role(archiver(2, "there")), ArchiverRole::Other("here".into()));
+    assert_eq!(role(archiver(3, "here")), ArchiverRole::Holder);
+    assert_eq!(role(Report { has_claim: true, ..archiver(1, "here") }), ArchiverRole::Other("here".into()));
     node.state().now_ms += MINUTE_MS;
     node.refuses("CreateBackup", json!({"BackupName": "weekly"}), "dynamo backup archive --to");
-    assert_eq!(standing(archiver(2, "there")), Standing::Holder);
+    assert_eq!(role(archiver(2, "there")), ArchiverRole::Holder);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dynamo_bucket_requests::{Standing, buckets::BucketSettings, hinted_handoff};
+use dynamo_bucket_requests::{Availability, buckets::BucketSettings, hinted_handoff};
 use dynamo_gossip::{BucketTable, Gossip, Load, Message, NodeInfo, PeerState};
 use dynamo_node_drivers::{
     maintenance,
@@ -91,11 +91,11 @@ impl Host for MembershipHost<'_> {
         });
     }
 
-    fn set_own_standing(&mut self, standing: Standing) {
-        self.node().cluster.view().me().set_standing(standing);
+    fn set_own_availability(&mut self, availability: Availability) {
+        self.node().cluster.view().me().set_availability(availability);
     }
 
-    fn set_peer(&mut self, info: &NodeInfo, standing: Standing) {
+    fn set_peer(&mut self, info: &NodeInfo, availability: Availability) {
         let view = self.node().cluster.view();
         // Maintenance may have switched to a view without this peer meanwhile.
         let Some(peer) = view.peer(info.id) else { return };
@@ -104,8 +104,8 @@ impl Host for MembershipHost<'_> {
             links.foreground.set_address(&info.peer_addr);
             links.background.set_address(&info.peer_addr);
         }
-        peer.set_standing(standing);
-        if standing != Standing::Down {
+        peer.set_availability(availability);
+        if availability != Availability::Down {
             links.foreground.reconnect_now();
             links.background.reconnect_now();
         }

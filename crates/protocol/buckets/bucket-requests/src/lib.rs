@@ -42,6 +42,6 @@ pub use dynamo_quorum::Durability;
 pub use hinted_handoff::Handoff;
 pub use host::{Host, Notice, Phase, Surroundings};
 pub use observation::Observation;
-pub use peer::{PeerStatus, Standing, average_latency_us};
+pub use peer::{Availability, PeerStatus, average_latency_us};
 pub use settings::Settings;
 pub use waiter::Waiter;

@@ -4,7 +4,7 @@ use dynamo_gossip::{Disk, NodeInfo, PeerState, Phase};
 
 /// The state of a member, as requests use it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Standing {
+pub enum Availability {
     /// Takes reads and writes.
     Up = 0,
     /// Gets no requests. The exception: there is no majority without it, and the stream to it is open.
@@ -15,7 +15,7 @@ pub enum Standing {
     Suspect = 3,
 }
 
-impl Standing {
+impl Availability {
     /// The standing of a peer, from the failure detector and from what the peer says about itself.
     pub fn of(state: PeerState, info: &NodeInfo) -> Self {
         match (state, info.phase, info.disk) {
@@ -32,7 +32,7 @@ impl Standing {
 #[derive(Clone, Copy, Debug)]
 pub struct PeerStatus {
     /// Its state.
-    pub standing: Standing,
+    pub availability: Availability,
     /// The moving average of its response times. 0 until it has answered.
     pub latency_us: u32,
 }

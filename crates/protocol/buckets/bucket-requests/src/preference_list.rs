@@ -5,7 +5,7 @@ use dynamo_quorum::{Candidate, NodeState};
 use dynamo_ring::{NodeId, Partition};
 use smallvec::SmallVec;
 
-use crate::{Host, Observation, PeerStatus, Standing, Surroundings};
+use crate::{Availability, Host, Observation, PeerStatus, Surroundings};
 
 /// The nodes for a request: the replicas first, then the fallbacks.
 pub(crate) type Candidates = SmallVec<[Candidate; 8]>;
@@ -26,28 +26,28 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
     let walk = ring.walk_ids(partition);
     let replicas = usize::from(ring.n());
 
-    let standings = || walk.iter().map(|index| host.member(usize::from(*index)).standing);
-    let ask_suspects =
-        strict || standings().filter(|standing| *standing == Standing::Up).take(replicas).count() < replicas;
+    let availabilities = || walk.iter().map(|index| host.member(usize::from(*index)).availability);
+    let ask_suspects = strict
+        || availabilities().filter(|availability| *availability == Availability::Up).take(replicas).count() < replicas;
     // If fallbacks do not count, only the replicas can make a majority.
-    let alive = |standing: &Standing| matches!(standing, Standing::Up | Standing::Suspect);
+    let alive = |availability: &Availability| matches!(availability, Availability::Up | Availability::Suspect);
     let counted = if strict { replicas } else { walk.len() };
     let majority = replicas / 2 + 1;
-    let ask_all = standings().take(counted).filter(alive).take(majority).count() < majority;
+    let ask_all = availabilities().take(counted).filter(alive).take(majority).count() < majority;
 
     let mut asks_down_node = false;
     let candidate = |(position, index): (usize, &u16)| {
         let node = ring.members()[usize::from(*index)].id;
-        let PeerStatus { standing, latency_us } = host.member(usize::from(*index));
-        let (state, latency_us) = match standing {
-            Standing::Up => (NodeState::Up, latency_us),
-            Standing::ReadOnly => (NodeState::ReadOnly, latency_us),
-            Standing::Suspect if ask_suspects => (NodeState::Up, LAST_RESORT_US),
-            Standing::Down if ask_all && host.is_connected(node, Class::Foreground) => {
+        let PeerStatus { availability, latency_us } = host.member(usize::from(*index));
+        let (state, latency_us) = match availability {
+            Availability::Up => (NodeState::Up, latency_us),
+            Availability::ReadOnly => (NodeState::ReadOnly, latency_us),
+            Availability::Suspect if ask_suspects => (NodeState::Up, LAST_RESORT_US),
+            Availability::Down if ask_all && host.is_connected(node, Class::Foreground) => {
                 asks_down_node = true;
                 (NodeState::Up, LAST_RESORT_US)
             }
-            Standing::Suspect | Standing::Down => (NodeState::Down, LAST_RESORT_US),
+            Availability::Suspect | Availability::Down => (NodeState::Down, LAST_RESORT_US),
         };
         Candidate { node, replica: position < replicas, state, latency_us }
     };

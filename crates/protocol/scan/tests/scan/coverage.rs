@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dynamo_bucket_requests::Standing;
+use dynamo_bucket_requests::Availability;
 use dynamo_engine::{Batch, Engine, MemoryEngine, Space};
 use dynamo_store::{Core, CoreSettings, Identity, LEAF_NOTES, OpenFacts};
 use dynamo_wire::v1::{Coverage, ErrorCode};
@@ -116,7 +116,7 @@ fn a_silent_node_costs_one_timeout_and_is_asked_again_when_it_is_needed() {
     }
     assert_eq!(scene.cluster.now_us, TIMEOUT_US);
     scene.node(1).connected = true;
-    scene.node(2).standing = Standing::Down;
+    scene.node(2).availability = Availability::Down;
     assert!(scene.page(request(&[SLOPPY])).unwrap().missing_nodes.is_empty());
     scene.page(ScanRequest { scan: 2, ..request(&[SLOPPY]) }).unwrap();
     assert!(!scene.was_asked(2));

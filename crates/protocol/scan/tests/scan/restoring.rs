@@ -1,6 +1,6 @@
 //! Writes records back through the real request path.
 
-use dynamo_bucket_requests::{ClientRequest, ClientResponse, Standing};
+use dynamo_bucket_requests::{Availability, ClientRequest, ClientResponse};
 use dynamo_ring::Position;
 use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy};
 use dynamo_wire::{
@@ -43,9 +43,9 @@ impl Scene {
 #[test]
 fn a_record_replaces_what_the_key_has_also_while_a_replica_is_down() {
     let mut scene = Scene::new();
-    for (standing, connected) in [(Standing::Up, true), (Standing::Down, false)] {
+    for (standing, connected) in [(Availability::Up, true), (Availability::Down, false)] {
         scene.node(2).connected = connected;
-        scene.node(2).standing = standing;
+        scene.node(2).availability = standing;
         for values in [&[][..], &["a"], &["b", "c"], &["b", "c"], &[], &["a"]] {
             assert_eq!(scene.restore(scene.record(values), false), (Stored::Written, values.concat()));
         }
@@ -112,7 +112,7 @@ fn a_key_is_vacant_only_if_each_replica_says_that_it_has_no_record() {
     assert_eq!(scene.vacant(&keys, Some(1)), Some(vec![false; 5]));
     scene.store(1, None, keys[2].clone(), state(1, &["v".repeat(40_000).leak()]));
     assert_eq!(scene.vacant(&keys, None), Some(vec![false, true, false, false, false]), "a replica has stopped early");
-    scene.node(2).standing = Standing::Down;
+    scene.node(2).availability = Availability::Down;
     assert_eq!(scene.vacant(&keys, None), None);
 }
 

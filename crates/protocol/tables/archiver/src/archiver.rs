@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dynamo_table_layer::archive::{
     mailbox::ArchiverState,
-    orders::{Orders, Report, Standing},
+    orders::{ArchiverRole, Orders, Report},
 };
 use futures_util::future::{Either, select};
 
@@ -87,7 +87,7 @@ impl Archiver {
     pub async fn claim<H: Reporter>(&mut self, host: &H) -> Result<Orders, H> {
         loop {
             let orders = send_report(host, &self.empty_report()).await?;
-            if orders.standing == Standing::Holder {
+            if orders.role == ArchiverRole::Holder {
                 self.has_claim = true;
                 return Ok(orders);
             }
@@ -159,9 +159,9 @@ impl Archiver {
 /// Fails if the orders say that this archiver can't be the cluster's.
 pub(crate) async fn send_report<H: Reporter>(host: &H, report: &Report) -> Result<Orders, H> {
     let orders = host.report(report).await?;
-    match &orders.standing {
-        Standing::Other(location) if location.is_empty() => Err(Failure::ArchiveEnded),
-        Standing::Other(location) => Err(Failure::OtherArchiver(location.clone())),
-        Standing::Idle | Standing::Holder => Ok(orders),
+    match &orders.role {
+        ArchiverRole::Other(location) if location.is_empty() => Err(Failure::ArchiveEnded),
+        ArchiverRole::Other(location) => Err(Failure::OtherArchiver(location.clone())),
+        ArchiverRole::Idle | ArchiverRole::Holder => Ok(orders),
     }
 }

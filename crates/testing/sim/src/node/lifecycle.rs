@@ -1,7 +1,7 @@
 //! Runs a node's [start](dynamo_node_drivers::startup), [drain and shutdown](dynamo_node_drivers::stop) under virtual
 //! time. Nothing is decided here.
 
-use dynamo_bucket_requests::{Phase as RequestPhase, Standing};
+use dynamo_bucket_requests::{Availability, Phase as RequestPhase};
 use dynamo_gossip::{Gossip, Phase};
 use dynamo_maintenance::start::Verdict;
 use dynamo_node_drivers::{
@@ -205,8 +205,8 @@ struct LifecycleHost<'a> {
 }
 
 impl LifecycleHost<'_> {
-    fn standing(&self, node: NodeId) -> Standing {
-        self.node.peers[usize::from(index_of(node))].standing
+    fn availability(&self, node: NodeId) -> Availability {
+        self.node.peers[usize::from(index_of(node))].availability
     }
 }
 
@@ -238,7 +238,7 @@ impl startup::Host for LifecycleHost<'_> {
     fn peers(&self) -> Vec<PeerLink> {
         let link = |id| PeerLink {
             id,
-            standing: self.standing(id),
+            availability: self.availability(id),
             is_open: self.node.is_open(index_of(id), Class::Foreground),
         };
         self.node.maintenance.peers.iter().copied().filter(|id| *id != self.node.id()).map(link).collect()
@@ -268,7 +268,7 @@ impl stop::Host for LifecycleHost<'_> {
         held.iter().filter(|(_, hints)| hints.count > 0).map(|(target, _)| *target).collect()
     }
 
-    fn standing_of_member(&self, node: NodeId) -> Option<Standing> {
-        self.node.view.ring().member(node).map(|_| self.standing(node))
+    fn availability_of_member(&self, node: NodeId) -> Option<Availability> {
+        self.node.view.ring().member(node).map(|_| self.availability(node))
     }
 }

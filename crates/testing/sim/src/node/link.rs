@@ -1,7 +1,7 @@
 //! A node's streams to its peers, as `node/src/net/link.rs` in a real node. What arrives on them goes through the
 //! [router](dynamo_node_drivers::links).
 
-use dynamo_bucket_requests::{Standing, coordinator, hinted_handoff};
+use dynamo_bucket_requests::{Availability, coordinator, hinted_handoff};
 use dynamo_node_drivers::{
     links::{self as router, ClientHost},
     maintenance,
@@ -119,8 +119,8 @@ struct LinkHost<'a> {
 impl ClientHost for LinkHost<'_> {
     type ReplyPermit = ReplyStream;
 
-    fn standing(&self, peer: NodeId) -> Option<Standing> {
-        Some(self.node.peers[usize::from(index_of(peer))].standing)
+    fn availability(&self, peer: NodeId) -> Option<Availability> {
+        Some(self.node.peers[usize::from(index_of(peer))].availability)
     }
 
     fn bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply) {

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Standing,
+    Availability,
     buckets::{BucketSettings, BucketTable},
     hinted_handoff,
 };
@@ -235,12 +235,12 @@ impl Host for MembershipHost<'_> {
         self.node.submit(op, Done::Ignored, self.kernel);
     }
 
-    fn set_own_standing(&mut self, standing: Standing) {
-        self.node.peers[usize::from(self.node.me)].standing = standing;
+    fn set_own_availability(&mut self, availability: Availability) {
+        self.node.peers[usize::from(self.node.me)].availability = availability;
     }
 
-    fn set_peer(&mut self, peer: &NodeInfo, standing: Standing) {
-        self.node.peers[usize::from(index_of(peer.id))].standing = standing;
+    fn set_peer(&mut self, peer: &NodeInfo, availability: Availability) {
+        self.node.peers[usize::from(index_of(peer.id))].availability = availability;
     }
 
     fn set_buckets(&mut self, table: &GossipBuckets) {

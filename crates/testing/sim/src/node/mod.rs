@@ -34,7 +34,7 @@ mod tamper;
 
 use std::{rc::Rc, sync::Arc};
 
-use dynamo_bucket_requests::{PeerStatus, Standing, Waiter, buckets::BucketTable};
+use dynamo_bucket_requests::{Availability, PeerStatus, Waiter, buckets::BucketTable};
 use dynamo_maintenance::{
     Started, Superseded,
     start::{Departure, Start},
@@ -206,8 +206,10 @@ impl Node {
         let born = begins_incarnation(identity, &opened, &mut store, kernel);
 
         // A peer counts as down until its streams are open.
-        let status =
-            |node| PeerStatus { standing: if node == me { Standing::Up } else { Standing::Down }, latency_us: 0 };
+        let status = |node| PeerStatus {
+            availability: if node == me { Availability::Up } else { Availability::Down },
+            latency_us: 0,
+        };
         let peers = (0..shape.nodes()).map(status).collect();
         let links = link::links(&shape);
 
@@ -484,7 +486,7 @@ impl Node {
 
     /// Whether the node believes that all these nodes are up, and takes writes itself.
     pub fn believes_all_up(&self, nodes: &[u8]) -> bool {
-        nodes.iter().all(|node| self.peers[usize::from(*node)].standing == Standing::Up)
+        nodes.iter().all(|node| self.peers[usize::from(*node)].availability == Availability::Up)
     }
 
     /// The version of the ring configuration that the node uses.

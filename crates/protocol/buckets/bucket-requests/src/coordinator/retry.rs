@@ -10,7 +10,7 @@ use dynamo_peer_link::Class;
 use dynamo_quorum::{NotEnough, Refusal};
 
 use super::{request::Call, timeline::TimelineStep};
-use crate::{Host, Observation, Standing, Surroundings};
+use crate::{Availability, Host, Observation, Surroundings};
 
 /// The shortest pause before the next attempt. Later pauses last a quarter of the time that has passed.
 const PAUSE_US: u64 = 10_000;
@@ -72,6 +72,6 @@ fn is_reconnecting(node: &impl Surroundings) -> bool {
     let mut peers = node.ring().members().iter().enumerate().filter(|(_, member)| member.id != node.me());
     node.last_break_us().is_some_and(|broke_us| node.now_us() <= broke_us + REOPEN_US)
         || peers.any(|(index, member)| {
-            node.member(index).standing == Standing::Up && !node.is_connected(member.id, Class::Foreground)
+            node.member(index).availability == Availability::Up && !node.is_connected(member.id, Class::Foreground)
         })
 }

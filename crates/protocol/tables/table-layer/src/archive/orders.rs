@@ -15,7 +15,7 @@ use crate::definition::Encryption;
 pub struct Report {
     /// Its record. The node sets the time.
     pub state: ArchiverState,
-    /// Whether it has ever been [`Standing::Holder`]. Then it takes over from no other archiver.
+    /// Whether it has ever been [`ArchiverRole::Holder`]. Then it takes over from no other archiver.
     pub has_claim: bool,
     /// Whether it has read the archive, so that its time and its restorable ranges count.
     pub is_loaded: bool,
@@ -62,7 +62,7 @@ pub enum Done {
 
 /// Whether an archiver is the cluster's.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum ArchiverRole {
     /// The cluster needs none so far.
     #[default]
     Idle,
@@ -76,7 +76,8 @@ pub enum Standing {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Orders {
     /// The other fields are set only for the holder.
-    pub standing: Standing,
+    #[serde(rename = "standing")]
+    pub role: ArchiverRole,
     /// The cluster's number of partitions.
     pub partitions: u32,
     /// See [`Backend::losses`](crate::Backend::losses).

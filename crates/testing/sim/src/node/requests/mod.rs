@@ -171,7 +171,9 @@ impl Node {
             Notice::Damaged(record) => {
                 self.tell_maintenance(maintenance::Event::Damaged(record.as_bytes().clone()), kernel);
             }
-            Notice::ReadOnly => self.peers[usize::from(self.me)].standing = dynamo_bucket_requests::Standing::ReadOnly,
+            Notice::ReadOnly => {
+                self.peers[usize::from(self.me)].availability = dynamo_bucket_requests::Availability::ReadOnly
+            }
             Notice::Latency(peer, us) => {
                 let peer = &mut self.peers[usize::from(index_of(peer))];
                 peer.latency_us = dynamo_bucket_requests::average_latency_us(peer.latency_us, us);

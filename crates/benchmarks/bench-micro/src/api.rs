@@ -4,7 +4,7 @@ use std::{future::ready, time::Duration};
 
 use bytes::Bytes;
 use dynamo_dynamodb_server::{
-    Api, Backend, BoxFuture, Call, Operation, Rights, Setting,
+    Api, Backend, BoxFuture, Call, CallEnvironment, Operation, Rights,
     attempt::{ATTEMPT_HEADER, CallAttempt, INVOCATION_HEADER},
     signature::{Secret, Signed},
 };
@@ -89,7 +89,7 @@ impl Table {
         signed.verify(head, body, &self.secret, START_US / 1000).expect("with this secret");
 
         let attempt = CallAttempt::of(operation, &head.headers, &signed, "key", body);
-        let setting = &Setting { attempt, ..Setting::of_region(signed.region()) };
+        let setting = &CallEnvironment { attempt, ..CallEnvironment::of_region(signed.region()) };
         let call = Call { operation, body: body.clone(), rights: &self.rights, meter: None, setting };
         self.api.call(self, call).now_or_never().expect("nothing waits").result.expect("all replicas are up")
     }

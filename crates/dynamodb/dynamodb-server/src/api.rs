@@ -70,11 +70,11 @@ pub struct Call<'a> {
     /// Counts the units, if the call may meet a limit.
     pub meter: Option<&'a dyn Meter>,
     /// What the listener knows about the call besides its body.
-    pub setting: &'a Setting<'a>,
+    pub setting: &'a CallEnvironment<'a>,
 }
 
 /// What a listener knows about a call from its headers and from the node's configuration.
-pub struct Setting<'a> {
+pub struct CallEnvironment<'a> {
     /// The region for which the client has signed. It appears in ARNs.
     pub region: &'a str,
     /// Whether the call may be meant for another region of its table: the region is from a signature, and the call
@@ -90,7 +90,7 @@ pub struct Setting<'a> {
     pub arrived_ms: Option<u64>,
 }
 
-impl<'a> Setting<'a> {
+impl<'a> CallEnvironment<'a> {
     /// For a call that does not come over HTTP.
     pub fn of_region(region: &'a str) -> Self {
         Self { region, may_relay: false, host: "", allow_unused_attributes: false, attempt: None, arrived_ms: None }

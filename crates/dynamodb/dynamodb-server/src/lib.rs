@@ -48,7 +48,7 @@ pub mod streams;
 mod tables;
 mod value;
 
-pub use api::{Api, Call, CallOutcome, Declarations, Report, Setting};
+pub use api::{Api, Call, CallEnvironment, CallOutcome, Declarations, Report};
 pub use arn::DEFAULT_ACCOUNT;
 pub use definition::Database;
 pub use dynamo_admission::Rights;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_admission::Kind;
 use dynamo_bucket_requests::Refused;
 use dynamo_dynamodb_server::{
-    Api, Call, CallOutcome, Database, Operation, Setting,
+    Api, Call, CallEnvironment, CallOutcome, Database, Operation,
     regions::{self, RegionStatus},
 };
 use dynamo_item::{Ballot, Error, Leadership, Request, Response, WallClock};
@@ -93,7 +93,13 @@ impl NodeApi {
     }
 
     /// Runs a call with the rights of the permit's caller.
-    pub async fn call(&self, permit: &Permit, operation: Operation, body: Bytes, setting: &Setting<'_>) -> CallOutcome {
+    pub async fn call(
+        &self,
+        permit: &Permit,
+        operation: Operation,
+        body: Bytes,
+        setting: &CallEnvironment<'_>,
+    ) -> CallOutcome {
         // The kind of an operation does not depend on its body.
         if operation.preview(&[]).0 == Kind::Change {
             permit.note_change(Operation::summary(&body));

@@ -3,7 +3,7 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use dynamo_bucket_requests::{Phase, Surroundings};
+use dynamo_bucket_requests::{NodeContext, Phase};
 use dynamo_ring::NodeId;
 use parking_lot::Mutex;
 use tokio::time::timeout;

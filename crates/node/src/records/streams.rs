@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dynamo_bucket_requests::Refused;
-use dynamo_dynamodb_server::{Operation, Setting};
+use dynamo_dynamodb_server::{CallEnvironment, Operation};
 use dynamo_wire::v1::{ReadStreamRequest, ReadStreamResponse};
 
 use super::{NodeRecords, datasets::api_refusal, invalid};
@@ -23,7 +23,12 @@ impl NodeRecords {
         let operation = operation.map_err(|_| invalid("streams have no such operation", "upgrade the node"))?;
         let timeout = Duration::from_micros(self.node.requests.settings.deadline_us);
         let _memory = self.node.memory.wait_for_request(operation.memory_bytes(&request.parameters), timeout).await?;
-        match self.dynamodb.call(permit, operation, request.parameters, &Setting::of_region(REGION)).await.result {
+        match self
+            .dynamodb
+            .call(permit, operation, request.parameters, &CallEnvironment::of_region(REGION))
+            .await
+            .result
+        {
             Ok(response) => Ok(ReadStreamResponse { answer: response, ..ReadStreamResponse::default() }),
             Err(error) if error.may_pass() => Err(api_refusal(error)),
             Err(error) => {

@@ -7,8 +7,8 @@ use std::{
 
 use arc_swap::Guard;
 use dynamo_bucket_requests::{
-    Availability, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId,
-    Settings, Surroundings, Waiter,
+    Availability, ClientResult, Host, News, NodeContext, Notice, Observation, PeerStatus, Phase, Refused, Request,
+    RequestId, Settings, Waiter,
     buckets::BucketSettings,
     memory::{BUFFERED_BYTES, Lease},
 };
@@ -57,7 +57,7 @@ impl<'a> NodeHost<'a> {
     }
 }
 
-impl Surroundings for NodeHost<'_> {
+impl NodeContext for NodeHost<'_> {
     fn me(&self) -> NodeId {
         self.node.cluster.me
     }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_bucket_requests::{Refused, Surroundings, buckets::BucketSettings, types};
+use dynamo_bucket_requests::{NodeContext, Refused, buckets::BucketSettings, types};
 use dynamo_ring::NodeId;
 use dynamo_store::RecordKey;
 use dynamo_wire::v1::{ErrorCode, Record, ScanRequest, ScanResponse};
@@ -43,7 +43,7 @@ struct ScannedBucket {
 
 impl BucketScan {
     /// Checks a request.
-    pub fn new(request: ScanRequest, limits: Limits, node: &impl Surroundings) -> Result<Self, Refused> {
+    pub fn new(request: ScanRequest, limits: Limits, node: &impl NodeContext) -> Result<Self, Refused> {
         let mut buckets = BTreeMap::new();
         for (index, dataset) in (0..).zip(&request.datasets) {
             let settings = dataset.bucket().map(|bucket| node.bucket(&bucket.name)).transpose()?;
@@ -72,7 +72,7 @@ impl BucketScan {
         &mut self,
         mut responses: Vec<(NodeId, Option<NodeScanResponse>)>,
         surveys: &mut Surveys,
-        node: &impl Surroundings,
+        node: &impl NodeContext,
     ) -> Step {
         loop {
             let mut round = self.round.take().unwrap_or_else(|| self.begin_round(surveys, node));
@@ -104,7 +104,7 @@ impl BucketScan {
         }
     }
 
-    fn begin_round(&self, surveys: &mut Surveys, node: &impl Surroundings) -> Round {
+    fn begin_round(&self, surveys: &mut Surveys, node: &impl NodeContext) -> Round {
         let request = &self.page.request;
         let range = Range {
             after: request.after.clone(),
@@ -120,7 +120,7 @@ impl BucketScan {
     }
 
     /// Adds the round's records to the page. Returns the response if the page ends here.
-    fn end_round(&mut self, round: &Round, node: &impl Surroundings) -> Option<ScanResponse> {
+    fn end_round(&mut self, round: &Round, node: &impl NodeContext) -> Option<ScanResponse> {
         let range = &round.merge.range;
         // A range that was cut short has used up its bytes, even if it had only keys of other buckets.
         let was_cut = range.until.as_ref().is_some_and(|until| *until != self.page.request.until);
@@ -140,7 +140,7 @@ impl BucketScan {
     }
 
     /// Merges the states of a key into the record that a client gets.
-    fn record_of(&self, states: &States, node: &impl Surroundings) -> Option<Record> {
+    fn record_of(&self, states: &States, node: &impl NodeContext) -> Option<Record> {
         let parts = states.key.parts();
         let ScannedBucket { dataset, settings } = self.buckets.get(&parts.bucket)?;
         let set = states.merged(settings.mode);
@@ -169,6 +169,6 @@ impl BucketScan {
 }
 
 /// A node's name, or its id if it has left the ring.
-fn name_of(id: NodeId, node: &impl Surroundings) -> String {
+fn name_of(id: NodeId, node: &impl NodeContext) -> String {
     node.ring().member(id).map_or_else(|| id.to_string(), |member| member.name.clone())
 }

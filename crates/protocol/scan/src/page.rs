@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use bytes::Bytes;
-use dynamo_bucket_requests::{Refused, Surroundings};
+use dynamo_bucket_requests::{NodeContext, Refused};
 use dynamo_ring::Partition;
 use dynamo_wire::{
     KNOWN_MAX, fingerprint,
@@ -63,7 +63,7 @@ impl Page {
         mut request: ScanRequest,
         is_cursor: impl Fn(&[u8]) -> bool,
         limits: Limits,
-        node: &impl Surroundings,
+        node: &impl NodeContext,
     ) -> Result<Self, Refused> {
         let partitions = node.ring().partitions();
         let partition = match u16::try_from(request.partition) {

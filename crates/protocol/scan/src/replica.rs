@@ -1,7 +1,7 @@
 //! Answers the requests of a scan from this node's store. The node keeps nothing between two requests.
 
 use bytes::Bytes;
-use dynamo_bucket_requests::Surroundings;
+use dynamo_bucket_requests::NodeContext;
 use dynamo_ring::Partition;
 use dynamo_store::{Hinted, OpOutcome, PartitionFacts, RangeRead, Read, RecordKey, ScanEntry, StoreError};
 
@@ -30,7 +30,7 @@ pub struct Reading {
 }
 
 /// Begins to answer a request.
-pub fn serve(request: NodeScanRequest, node: &impl Surroundings, disk: &impl PartitionFacts) -> Served {
+pub fn serve(request: NodeScanRequest, node: &impl NodeContext, disk: &impl PartitionFacts) -> Served {
     let ring = node.ring();
     let partition = Partition(request.partition);
     if request.epoch != ring.epoch() {
@@ -84,7 +84,7 @@ fn read_of_records(partition: Partition, range: &Range) -> RangeRead {
 }
 
 /// Whether the node has all that the request expects of it. Behind a fence, other replicas may take newer writes.
-fn is_complete(request: &NodeScanRequest, node: &impl Surroundings, disk: &impl PartitionFacts) -> bool {
+fn is_complete(request: &NodeScanRequest, node: &impl NodeContext, disk: &impl PartitionFacts) -> bool {
     let partition = Partition(request.partition);
     let as_holder = matches!(request.wanted, Wanted::Survey | Wanted::Held(_));
     !node.is_quarantined() && (as_holder || node.is_complete(partition)) && disk.fence(partition) <= request.epoch
@@ -97,7 +97,7 @@ impl Reading {
     pub fn finish(
         self,
         result: Result<OpOutcome, StoreError>,
-        node: &impl Surroundings,
+        node: &impl NodeContext,
         disk: &impl PartitionFacts,
     ) -> (NodeScanResponse, Vec<RecordKey>) {
         if node.ring().epoch() != self.request.epoch {
@@ -157,7 +157,7 @@ fn selects(range: &Range, key: &RecordKey) -> bool {
 }
 
 /// The response to a survey.
-fn holds(hinted: &Hinted, node: &impl Surroundings, disk: &impl PartitionFacts) -> NodeScanResponse {
+fn holds(hinted: &Hinted, node: &impl NodeContext, disk: &impl PartitionFacts) -> NodeScanResponse {
     let ring = node.ring();
     // The tree of an empty partition has the root 0.
     let has_stray_records = |partition| !ring.is_replica(partition, node.me()) && disk.root(partition) != 0;

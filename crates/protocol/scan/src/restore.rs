@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Availability, ClientRequest, ClientResponse, ClientResult, Refused, Surroundings, buckets::BucketSettings, types,
+    Availability, ClientRequest, ClientResponse, ClientResult, NodeContext, Refused, buckets::BucketSettings, types,
 };
 use dynamo_ring::Position;
 use dynamo_version::Mode;
@@ -56,7 +56,7 @@ impl Restore {
         bucket: &str,
         mut record: Record,
         keep_existing: bool,
-        node: &impl Surroundings,
+        node: &impl NodeContext,
     ) -> Result<Self, Refused> {
         let settings = node.bucket(bucket)?;
         record.values.sort_unstable();
@@ -203,7 +203,7 @@ fn check_typed(values: &[Bytes], data_type: DataType) -> Result<(), Refused> {
 
 /// The R that reaches all replicas that are up, or 0 if the bucket's R is no lower. A version that the read misses
 /// would stay beside the restored ones.
-fn widest_read(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) -> u32 {
+fn widest_read(bucket: &BucketSettings, key: &[u8], node: &impl NodeContext) -> u32 {
     let ring = node.ring();
     let walk = ring.walk_ids(ring.partitions().partition_of(Position::of(key)));
     let candidates = if bucket.strict { &walk[..ring.replicas()] } else { walk };

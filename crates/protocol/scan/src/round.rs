@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, mem::take};
 
-use dynamo_bucket_requests::{Availability, Surroundings};
+use dynamo_bucket_requests::{Availability, NodeContext};
 use dynamo_peer_link::Class;
 use dynamo_ring::{NodeId, Partition};
 
@@ -54,7 +54,7 @@ pub(crate) struct Round {
 }
 
 impl Round {
-    pub fn new(partition: u16, range: Range, needed: Needed, survey: &Survey, node: &impl Surroundings) -> Self {
+    pub fn new(partition: u16, range: Range, needed: Needed, survey: &Survey, node: &impl NodeContext) -> Self {
         let ring = node.ring();
         let mut replicas = ring.preference_list(Partition(partition)).to_vec();
         // Values come from the first replica, and this node's own need not travel.
@@ -94,7 +94,7 @@ impl Round {
     }
 
     /// Saves a timeout for each node that seems to be down.
-    fn skip_down_nodes(&mut self, survey: &Survey, node: &impl Surroundings) {
+    fn skip_down_nodes(&mut self, survey: &Survey, node: &impl NodeContext) {
         let is_backed_off = |id: NodeId| survey.is_backed_off(id, node.now_us());
         let is_down = |id: NodeId| {
             let index = node.ring().members().iter().position(|member| member.id == id);

@@ -1,6 +1,6 @@
 //! One page of a scan of a table. A consistent read has every acknowledged write, so this only asks the leader.
 
-use dynamo_bucket_requests::{Refused, Surroundings};
+use dynamo_bucket_requests::{NodeContext, Refused};
 use dynamo_item::{Action, Error, Item, Key, PageSize, Request, Response, TableId, cursor::cursor_of};
 use dynamo_store::tables::key_at;
 use dynamo_wire::v1::{Coverage, Record, ScanRequest, ScanResponse};
@@ -21,12 +21,7 @@ pub struct TableScan {
 
 impl TableScan {
     /// Checks a request. The driver has looked up the `table` that it names.
-    pub fn new(
-        request: ScanRequest,
-        table: TableId,
-        limits: Limits,
-        node: &impl Surroundings,
-    ) -> Result<Self, Refused> {
+    pub fn new(request: ScanRequest, table: TableId, limits: Limits, node: &impl NodeContext) -> Result<Self, Refused> {
         if request.datasets.len() > 1 {
             return Err(invalid("the scan names a table and other datasets", "scan each table by itself"));
         }

@@ -5,7 +5,7 @@
 //! order of the replicas' disks, so one short range covers many of them.
 
 use bytes::Bytes;
-use dynamo_bucket_requests::{Availability, Surroundings, buckets::BucketSettings};
+use dynamo_bucket_requests::{Availability, NodeContext, buckets::BucketSettings};
 use dynamo_ring::{NodeId, Position};
 use dynamo_store::RecordKey;
 
@@ -22,14 +22,14 @@ pub struct Vacancy {
 }
 
 /// Where the replicas store a key. Neighbours in this order suit one [`Vacancy`].
-pub fn place_of(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) -> Option<RecordKey> {
+pub fn place_of(bucket: &BucketSettings, key: &[u8], node: &impl NodeContext) -> Option<RecordKey> {
     let partition = node.ring().partitions().partition_of(Position::of(key));
     RecordKey::new(partition, bucket.stored_name().as_bytes(), key, None).ok()
 }
 
 impl Vacancy {
     /// Returns the requests to ask. `None` if a replica is not up, because other nodes may then have its records.
-    pub fn new(keys: &[RecordKey], node: &impl Surroundings) -> Option<(Self, Vec<(NodeId, NodeScanRequest)>)> {
+    pub fn new(keys: &[RecordKey], node: &impl NodeContext) -> Option<(Self, Vec<(NodeId, NodeScanRequest)>)> {
         let ring = node.ring();
         let first = keys.iter().min()?;
         let last = keys.iter().max()?;

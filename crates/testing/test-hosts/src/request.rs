@@ -5,8 +5,8 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Availability, ClientRequest, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused,
-    Request, RequestId, Settings, Surroundings, Waiter,
+    Availability, ClientRequest, ClientResult, Host, News, NodeContext, Notice, Observation, PeerStatus, Phase,
+    Progress, Refused, Request, RequestId, Settings, Waiter,
     buckets::{BucketSettings, BucketTable},
     coordinator, forwarded_reply,
     memory::Lease,
@@ -154,7 +154,7 @@ impl Cluster {
     }
 }
 
-impl Surroundings for Cluster {
+impl NodeContext for Cluster {
     fn me(&self) -> NodeId {
         self.id(self.at)
     }

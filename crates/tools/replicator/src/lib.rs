@@ -14,7 +14,7 @@ use dynamo_client::{Client, Config, Records};
 use dynamo_item::codec::Codec;
 use dynamo_table_layer::regions::{
     calls::{LinkCall, LocalCall},
-    replicator::{Route, Settings, Surroundings, replicate},
+    replicator::{ReplicatorHost, Route, Settings, replicate},
 };
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::sleep;
@@ -80,7 +80,7 @@ struct Connections<'a> {
     began: Instant,
 }
 
-impl Surroundings for Connections<'_> {
+impl ReplicatorHost for Connections<'_> {
     fn local(&self, route: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>> {
         let response = async move {
             match route {

@@ -21,7 +21,7 @@ use serde_json::Value as Json;
 
 use super::{find, offer};
 use crate::{
-    Api, Backend, Call, Operation, Setting,
+    Api, Backend, Call, CallEnvironment, Operation,
     api::Context,
     arn::region_in_arn,
     definition::Table,
@@ -282,7 +282,7 @@ pub(super) async fn serve(
             audit(format!("{} {} {}", operation.name(), found.name, Operation::summary(body.as_bytes())));
         }
         let rights = &Rights { manage: vec![table.0.clone()], ..Rights::default() };
-        let setting = &Setting::of_region(&region);
+        let setting = &CallEnvironment::of_region(&region);
         api.call(backend, Call { operation, body: body.into(), rights, meter: None, setting }).await.result
     };
     Ok(run.await.map(|json| text(&json).into_owned()).map_err(to_relayed_error))

@@ -5,7 +5,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use dynamo_dynamodb_server::{Api, ApiError, Backend, BoxFuture, Call, Database, Operation, Rights, Setting};
+use dynamo_dynamodb_server::{Api, ApiError, Backend, BoxFuture, Call, CallEnvironment, Database, Operation, Rights};
 use dynamo_item::{Error, partition_of};
 use dynamo_table_layer::tasks::{TaskReport, Worked};
 use parking_lot::MutexGuard;
@@ -118,11 +118,11 @@ impl Node {
 
     pub fn raw(&self, operation: &str, body: Vec<u8>) -> Result<Json, ApiError> {
         let operation = operation_named(operation)?;
-        let setting = &Setting {
+        let setting = &CallEnvironment {
             host: "node:1",
             may_relay: self.signed_for.is_some(),
             arrived_ms: self.arrived_ms,
-            ..Setting::of_region(self.signed_for.unwrap_or("here"))
+            ..CallEnvironment::of_region(self.signed_for.unwrap_or("here"))
         };
         let meter = self.meter.as_ref().map(|meter| meter as _);
         let call = Call { operation, body: body.into(), rights: &self.rights, meter, setting };

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use dynamo_admission::{Intent, Rights};
-use dynamo_dynamodb_server::{ApiError, Operation, Setting, recovery::is_archiver_silent};
+use dynamo_dynamodb_server::{ApiError, CallEnvironment, Operation, recovery::is_archiver_silent};
 use dynamo_wire::v1::{
     AccessKeyRights, DescribeArchiverRequest, DescribeArchiverResponse, DynamoDbCallRequest, DynamoDbCallResponse,
     DynamoDbError, ListAccessKeysRequest, ListAccessKeysResponse, SuspendRequest, SuspendResponse,
@@ -57,7 +57,7 @@ impl DynamoDbAdminService {
         let permit = front::admit(&self.api.node, principal, intent).await?;
 
         let site = dynamo_dynamodb_server::regions::site(&self.api.background()).await?;
-        let setting = Setting::of_region(site.as_ref().map_or("us-east-1", |site| &site.region));
+        let setting = CallEnvironment::of_region(site.as_ref().map_or("us-east-1", |site| &site.region));
         let outcome = self.api.call(&permit, operation, json.into(), &setting).await;
         outcome.result.map(|json| String::from_utf8_lossy(&json).into_owned())
     }

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, time::Duration};
 use bytes::Bytes;
 use dynamo_admission::{Caller, Intent, Kind};
 use dynamo_dynamodb_server::{
-    ApiError, CallOutcome, Operation, Setting, attempt::CallAttempt, is_whole_json, regions::NO_RELAY_HEADER,
+    ApiError, CallEnvironment, CallOutcome, Operation, attempt::CallAttempt, is_whole_json, regions::NO_RELAY_HEADER,
     signature::Signed,
 };
 use http::{
@@ -205,7 +205,7 @@ impl Port {
         // From here on, the call's reservation covers its body.
         drop(body_reservation);
 
-        let setting = Setting {
+        let setting = CallEnvironment {
             region: &region,
             may_relay,
             host,

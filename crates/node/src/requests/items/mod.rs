@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    ClientRequest, ClientResponse, ClientResult, Refused, Surroundings,
+    ClientRequest, ClientResponse, ClientResult, NodeContext, Refused,
     buckets::BucketSettings,
     coordinator::{admit, quorum},
     memory::{UNCOUNTED_BYTES, holding, when_sent},

@@ -16,7 +16,7 @@ use dynamo_transfer::{Delivery, DeliverySettings, Effect, Effects, HintMeta, Ref
 use dynamo_version::Mode;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, ReplicaWrite, replica_reply::Reply, replica_request::Request};
 
-use crate::{Host, Observation, Surroundings, Waiter, errors::refusal_of_wire};
+use crate::{Host, NodeContext, Observation, Waiter, errors::refusal_of_wire};
 
 /// The longest pause between two calls of [`Handoff::on_time`] while something is due.
 pub const TICK_US: u64 = 200_000;
@@ -85,7 +85,7 @@ impl Handoff {
         targets: impl IntoIterator<Item = NodeId>,
         window: usize,
         bytes_per_s: u64,
-        node: &impl Surroundings,
+        node: &impl NodeContext,
     ) -> Self {
         let settings = DeliverySettings {
             window,
@@ -120,14 +120,14 @@ impl Handoff {
     }
 
     /// The number of targets that have hints and can get them now.
-    pub fn active(&self, node: &impl Surroundings) -> usize {
+    pub fn active(&self, node: &impl NodeContext) -> usize {
         let active =
             |(target, delivery): &(&NodeId, &Delivery)| !delivery.is_idle() && self.can_deliver(**target, node);
         self.deliveries.iter().filter(active).count()
     }
 
     /// Divides the hints' share of background work among the active targets (§6.5).
-    pub fn set_share(&mut self, bytes_per_s: u64, node: &impl Surroundings) {
+    pub fn set_share(&mut self, bytes_per_s: u64, node: &impl NodeContext) {
         let each = (bytes_per_s / self.active(node).max(1) as u64).clamp(1, self.settings.bytes_per_s);
         if each != self.bytes_per_s {
             self.bytes_per_s = each;
@@ -178,7 +178,7 @@ impl Handoff {
 
     /// A hint belongs to a key, not to a node for ever. So hints for a node that has left the ring go to other
     /// replicas.
-    fn can_deliver(&self, target: NodeId, node: &impl Surroundings) -> bool {
+    fn can_deliver(&self, target: NodeId, node: &impl NodeContext) -> bool {
         self.reachable.contains(&target) || node.ring().member(target).is_none()
     }
 
@@ -355,7 +355,7 @@ impl Handoff {
 
 /// The node that gets a hint. This is the target, if it is still a replica of the key. Otherwise it is another replica
 /// that can be reached, and this node first if it is one. The remaining replicas get the write by comparing.
-fn receiver(target: NodeId, record: &RecordKey, node: &impl Surroundings) -> Option<NodeId> {
+fn receiver(target: NodeId, record: &RecordKey, node: &impl NodeContext) -> Option<NodeId> {
     let replicas = node.ring().preference_list(record.partition());
     let preferred = [target, node.me()].into_iter().find(|preferred| replicas.contains(preferred));
     preferred.or_else(|| replicas.iter().copied().find(|replica| node.is_connected(*replica, Class::Background)))

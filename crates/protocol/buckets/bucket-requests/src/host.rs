@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// What the request path can ask about its node.
-pub trait Surroundings {
+pub trait NodeContext {
     /// This node.
     fn me(&self) -> NodeId;
     /// Limits and timeouts.
@@ -31,7 +31,7 @@ pub trait Surroundings {
     fn wall_ms(&self) -> u64;
     /// The ring configuration. It stays the same during a step, and a later step never gets an older one.
     fn ring_config(&self) -> &RingConfig;
-    /// The ring of [`Surroundings::ring_config`].
+    /// The ring of [`NodeContext::ring_config`].
     fn ring(&self) -> &Ring {
         self.ring_config().ring()
     }
@@ -59,7 +59,7 @@ pub trait Surroundings {
 ///
 /// No method waits. Only [`Host::start`] and [`Host::step`] may call back into this crate, and a step calls neither.
 /// So a host can hold a request's lock during its step.
-pub trait Host: Surroundings {
+pub trait Host: NodeContext {
     /// Where the response to a client's request goes.
     type Caller;
     /// Where the reply to a peer's request goes.

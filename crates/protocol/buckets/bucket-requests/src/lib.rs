@@ -40,7 +40,7 @@ pub use client::{ClientRequest, ClientResponse, ClientResult, Refused, forwarded
 pub use coordinator::{News, Progress, Request, RequestId};
 pub use dynamo_quorum::Durability;
 pub use hinted_handoff::Handoff;
-pub use host::{Host, Notice, Phase, Surroundings};
+pub use host::{Host, NodeContext, Notice, Phase};
 pub use observation::Observation;
 pub use peer::{Availability, PeerStatus, average_latency_us};
 pub use settings::Settings;

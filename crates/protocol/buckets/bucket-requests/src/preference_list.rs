@@ -5,7 +5,7 @@ use dynamo_quorum::{Candidate, NodeState};
 use dynamo_ring::{NodeId, Partition};
 use smallvec::SmallVec;
 
-use crate::{Availability, Host, Observation, PeerStatus, Surroundings};
+use crate::{Availability, Host, NodeContext, Observation, PeerStatus};
 
 /// The nodes for a request: the replicas first, then the fallbacks.
 pub(crate) type Candidates = SmallVec<[Candidate; 8]>;
@@ -62,7 +62,7 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
 /// Ranks the replicas of other zones that have never answered behind one of this node's zone. Their latency of 0 would
 /// otherwise make them pass for the quickest. A node that is a replica itself changes nothing.
 #[inline]
-fn prefer_own_zone(candidates: &mut [Candidate], node: &impl Surroundings) {
+fn prefer_own_zone(candidates: &mut [Candidate], node: &impl NodeContext) {
     let me = node.me();
     let is_untried = |candidate: &Candidate| candidate.replica && candidate.latency_us == 0 && candidate.node != me;
     if !candidates.iter().any(is_untried)

@@ -14,7 +14,7 @@ use dynamo_wire::v1::{
 use smallvec::SmallVec;
 
 use crate::{
-    ClientRequest, Host, Observation, Surroundings, Waiter, coordinator,
+    ClientRequest, Host, NodeContext, Observation, Waiter, coordinator,
     errors::{refusal_of_store, wire_refusal},
     waiter::Written,
 };
@@ -82,7 +82,7 @@ fn check_write(
     from: NodeId,
     epoch: u64,
     write: &ReplicaWrite,
-    node: &impl Surroundings,
+    node: &impl NodeContext,
 ) -> Result<(RecordKey, Option<NodeId>), Rejection> {
     check_quarantine(epoch, node)?;
     check_member(from, node)?;
@@ -96,7 +96,7 @@ fn check_write(
     Ok((key, Some(NodeId(u128::from_be_bytes(replica)))))
 }
 
-fn check_read(from: NodeId, epoch: u64, read: &ReplicaRead, node: &impl Surroundings) -> Result<Read, Rejection> {
+fn check_read(from: NodeId, epoch: u64, read: &ReplicaRead, node: &impl NodeContext) -> Result<Read, Rejection> {
     check_quarantine(epoch, node)?;
     if epoch < node.ring_config().last_barrier().epoch {
         return Err(Rejection::BeforeCollection);
@@ -121,7 +121,7 @@ pub(crate) fn state_read(
     mode: Mode,
     strict_epoch: Option<u64>,
     digest_only: bool,
-    node: &impl Surroundings,
+    node: &impl NodeContext,
 ) -> Result<Read, Rejection> {
     let ring = node.ring();
     let partition = key.partition();
@@ -138,23 +138,23 @@ pub(crate) fn state_read(
     Ok(Read::State { key, hints, mode, epoch: strict_epoch.unwrap_or(u64::MAX), digest_only })
 }
 
-fn check_quarantine(epoch: u64, node: &impl Surroundings) -> Result<(), Rejection> {
+fn check_quarantine(epoch: u64, node: &impl NodeContext) -> Result<(), Rejection> {
     if epoch > node.ring().epoch() && node.is_quarantined() { Err(Rejection::Quarantined) } else { Ok(()) }
 }
 
-fn check_member(from: NodeId, node: &impl Surroundings) -> Result<(), Rejection> {
+fn check_member(from: NodeId, node: &impl NodeContext) -> Result<(), Rejection> {
     if node.ring_config().takes_from(from) { Ok(()) } else { Err(Rejection::NoMember) }
 }
 
 /// The store checks whether it still accepts the request's epoch: only there is the fence ordered with the operations.
-fn check_replica(key: &RecordKey, epoch: u64, node: &impl Surroundings) -> Result<(), Rejection> {
+fn check_replica(key: &RecordKey, epoch: u64, node: &impl NodeContext) -> Result<(), Rejection> {
     if epoch > node.ring().epoch() {
         return Err(Rejection::Behind);
     }
     if node.ring().is_replica(key.partition(), node.me()) { Ok(()) } else { Err(Rejection::NoReplica) }
 }
 
-fn record(bucket: &str, key: &Bytes, node: &impl Surroundings) -> Result<RecordKey, Rejection> {
+fn record(bucket: &str, key: &Bytes, node: &impl NodeContext) -> Result<RecordKey, Rejection> {
     let partition = node.ring().partitions().partition_of(Position::of(key));
     RecordKey::new(partition, bucket.as_bytes(), key, None).map_err(|error| Rejection::Invalid(error.to_string()))
 }
@@ -176,7 +176,7 @@ pub(crate) fn reply_of(result: Result<OpOutcome, StoreError>, durable: bool) -> 
 
 impl Rejection {
     /// `requested` is the epoch of the request.
-    fn into_wire(self, requested: u64, node: &impl Surroundings) -> ReplicaRefusal {
+    fn into_wire(self, requested: u64, node: &impl NodeContext) -> ReplicaRefusal {
         let own = node.ring().epoch();
         let epochs = format!("this node's ring has epoch {own}, the request {requested}");
         let no_member = format!("the sender is no member of the ring in epoch {own}");

@@ -7,7 +7,7 @@ use dynamo_wire::{
     v1::{ErrorCode, UpdateRequest},
 };
 
-use crate::{Refused, Settings, Surroundings, buckets::BucketSettings};
+use crate::{NodeContext, Refused, Settings, buckets::BucketSettings};
 
 /// Both sides of a network partition may fill a key, and a merge is never refused. So a restore, and the names of a
 /// removal, may be this many times as large as the limits of a key.
@@ -27,7 +27,7 @@ pub fn value_of(data_type: DataType, set: &SiblingSet) -> Typed {
 }
 
 /// The context of a client that has read this state of a key, in a bucket of any mode.
-pub fn context_of(bucket: &BucketSettings, key: &[u8], set: &SiblingSet, node: &impl Surroundings) -> Vec<u8> {
+pub fn context_of(bucket: &BucketSettings, key: &[u8], set: &SiblingSet, node: &impl NodeContext) -> Vec<u8> {
     if has_baselines(bucket, node) {
         node.contexts().seal_counter(bucket.stored_name(), key, set)
     } else {
@@ -36,7 +36,7 @@ pub fn context_of(bucket: &BucketSettings, key: &[u8], set: &SiblingSet, node: &
 }
 
 /// Whether a deletion in this bucket has to leave baselines.
-pub(crate) fn has_baselines(bucket: &BucketSettings, node: &impl Surroundings) -> bool {
+pub(crate) fn has_baselines(bucket: &BucketSettings, node: &impl NodeContext) -> bool {
     bucket.data_type == Some(DataType::Counter) && node.knows_baselines()
 }
 

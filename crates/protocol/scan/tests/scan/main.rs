@@ -6,7 +6,7 @@ mod restoring;
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Refused, Surroundings as _,
+    NodeContext as _, Refused,
     buckets::{BucketSettings, BucketTable},
 };
 use dynamo_item::codec::Codec;

@@ -12,7 +12,7 @@ use dynamo_dynamodb_client::{
     host::{Host, HttpResponse, LocalBoxFuture, Transport},
 };
 use dynamo_dynamodb_server::Operation;
-use dynamo_table_layer::regions::replicator::Surroundings;
+use dynamo_table_layer::regions::replicator::ReplicatorHost;
 use serde_json::{Value, json};
 
 use super::{Finding, aws::Aws};

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_dynamodb_server::Operation;
 use dynamo_item::{TableId, log};
-use dynamo_table_layer::regions::{Event, replicator::Surroundings};
+use dynamo_table_layer::regions::{Event, replicator::ReplicatorHost};
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 

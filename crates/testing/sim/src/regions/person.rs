@@ -13,7 +13,7 @@ use dynamo_item::codec::Codec;
 use dynamo_table_layer::regions::{
     Event, SplitCause,
     former::{Differences, FormerCursor},
-    replicator::Surroundings,
+    replicator::ReplicatorHost,
 };
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use dynamo_dynamodb_server::BoxFuture;
 use dynamo_table_layer::regions::{
     calls::{LinkCall, LocalCall},
-    replicator::{Route, Surroundings},
+    replicator::{ReplicatorHost, Route},
 };
 use parking_lot::Mutex;
 
@@ -171,7 +171,7 @@ impl RegionClient {
     }
 }
 
-impl Surroundings for RegionClient {
+impl ReplicatorHost for RegionClient {
     fn local(&self, route: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>> {
         let node = if let Route::Node(node) = route { Some(node) } else { None };
         Box::pin(self.call(self.region, node, Work::Local(call)))

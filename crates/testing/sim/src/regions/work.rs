@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_dynamodb_server::{
-    Api, ApiError, Call, Operation, Rights, Setting,
+    Api, ApiError, Call, CallEnvironment, Operation, Rights,
     portable::{self, ItemFormat},
     regions,
 };
@@ -65,7 +65,7 @@ impl Work {
             Work::Link(call) => regions::serve_link(api, backend, call, &AdmitAll, &drop).await,
             Work::Api(operation, body) => {
                 let rights = &Rights::all();
-                let setting = &Setting::of_region("sim");
+                let setting = &CallEnvironment::of_region("sim");
                 api.call(backend, Call { operation, body, rights, meter: None, setting }).await.result
             }
             Work::Order(event) => regions::order(&api.database, backend, TABLE, &event).await.map(|()| Bytes::new()),

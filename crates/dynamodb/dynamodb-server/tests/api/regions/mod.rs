@@ -21,7 +21,7 @@ use dynamo_table_layer::regions::{
     Event,
     calls::{LinkCall, LocalCall},
     receiving::AdmitAll,
-    replicator::{Route, Settings, Surroundings, replicate},
+    replicator::{ReplicatorHost, Route, Settings, replicate},
 };
 use futures_util::FutureExt;
 use parking_lot::Mutex;
@@ -53,7 +53,7 @@ struct Side<'a> {
     faults: &'a Mutex<Faults>,
 }
 
-impl Surroundings for Side<'_> {
+impl ReplicatorHost for Side<'_> {
     fn local(&self, _: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>> {
         let response = regions::serve_local(&self.own.api.database, self.own.memory(), call);
         response.map(|response| response.map_err(|error| error.to_string())).boxed()

@@ -21,7 +21,7 @@ use super::{
     timeline::{TimelineStep, name},
 };
 use crate::{
-    ClientResponse, ClientResult, Host, Notice, Observation, Refused, Surroundings, Waiter,
+    ClientResponse, ClientResult, Host, NodeContext, Notice, Observation, Refused, Waiter,
     errors::not_enough,
     memory::{Claim, when_sent},
     preference_list::candidates,
@@ -388,7 +388,7 @@ impl GetAttempt {
     }
 
     /// The message names the replicas that are being filled, because they seem to be up everywhere else.
-    fn refusal(&self, error: &NotEnough, node: &impl Surroundings) -> Refused {
+    fn refusal(&self, error: &NotEnough, node: &impl NodeContext) -> Refused {
         let names: Vec<String> = self.filling.iter().map(|id| name(*id, node)).collect();
         let mut refused = not_enough(error);
         if !names.is_empty() {

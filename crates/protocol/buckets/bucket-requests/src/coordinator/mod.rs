@@ -38,7 +38,7 @@ use dynamo_wire::v1::{ErrorCode, ReplicaReply, replica_reply::Reply};
 pub use self::request::{Attempt, News, Progress, Request, RequestId};
 pub(crate) use self::request::{Event, ReplicaState};
 pub use self::target::quorum;
-use crate::{ClientRequest, Host, Notice, Phase, Refused, Surroundings, errors::refusal_of_wire};
+use crate::{ClientRequest, Host, NodeContext, Notice, Phase, Refused, errors::refusal_of_wire};
 
 /// Begins a request. The response goes to `caller`, at once or later.
 pub fn begin<H: Host>(request: ClientRequest, caller: H::Caller, host: &mut H) {
@@ -49,7 +49,7 @@ pub fn begin<H: Host>(request: ClientRequest, caller: H::Caller, host: &mut H) {
 }
 
 /// Refuses a request while the node starts, stops or has too many.
-pub fn admit(node: &impl Surroundings) -> Result<(), Refused> {
+pub fn admit(node: &impl NodeContext) -> Result<(), Refused> {
     let not_ready = |what| {
         Refused::new(ErrorCode::NotReady, format!("the node is {what}: nothing was read or written; ask another node"))
     };

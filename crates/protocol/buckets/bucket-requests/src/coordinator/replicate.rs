@@ -23,7 +23,7 @@ use super::{
     write::Next,
 };
 use crate::{
-    ClientResponse, Host, Observation, Refused, Surroundings, Waiter,
+    ClientResponse, Host, NodeContext, Observation, Refused, Waiter,
     buckets::BucketSettings,
     errors::{not_enough, refusal_of_store, refused_by_store, retry_abandoned},
     memory::when_sent,
@@ -403,7 +403,7 @@ fn not_minted<H: Host>(error: &StoreError, call: &mut Call<H::Caller>, host: &mu
 
 /// The memory of a write whose state has this size.
 #[inline]
-pub(super) fn memory_for(state_bytes: usize, node: &impl Surroundings) -> usize {
+pub(super) fn memory_for(state_bytes: usize, node: &impl NodeContext) -> usize {
     when_sent(state_bytes, node.ring().replicas().saturating_sub(1))
 }
 
@@ -412,7 +412,7 @@ pub(super) fn put_settings(
     bucket: &BucketSettings,
     w: u32,
     deadline_us: u64,
-    node: &impl Surroundings,
+    node: &impl NodeContext,
 ) -> Result<PutSettings, Refused> {
     Ok(PutSettings {
         w: quorum('W', w, bucket.w, node.ring().n())?,

@@ -10,7 +10,7 @@ use dynamo_peer_link::Class;
 use dynamo_quorum::{NotEnough, Refusal};
 
 use super::{request::Call, timeline::TimelineStep};
-use crate::{Availability, Host, Observation, Surroundings};
+use crate::{Availability, Host, NodeContext, Observation};
 
 /// The shortest pause before the next attempt. Later pauses last a quarter of the time that has passed.
 const PAUSE_US: u64 = 10_000;
@@ -68,7 +68,7 @@ fn schedule<H: Host>(sealed: bool, call: &mut Call<H::Caller>, host: &mut H) -> 
 
 /// Whether a stream has just broken, or is not open although its peer is up. Either it opens in a moment, or the peer
 /// is found to be down.
-fn is_reconnecting(node: &impl Surroundings) -> bool {
+fn is_reconnecting(node: &impl NodeContext) -> bool {
     let mut peers = node.ring().members().iter().enumerate().filter(|(_, member)| member.id != node.me());
     node.last_break_us().is_some_and(|broke_us| node.now_us() <= broke_us + REOPEN_US)
         || peers.any(|(index, member)| {

@@ -9,7 +9,7 @@ use dynamo_store::{Op, RecordKey};
 use dynamo_version::Mode;
 use dynamo_wire::v1::{ErrorCode, ReplicaWrite, replica_request::Request};
 
-use crate::{Refused, Surroundings, buckets::BucketSettings};
+use crate::{NodeContext, Refused, buckets::BucketSettings};
 
 /// A valid key in a bucket that exists.
 pub(super) struct Target {
@@ -19,7 +19,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub fn new(bucket: &str, key: &Bytes, node: &impl Surroundings) -> Result<Self, Refused> {
+    pub fn new(bucket: &str, key: &Bytes, node: &impl NodeContext) -> Result<Self, Refused> {
         let invalid = |message| Refused::new(ErrorCode::InvalidArgument, message);
         let bucket = node.bucket(bucket)?;
         if bucket.table {

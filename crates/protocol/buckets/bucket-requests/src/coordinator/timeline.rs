@@ -5,7 +5,7 @@ use dynamo_ring::NodeId;
 use dynamo_wire::v1::TimelineEvent;
 
 use super::Event;
-use crate::{ClientResult, Surroundings};
+use crate::{ClientResult, NodeContext};
 
 /// A longer timeline keeps its beginning and its end.
 const EVENTS_MAX: usize = 64;
@@ -35,7 +35,7 @@ pub(super) struct Timeline {
 
 impl Timeline {
     #[cold]
-    pub fn record_step(&mut self, step: TimelineStep, node: &dyn Surroundings) {
+    pub fn record_step(&mut self, step: TimelineStep, node: &dyn NodeContext) {
         let as_hint =
             |replica: Option<NodeId>| replica.map(|replica| format!(", as a hint for {}", name(replica, node)));
         let (kind, subject, note) = match step {
@@ -63,7 +63,7 @@ impl Timeline {
     }
 
     #[cold]
-    pub fn record_event(&mut self, event: &Event<'_>, node: &dyn Surroundings) {
+    pub fn record_event(&mut self, event: &Event<'_>, node: &dyn NodeContext) {
         let (kind, note) = match event {
             Event::Time | Event::Growing { .. } | Event::Minted(_) => return,
             Event::NotStored(error) => ("refusal", format!("can't store it: {error}")),
@@ -80,7 +80,7 @@ impl Timeline {
     }
 
     #[cold]
-    pub fn record_response(&mut self, response: ClientResult, node: &dyn Surroundings) {
+    pub fn record_response(&mut self, response: ClientResult, node: &dyn NodeContext) {
         if self.response.is_none() {
             let note = if response.is_ok() { "the answer is ready" } else { "the request fails" };
             self.push("answer", None, note.to_owned(), node);
@@ -89,13 +89,13 @@ impl Timeline {
     }
 
     #[cold]
-    pub fn record_silence(&mut self, silent: &[NodeId], node: &dyn Surroundings) {
+    pub fn record_silence(&mut self, silent: &[NodeId], node: &dyn NodeContext) {
         for id in silent {
             self.push("silence", Some(*id), "has not replied".to_owned(), node);
         }
     }
 
-    fn push(&mut self, kind: &str, subject: Option<NodeId>, note: String, node: &dyn Surroundings) {
+    fn push(&mut self, kind: &str, subject: Option<NodeId>, note: String, node: &dyn NodeContext) {
         // One event in the middle stands for all that were dropped, and for the one that it has replaced.
         if self.events.len() == EVENTS_MAX {
             self.left_out += 1;
@@ -111,6 +111,6 @@ impl Timeline {
 }
 
 /// A node's name, or its id if it is no member.
-pub(super) fn name(id: NodeId, node: &dyn Surroundings) -> String {
+pub(super) fn name(id: NodeId, node: &dyn NodeContext) -> String {
     node.ring().member(id).map_or_else(|| id.to_string(), |member| member.name.clone())
 }

@@ -22,7 +22,7 @@ use super::{
     target::Target,
 };
 use crate::{
-    Host, Observation, Refused, Surroundings,
+    Host, NodeContext, Observation, Refused,
     errors::{bad_context, not_enough},
     memory::UNCOUNTED_BYTES,
     preference_list::{Candidates, candidates, use_reserves},
@@ -216,7 +216,7 @@ fn without_shares() -> Refused {
     Refused::new(ErrorCode::BadContext, message)
 }
 
-fn is_member(node: &impl Surroundings) -> bool {
+fn is_member(node: &impl NodeContext) -> bool {
     node.ring().member(node.me()).is_some()
 }
 
@@ -275,7 +275,7 @@ impl WriteRequest {
     }
 
     /// Checks that the change fits the bucket.
-    fn check(&self, Target { bucket, .. }: &Target, node: &impl Surroundings) -> Result<Minting, Refused> {
+    fn check(&self, Target { bucket, .. }: &Target, node: &impl NodeContext) -> Result<Minting, Refused> {
         match &self.change {
             Change::Update { update, restores } => {
                 let limit = types::check(update, *restores, bucket, node.settings())?;
@@ -302,7 +302,7 @@ impl WriteRequest {
         &self,
         target: &Target,
         minting: &mut Minting,
-        node: &impl Surroundings,
+        node: &impl NodeContext,
     ) -> Result<WriterContext, Refused> {
         let Context { seen, latest, baselines } = if self.context.is_empty() {
             Context::default()

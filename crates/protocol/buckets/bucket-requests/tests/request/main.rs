@@ -11,7 +11,7 @@ use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    ClientRequest, ClientResponse, ClientResult, Host as _, News, Surroundings as _,
+    ClientRequest, ClientResponse, ClientResult, Host as _, News, NodeContext as _,
     buckets::{BucketSettings, BucketTable},
 };
 use dynamo_peer_link::Lost;

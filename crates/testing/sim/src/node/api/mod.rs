@@ -13,7 +13,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_dynamodb_server::{Api, ApiError, BoxFuture, Call, CallOutcome, Operation, Rights, Setting};
+use dynamo_dynamodb_server::{Api, ApiError, BoxFuture, Call, CallEnvironment, CallOutcome, Operation, Rights};
 use dynamo_item::{
     Action, Error, Reader, Response, WallClock,
     log::{LogAction, Logged},
@@ -129,7 +129,7 @@ impl Node {
         let has_waited = kernel.clock_us() / 1000 > arrived_ms + TOKEN_MS / 10;
         let future = async move {
             let rights = &Rights::all();
-            let setting = &Setting { arrived_ms: Some(arrived_ms), ..Setting::of_region("sim") };
+            let setting = &CallEnvironment { arrived_ms: Some(arrived_ms), ..CallEnvironment::of_region("sim") };
             let outcome = api.call(&backend, Call { operation, body, rights, meter: None, setting }).await;
             let too_old = || ApiError::from(DatabaseError::TooOld);
             if has_waited && outcome.result.as_ref().is_err_and(|error| error.message() == too_old().message()) {

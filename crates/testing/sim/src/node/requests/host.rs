@@ -3,8 +3,8 @@
 use std::{rc::Rc, sync::Arc};
 
 use dynamo_bucket_requests::{
-    ClientResponse, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
-    RequestId, Settings, Surroundings, Waiter, buckets::BucketSettings, forwarded_reply,
+    ClientResponse, ClientResult, Host, News, NodeContext, Notice, Observation, PeerStatus, Phase, Progress, Refused,
+    Request, RequestId, Settings, Waiter, buckets::BucketSettings, forwarded_reply,
 };
 use dynamo_node_drivers::{links::ServerHost, maintenance};
 use dynamo_peer_link::{Class, Unsent};
@@ -70,7 +70,7 @@ impl<'a> SimHost<'a> {
     }
 }
 
-impl Surroundings for SimHost<'_> {
+impl NodeContext for SimHost<'_> {
     fn me(&self) -> NodeId {
         self.node.id()
     }

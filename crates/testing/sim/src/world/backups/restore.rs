@@ -4,7 +4,7 @@
 //! read is turned back into the one in the backup.
 
 use bytes::Bytes;
-use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused, Surroundings};
+use dynamo_bucket_requests::{ClientRequest, ClientResponse, NodeContext, Refused};
 use dynamo_item::codec::Codec;
 use dynamo_ring::NodeId;
 use dynamo_scan::{NodeScanResponse, Restore, RestoreStep, Stored, Vacancy, place_of};

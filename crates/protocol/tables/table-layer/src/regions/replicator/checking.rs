@@ -65,7 +65,7 @@ impl Replicator<'_> {
     /// The loop that compares this region's tables with those of another region, one at a time.
     pub(super) async fn check(&self, region: &str) {
         loop {
-            self.surroundings.sleep(self.settings.tick_ms).await;
+            self.host.sleep(self.settings.tick_ms).await;
             let Some((comparison, mut check)) = self.next_comparison(region) else { continue };
             let result = comparison.run(&mut check).await;
             comparison.publish_progress(None);
@@ -76,17 +76,16 @@ impl Replicator<'_> {
 
             let (name, membership_id) = comparison.table;
             let Check { items, differences, .. } = check;
-            self.surroundings
-                .tell(&format!("Table {name}: {differences} items differ from {region}. {items} were read."));
+            self.host.tell(&format!("Table {name}: {differences} items differ from {region}. {items} were read."));
             let mut state = self.state.lock();
-            check.ended_ms = state.cluster_ms(self.surroundings.now_ms());
+            check.ended_ms = state.cluster_ms(self.host.now_ms());
             state.checks.insert((region.to_owned(), membership_id), check);
         }
     }
 
     /// The next comparison that is due, with its empty result. One that an administrator has asked for comes first.
     fn next_comparison<'a>(&'a self, region: &'a str) -> Option<(Comparison<'a>, Check)> {
-        let now_ms = self.surroundings.now_ms();
+        let now_ms = self.host.now_ms();
         let state = self.state.lock();
         let due = state.tables.iter().filter_map(|(id, table)| {
             if !self.can_compare(&state, table, region, now_ms) {
@@ -143,7 +142,7 @@ impl Comparison<'_> {
     }
 
     async fn run(&self, check: &mut Check) -> Result<(), String> {
-        let surroundings = self.replicator.surroundings;
+        let host = self.replicator.host;
         let mut suspects = BTreeSet::new();
         let mut read = 0;
         for side in [Side::Local, Side::Remote] {
@@ -155,7 +154,7 @@ impl Comparison<'_> {
                 if self.publish_progress(Some(read)) != Some(check.number) {
                     return Err(OUTDATED.to_owned());
                 }
-                let began_ms = surroundings.now_ms();
+                let began_ms = host.now_ms();
                 let (items, after_page): Listed =
                     self.inspect(side, Inspection::List { table: self.table.clone(), from }).await?;
                 next = after_page;
@@ -166,7 +165,7 @@ impl Comparison<'_> {
                 }
 
                 if !self.is_requested {
-                    surroundings.sleep(REST_FACTOR * (surroundings.now_ms() - began_ms)).await;
+                    host.sleep(REST_FACTOR * (host.now_ms() - began_ms)).await;
                 }
                 if suspects.len() >= SUSPECTS_MAX {
                     self.confirm_suspects(std::mem::take(&mut suspects), check).await?;
@@ -203,7 +202,7 @@ impl Comparison<'_> {
 
     /// Waits until all links have reported all writes from before this call.
     async fn wait_for_earlier_writes(&self) -> Result<(), String> {
-        let Replicator { surroundings, settings, state, .. } = self.replicator;
+        let Replicator { host, settings, state, .. } = self.replicator;
         // For each link: the different reports that it has made during the wait.
         let mut seen = vec![BTreeSet::new()];
         while seen.iter().any(|reports| reports.len() <= REPORTS) {
@@ -215,19 +214,19 @@ impl Comparison<'_> {
                     reports.insert(us);
                 }
             }
-            surroundings.sleep(settings.tick_ms).await;
+            host.sleep(settings.tick_ms).await;
         }
         Ok(())
     }
 
     /// Counts the suspects as differences if they stay the same on both sides while all earlier writes arrive.
     async fn confirm_suspects(&self, suspects: BTreeSet<Key>, check: &mut Check) -> Result<(), String> {
-        let Replicator { surroundings, settings, .. } = self.replicator;
+        let Replicator { host, settings, .. } = self.replicator;
         if suspects.is_empty() {
             return Ok(());
         }
         // Most suspects are writes on their way, and need no long wait.
-        surroundings.sleep(2 * settings.tick_ms).await;
+        host.sleep(2 * settings.tick_ms).await;
         let mut unchanged = self.differing(suspects.into_iter().collect()).await?;
         for _ in 0..WAITS {
             if unchanged.is_empty() {

@@ -52,12 +52,12 @@ pub enum Route {
     Any,
     /// A replica of this partition, if one answers.
     Partition(u16),
-    /// Only the node with this number, below [`Surroundings::nodes`].
+    /// Only the node with this number, below [`ReplicatorHost::nodes`].
     Node(usize),
 }
 
 /// The clusters, and a clock. A call must end by itself after a deadline. Its error is a sentence for people.
-pub trait Surroundings: Send + Sync {
+pub trait ReplicatorHost: Send + Sync {
     /// Calls the replicator's own cluster.
     fn local(&self, route: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>>;
     /// Calls another region.
@@ -144,21 +144,21 @@ struct State {
 
 struct Replicator<'a> {
     settings: &'a Settings,
-    surroundings: &'a dyn Surroundings,
+    host: &'a dyn ReplicatorHost,
     state: Mutex<State>,
     /// For each region and lane: a log has grown.
     has_news: BTreeMap<&'a str, [Signal; LANES]>,
 }
 
 /// Runs a replicator. It never ends, and may be dropped at any time.
-pub async fn replicate(settings: &Settings, surroundings: &dyn Surroundings) {
+pub async fn replicate(settings: &Settings, host: &dyn ReplicatorHost) {
     loop {
-        work(settings, surroundings).await;
+        work(settings, host).await;
     }
 }
 
 /// Stands by as long as another replicator works, and then works until another one has taken over.
-async fn work(settings: &Settings, surroundings: &dyn Surroundings) {
+async fn work(settings: &Settings, host: &dyn ReplicatorHost) {
     let mut links = BTreeMap::new();
     for (region, endpoint) in &settings.links {
         let report = LinkReport {
@@ -171,7 +171,7 @@ async fn work(settings: &Settings, surroundings: &dyn Surroundings) {
     }
     let state = Mutex::new(State { links, ..State::default() });
     let has_news = settings.links.keys().map(|region| (region.as_str(), Default::default())).collect();
-    let replicator = Replicator { settings, surroundings, state, has_news };
+    let replicator = Replicator { settings, host, state, has_news };
 
     let mut loops = vec![replicator.make_rounds().boxed(), replicator.watch().boxed()];
     for region in settings.links.keys() {
@@ -195,11 +195,11 @@ fn decoded<T: Codec>(response: Bytes) -> Result<T, String> {
 
 impl Replicator<'_> {
     async fn local<T: Codec>(&self, route: Route, call: LocalCall) -> Result<T, String> {
-        decoded(self.surroundings.local(route, call).await?)
+        decoded(self.host.local(route, call).await?)
     }
 
     async fn remote<T: Codec>(&self, region: &str, call: LinkCall) -> Result<T, String> {
-        decoded(self.surroundings.remote(region, call).await?)
+        decoded(self.host.remote(region, call).await?)
     }
 
     /// Changes what it remembers about a table, unless the generation has ended.
@@ -216,7 +216,7 @@ impl Replicator<'_> {
 
     /// The pause of a loop that has found nothing to do in memory.
     fn idle(&self) -> BoxFuture<'_, ()> {
-        self.surroundings.sleep(self.settings.tick_ms / 4)
+        self.host.sleep(self.settings.tick_ms / 4)
     }
 }
 

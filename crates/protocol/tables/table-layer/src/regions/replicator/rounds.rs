@@ -50,7 +50,7 @@ impl Replicator<'_> {
             let pauses = pauses_ms(&Vec::from_iter(due.iter().map(|due| due.entries)), self.settings.round_ms);
             let paced = stream::iter(due.into_iter().zip(pauses)).then(|(due, pause_ms)| async move {
                 if pause_ms > 0 {
-                    self.surroundings.sleep(pause_ms).await;
+                    self.host.sleep(pause_ms).await;
                 }
                 due
             });
@@ -66,7 +66,7 @@ impl Replicator<'_> {
     }
 
     fn due_rounds(&self) -> Vec<DueRound> {
-        let now_ms = self.surroundings.now_ms();
+        let now_ms = self.host.now_ms();
         let state = &mut *self.state.lock();
         let periods = RoundPeriods { full_ms: self.round_ms(state), cursors_ms: self.settings.round_ms };
         let mut due = Vec::new();
@@ -105,9 +105,7 @@ impl Replicator<'_> {
         let clocks_us: BTreeMap<String, u64> = self.state.lock().clocks_us.clone();
         let Ok((rounded, closed_timestamp_us)) = self.call_round(id, partition, &round).await else { return };
         let round = Round { closed_timestamp_us, ..round };
-        self.with_table(id, |table| {
-            table.on_rounded(partition, &round, was_leaving, &rounded, self.surroundings.now_ms())
-        });
+        self.with_table(id, |table| table.on_rounded(partition, &round, was_leaving, &rounded, self.host.now_ms()));
 
         // A transaction may be acknowledged before its locks end, and only their end logs its writes.
         let last = if rounded.has_locks {
@@ -116,7 +114,7 @@ impl Replicator<'_> {
             Ok(rounded.state.head.last)
         };
         if let Ok(last) = last {
-            self.with_table(id, |table| table.on_log_end(partition, last, &clocks_us, self.surroundings.now_ms()));
+            self.with_table(id, |table| table.on_log_end(partition, last, &clocks_us, self.host.now_ms()));
         }
     }
 }

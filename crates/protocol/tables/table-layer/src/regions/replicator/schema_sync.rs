@@ -34,10 +34,10 @@ impl Replicator<'_> {
                     stands_by = true;
                     let sentence =
                         "Another replicator works. This one takes over when that is silent, or loses a link.";
-                    self.surroundings.tell(sentence);
+                    self.host.tell(sentence);
                 }
                 self.stand_by(survey);
-                self.surroundings.sleep(self.settings.tick_ms).await;
+                self.host.sleep(self.settings.tick_ms).await;
                 continue;
             }
 
@@ -49,14 +49,14 @@ impl Replicator<'_> {
                 Err(why) => Some(why),
             };
             if new_problem != problem {
-                self.surroundings.tell(&match &new_problem {
+                self.host.tell(&match &new_problem {
                     Some(why) => format!("This cluster fails: {why}"),
                     None => format!("This cluster is the region {}.", self.settings.region),
                 });
             }
             problem = new_problem;
             self.decide_due_events().await;
-            self.surroundings.sleep(self.settings.tick_ms).await;
+            self.host.sleep(self.settings.tick_ms).await;
         }
     }
 
@@ -66,7 +66,7 @@ impl Replicator<'_> {
             let name = table.0.clone();
             let consequence = if matches!(event, Event::Restart(_)) { ", so all regions copy it again" } else { "" };
             if self.decide(table, event).await {
-                self.surroundings.tell(&format!("Table {name}: {why}{consequence}."));
+                self.host.tell(&format!("Table {name}: {why}{consequence}."));
             }
         }
     }
@@ -78,7 +78,7 @@ impl Replicator<'_> {
 
     /// This replicator's report to its cluster.
     fn site(&self) -> Site {
-        let now_ms = self.surroundings.now_ms();
+        let now_ms = self.host.now_ms();
         let state = self.state.lock();
         let cluster_ms = state.cluster_ms(now_ms);
         let mut links = state.links.clone();
@@ -93,7 +93,7 @@ impl Replicator<'_> {
                 report.check = state.checks.get(&(region.clone(), report.id)).cloned();
             }
             link.tables.sort_by(|one, next| one.table.cmp(&next.table));
-            link.expires_ms = self.surroundings.expires_ms(region);
+            link.expires_ms = self.host.expires_ms(region);
         }
         let Settings { region, process, .. } = self.settings;
         Site { region: region.clone(), id: 0, seen_ms: 0, links: links.into_values().collect(), process: *process }
@@ -103,10 +103,10 @@ impl Replicator<'_> {
     fn prepare_links(&self, survey: &Survey) {
         for peer in &survey.peers {
             if let Some(pem) = &peer.certificates {
-                self.surroundings.on_certificates(&peer.region, pem);
+                self.host.on_certificates(&peer.region, pem);
             }
         }
-        let at_ms = self.surroundings.now_ms();
+        let at_ms = self.host.now_ms();
         self.state.lock().clock =
             SurveyedClock { cluster_us: survey.now_us, closed_timestamp_us: survey.closed_timestamp_us, at_ms };
     }
@@ -121,7 +121,7 @@ impl Replicator<'_> {
     /// Follows the tables of a survey. A table whose generation has changed starts afresh.
     fn adopt(&self, survey: Survey) {
         self.prepare_links(&survey);
-        let now_ms = self.surroundings.now_ms();
+        let now_ms = self.host.now_ms();
         let state = &mut *self.state.lock();
         if state.id.replace(survey.site.id).is_none() {
             state.inherit(survey.site.clone());
@@ -165,14 +165,14 @@ impl Replicator<'_> {
         let mut is_verified = false;
         loop {
             if let Some((ids, heartbeat)) = self.heartbeat(region, is_verified) {
-                let began_ms = self.surroundings.now_ms();
+                let began_ms = self.host.now_ms();
                 let reply = self.remote(region, LinkCall::Heartbeat(Json(heartbeat))).await;
                 let reply = reply.and_then(|Json(json)| Reply::read(&json).ok_or_else(|| UNREADABLE.to_owned()));
                 let found = self.on_reply(region, reply, began_ms);
                 is_verified = found.is_some();
                 self.on_tables_found(region, ids.into_iter().zip(found.unwrap_or_default()).collect()).await;
             }
-            self.surroundings.sleep(self.settings.tick_ms).await;
+            self.host.sleep(self.settings.tick_ms).await;
         }
     }
 
@@ -195,7 +195,7 @@ impl Replicator<'_> {
 
     /// The next heartbeat, and the tables that it names. `None` while this replicator has nothing to say.
     fn heartbeat(&self, region: &str, has_tables: bool) -> Option<(Vec<FollowedId>, Heartbeat)> {
-        let certificates = self.surroundings.certificates();
+        let certificates = self.host.certificates();
         let state = self.state.lock();
         let id = state.id.or(state.probing_as)?;
         // A standby follows no table. Its empty list would tell the other region that none is shared.
@@ -216,7 +216,7 @@ impl Replicator<'_> {
 
     /// Updates the link's report. Returns what the region has found for each table, or `None` if the link fails.
     fn on_reply(&self, region: &str, reply: Result<Reply, String>, began_ms: u64) -> Option<Vec<Found>> {
-        let now_ms = self.surroundings.now_ms();
+        let now_ms = self.host.now_ms();
         let state = &mut *self.state.lock();
         let own_id = state.id;
         let cluster_ms = state.cluster_ms(now_ms);
@@ -236,7 +236,7 @@ impl Replicator<'_> {
 
         let problem = found.as_ref().err().cloned();
         if problem != link.problem {
-            self.surroundings.tell(&match &problem {
+            self.host.tell(&match &problem {
                 Some(why) => format!("The link to {region} fails: {why}"),
                 None => format!("The link to {region} works."),
             });

@@ -56,10 +56,10 @@ impl Replicator<'_> {
     /// Asks each node which logs have grown. It starts again when the number of nodes changes.
     pub(super) async fn watch(&self) {
         loop {
-            let nodes = self.surroundings.nodes();
+            let nodes = self.host.nodes();
             let nodes_changed = async {
-                while self.surroundings.nodes() == nodes {
-                    self.surroundings.sleep(self.settings.tick_ms).await;
+                while self.host.nodes() == nodes {
+                    self.host.sleep(self.settings.tick_ms).await;
                 }
             };
             let watchers = join_all((0..nodes).map(|node| self.watch_node(node)).collect::<Vec<_>>());
@@ -77,17 +77,17 @@ impl Replicator<'_> {
                 continue;
             }
             let Ok((count, grown)) = self.local(Route::Node(node), LocalCall::Watch { tables, since }).await else {
-                self.surroundings.sleep(self.settings.tick_ms).await;
+                self.host.sleep(self.settings.tick_ms).await;
                 continue;
             };
             since = count;
             self.on_grown(node, grown);
-            self.surroundings.sleep(WATCH_PAUSE_MS).await;
+            self.host.sleep(WATCH_PAUSE_MS).await;
         }
     }
 
     fn on_grown(&self, node: usize, grown: Vec<Grown>) {
-        let now_ms = self.surroundings.now_ms();
+        let now_ms = self.host.now_ms();
         let mut state = self.state.lock();
         let mut by_log = BTreeMap::from_iter(state.tables.values_mut().map(|table| (table.id().log(), table)));
         for ((log, partition), last) in grown {
@@ -107,12 +107,12 @@ impl Replicator<'_> {
         loop {
             let BatchPlan { by_node, is_behind } = self.plan_batch(region, lane);
             if by_node.is_empty() {
-                let tick = self.surroundings.sleep(self.settings.tick_ms);
+                let tick = self.host.sleep(self.settings.tick_ms);
                 select(self.has_news[region][lane].wait().boxed(), tick).await;
                 continue;
             }
 
-            let began_ms = self.surroundings.now_ms();
+            let began_ms = self.host.now_ms();
             let reads: Vec<_> = by_node.into_iter().map(|(node, ranges)| self.read(node, ranges)).collect();
             let mut runs = Vec::from_iter(join_all(reads).await.into_iter().flatten());
             let mut versions = BTreeMap::<FollowedId, Vec<Version>>::new();
@@ -138,7 +138,7 @@ impl Replicator<'_> {
                 self.idle().await;
             } else if !is_behind && !is_cut_short {
                 let pause_ms = (entries * PAUSE_PER_ENTRY_MS).min(PAUSE_MAX_MS);
-                self.surroundings.sleep(pause_ms.saturating_sub(self.surroundings.now_ms() - began_ms)).await;
+                self.host.sleep(pause_ms.saturating_sub(self.host.now_ms() - began_ms)).await;
             }
         }
     }
@@ -163,7 +163,7 @@ impl Replicator<'_> {
 
     /// Chooses a lane's next batch. The entries that have waited longest come first.
     fn plan_batch(&self, region: &str, lane: usize) -> BatchPlan {
-        let now_ms = self.surroundings.now_ms();
+        let now_ms = self.host.now_ms();
         let state = self.state.lock();
         let mut due = Vec::new();
         for (id, table) in state.tables.iter().filter(|(_, table)| table.may_send_to(region, &state.peers)) {
@@ -263,7 +263,7 @@ impl Replicator<'_> {
 
     /// Notes how a flow's last attempt has ended. After a failure the flow pauses.
     fn note_result(&self, id: FollowedId, region: &str, problem: Option<String>) {
-        let retry_ms = self.surroundings.now_ms() + self.settings.tick_ms / 2;
+        let retry_ms = self.host.now_ms() + self.settings.tick_ms / 2;
         self.with_flow(id, region, |flow| {
             if problem.is_some() {
                 flow.retry_ms = retry_ms;
@@ -328,7 +328,7 @@ impl Replicator<'_> {
 
     /// Takes the next page of a copy. `iteration` lets the copier alternate between the tables.
     fn take_copy_job(&self, region: &str, iteration: usize) -> Option<CopyJob> {
-        let now_ms = self.surroundings.now_ms();
+        let now_ms = self.host.now_ms();
         let mut state = self.state.lock();
         let mut due = Vec::new();
         for (id, table) in state.tables.iter().filter(|(_, table)| table.may_copy_to(region, &state.peers)) {

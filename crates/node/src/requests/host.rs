@@ -7,8 +7,8 @@ use std::{
 
 use arc_swap::Guard;
 use dynamo_bucket_requests::{
-    Availability, ClientResult, Host, News, NodeContext, Notice, Observation, PeerStatus, Phase, Refused, Request,
-    RequestId, Settings, Waiter,
+    Availability, ClientResult, Host, NodeContext, Notice, Observation, PeerStatus, Phase, Refused, Request,
+    RequestEvent, RequestId, Settings, Waiter,
     buckets::BucketSettings,
     memory::{BUFFERED_BYTES, Lease},
 };
@@ -155,8 +155,8 @@ impl Host for NodeHost<'_> {
         self.node.requests.arrived.notify_one();
     }
 
-    fn step(&mut self, id: RequestId, news: News<'_>) {
-        self.node.requests.table.step(id, |request| request.step(news, &mut Self::new(self.node)));
+    fn step(&mut self, id: RequestId, event: RequestEvent<'_>) {
+        self.node.requests.table.step(id, |request| request.step(event, &mut Self::new(self.node)));
     }
 
     fn answer(&mut self, caller: ReplyTo, response: ClientResult) {

@@ -19,7 +19,8 @@ use std::{
 };
 
 use dynamo_bucket_requests::{
-    ClientRequest, ClientResult, Host as _, News, Progress, Refused, Request, Settings, coordinator, types::wrong_mode,
+    ClientRequest, ClientResult, Host as _, Progress, Refused, Request, RequestEvent, Settings, coordinator,
+    types::wrong_mode,
 };
 use dynamo_peer_link::Lost;
 use dynamo_ring::NodeId;
@@ -146,7 +147,7 @@ pub fn peer_lost(node: &Arc<LocalNode>, peer: NodeId, lost: Lost) {
     if lost == Lost::Broke {
         node.requests.last_break_us.store(node.clock.now_us(), Ordering::Relaxed);
     }
-    node.requests.table.sweep(|request| request.step(News::peer_lost(peer, lost), &mut NodeHost::new(node)));
+    node.requests.table.sweep(|request| request.step(RequestEvent::peer_lost(peer, lost), &mut NodeHost::new(node)));
 }
 
 /// Updates the latency from which on reads are hedged.
@@ -174,7 +175,7 @@ pub async fn run_ticker(node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
             if request.next_time() > now {
                 return Progress::Pending;
             }
-            request.step(News::time(), &mut NodeHost::new(&node))
+            request.step(RequestEvent::time(), &mut NodeHost::new(&node))
         });
         if *stop.borrow() && requests.in_flight() == 0 {
             return;

@@ -5,8 +5,8 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Availability, ClientRequest, ClientResult, Host, News, NodeContext, Notice, Observation, PeerStatus, Phase,
-    Progress, Refused, Request, RequestId, Settings, Waiter,
+    Availability, ClientRequest, ClientResult, Host, NodeContext, Notice, Observation, PeerStatus, Phase, Progress,
+    Refused, Request, RequestEvent, RequestId, Settings, Waiter,
     buckets::{BucketSettings, BucketTable},
     coordinator, forwarded_reply,
     memory::Lease,
@@ -229,11 +229,11 @@ impl Host for Cluster {
         }
     }
 
-    fn step(&mut self, id: RequestId, news: News<'_>) {
+    fn step(&mut self, id: RequestId, event: RequestEvent<'_>) {
         let Some(index) = self.requests.iter().position(|(known, ..)| *known == id) else { return };
         let (_, node, mut request) = self.requests.swap_remove(index);
         self.at = node;
-        if request.step(news, self) == Progress::Pending {
+        if request.step(event, self) == Progress::Pending {
             self.requests.push((id, node, request));
         }
     }

@@ -9,7 +9,7 @@ use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TimelineEvent};
 
 use crate::{
-    ClientResult, News, Observation, PeerStatus, Refused, Request, RequestId, Settings, Waiter,
+    ClientResult, Observation, PeerStatus, Refused, Request, RequestEvent, RequestId, Settings, Waiter,
     buckets::BucketSettings, hinted_handoff, memory::Lease,
 };
 
@@ -68,7 +68,7 @@ pub trait Host: NodeContext {
     /// Gives the request an id, calls [`Request::start`], and keeps the request until it has ended.
     fn start(&mut self, request: Request<Self::Caller>);
     /// Calls [`Request::step`], unless the request has ended.
-    fn step(&mut self, id: RequestId, news: News<'_>);
+    fn step(&mut self, id: RequestId, event: RequestEvent<'_>);
     /// Answers a client. Each request is answered once.
     fn answer(&mut self, caller: Self::Caller, response: ClientResult);
     /// Whether the caller wants its request's timeline.

@@ -37,7 +37,7 @@ pub mod types;
 mod waiter;
 
 pub use client::{ClientRequest, ClientResponse, ClientResult, Refused, forwarded_reply};
-pub use coordinator::{News, Progress, Request, RequestId};
+pub use coordinator::{Progress, Request, RequestEvent, RequestId};
 pub use dynamo_quorum::Durability;
 pub use hinted_handoff::Handoff;
 pub use host::{Host, NodeContext, Notice, Phase};

@@ -14,7 +14,7 @@ use crate::{
     detector::{Detector, Failure, PeerState},
     member::{Load, NodeInfo},
     message::{Digest, Message},
-    nodes::{News, Nodes},
+    nodes::{NodeUpdate, Nodes},
     probes::Probes,
 };
 
@@ -164,7 +164,7 @@ impl Gossip {
 
     /// This node's own news, from which a peer learns its address.
     fn introduction(&self) -> Message {
-        Message::Delta { nodes: self.nodes.my_news(), digest: None }
+        Message::Delta { nodes: self.nodes.my_update(), digest: None }
     }
 
     /// Contacts a seed at whose address no known node is. Through it this node may find nodes that know nothing of the
@@ -216,7 +216,7 @@ impl Gossip {
     /// Answers the first message of an exchange with what the peer lacks, and with this node's digest.
     fn on_digest(&mut self, from: NodeId, digest: &Digest, effects: &mut Effects) {
         self.nodes.note_digest(from, digest);
-        let nodes = self.nodes.news_for(digest);
+        let nodes = self.nodes.updates_for(digest);
         let own_digest = if digest.others.is_none() {
             self.whole_digest()
         } else {
@@ -233,11 +233,18 @@ impl Gossip {
         }
     }
 
-    fn on_delta(&mut self, from: NodeId, nodes: Vec<News>, digest: Option<Digest>, now: u64, effects: &mut Effects) {
+    fn on_delta(
+        &mut self,
+        from: NodeId,
+        nodes: Vec<NodeUpdate>,
+        digest: Option<Digest>,
+        now: u64,
+        effects: &mut Effects,
+    ) {
         // A peer that has lost its disk publishes versions that seem old. The correction makes it take a newer one. It
         // goes to the address in the message, because the known address may be outdated.
-        if let Some((address, news)) = self.nodes.correction_for(from, &nodes) {
-            let message = Message::Delta { nodes: vec![news], digest: None };
+        if let Some((address, updates)) = self.nodes.correction_for(from, &nodes) {
+            let message = Message::Delta { nodes: vec![updates], digest: None };
             effects.push(Effect::Send { to: Target::Address(address), message });
         }
         if self.nodes.learn(nodes) {
@@ -254,7 +261,7 @@ impl Gossip {
             return self.send(from, Message::Digest(self.whole_digest()), effects);
         }
 
-        let nodes = self.nodes.news_for(&digest);
+        let nodes = self.nodes.updates_for(&digest);
         let outdated = self.nodes.outdated_by(&digest);
         if !outdated.is_empty() {
             let request = Digest { buckets: self.buckets.digest(), ..self.nodes.digest_of(&outdated) };

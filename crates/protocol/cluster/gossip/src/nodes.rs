@@ -24,10 +24,10 @@ const DELTA_NODES_MAX: usize = 256;
 const NODES_MAX: usize = 1 << 16;
 
 /// The news that is sent about a node.
-pub(crate) type News = (NodeInfo, Version);
+pub(crate) type NodeUpdate = (NodeInfo, Version);
 
 /// What this node knows about one node.
-pub(crate) struct Known {
+pub(crate) struct KnownNode {
     pub info: NodeInfo,
     pub version: Version,
     pub detector: Detector,
@@ -39,7 +39,7 @@ pub(crate) struct Known {
     changed_at: u64,
 }
 
-impl Known {
+impl KnownNode {
     fn new(info: NodeInfo, version: Version, changed_at: u64) -> Self {
         Self {
             info,
@@ -63,7 +63,7 @@ impl Known {
         fingerprint.finish_mixed()
     }
 
-    fn news(&self) -> News {
+    fn update(&self) -> NodeUpdate {
         (self.info.clone(), self.version)
     }
 }
@@ -71,7 +71,7 @@ impl Known {
 /// All nodes that this node knows, including itself.
 pub(crate) struct Nodes {
     me: NodeId,
-    all: BTreeMap<NodeId, Known>,
+    all: BTreeMap<NodeId, KnownNode>,
     /// The version since which this node is at its present address. A peer that knows only an older version may look
     /// for it at a wrong one.
     address_version: Version,
@@ -84,10 +84,10 @@ pub(crate) struct Nodes {
 impl Nodes {
     pub fn new(me: NodeInfo, boot: u64, known: Vec<NodeInfo>) -> Self {
         let id = me.id;
-        let configured = known.into_iter().map(|info| (info.id, Known::new(info, Version::default(), 0)));
+        let configured = known.into_iter().map(|info| (info.id, KnownNode::new(info, Version::default(), 0)));
         let mut all: BTreeMap<_, _> = configured.collect();
         let version = Version::first(boot, me.incarnation);
-        all.insert(id, Known::new(me, version, 1));
+        all.insert(id, KnownNode::new(me, version, 1));
         Self { me: id, all, address_version: version, delta_cursor: NodeId::default(), changes: 1 }
     }
 
@@ -95,24 +95,24 @@ impl Nodes {
         self.me
     }
 
-    pub fn me(&self) -> &Known {
+    pub fn me(&self) -> &KnownNode {
         &self.all[&self.me]
     }
 
-    pub fn my_news(&self) -> Vec<News> {
-        vec![self.me().news()]
+    pub fn my_update(&self) -> Vec<NodeUpdate> {
+        vec![self.me().update()]
     }
 
-    pub fn get(&self, id: NodeId) -> Option<&Known> {
+    pub fn get(&self, id: NodeId) -> Option<&KnownNode> {
         self.all.get(&id)
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &Known> {
+    pub fn all(&self) -> impl Iterator<Item = &KnownNode> {
         self.all.values()
     }
 
     /// A node, unless it is this one.
-    pub fn other_mut(&mut self, id: NodeId) -> Option<&mut Known> {
+    pub fn other_mut(&mut self, id: NodeId) -> Option<&mut KnownNode> {
         self.all.get_mut(&id).filter(|known| known.info.id != self.me)
     }
 
@@ -160,7 +160,7 @@ impl Nodes {
         self.partial_digest(ids, |_| false)
     }
 
-    fn partial_digest(&self, ids: &[NodeId], is_recent: impl Fn(&Known) -> bool) -> Digest {
+    fn partial_digest(&self, ids: &[NodeId], is_recent: impl Fn(&KnownNode) -> bool) -> Digest {
         let ids: BTreeSet<_> = ids.iter().collect();
         let mut entries = Vec::new();
         let mut others = 0_u64;
@@ -221,9 +221,9 @@ impl Nodes {
     /// The news that this node has for the sender of a digest, as far as the digest tells. What comes from the
     /// configuration alone is no news. If there is more than one delta holds, the next delta continues where this one
     /// ended. Otherwise the last nodes would never be sent while the first ones keep changing.
-    pub fn news_for(&mut self, digest: &Digest) -> Vec<News> {
+    pub fn updates_for(&mut self, digest: &Digest) -> Vec<NodeUpdate> {
         let peer_versions: BTreeMap<_, _> = digest.entries.iter().copied().collect();
-        let is_news = |known: &&Known| match peer_versions.get(&known.info.id) {
+        let is_newer = |known: &&KnownNode| match peer_versions.get(&known.info.id) {
             Some(peer_version) => known.version > *peer_version,
             // Only a whole digest shows that the peer does not know a node.
             None => digest.others.is_none() && known.version > Version::default(),
@@ -231,18 +231,18 @@ impl Nodes {
 
         let after_cursor = self.all.range((Bound::Excluded(self.delta_cursor), Bound::Unbounded));
         let up_to_cursor = self.all.range(..=self.delta_cursor);
-        let mut candidates = after_cursor.chain(up_to_cursor).map(|(_, known)| known).filter(is_news);
-        let news: Vec<News> = candidates.by_ref().take(DELTA_NODES_MAX).map(Known::news).collect();
+        let mut candidates = after_cursor.chain(up_to_cursor).map(|(_, known)| known).filter(is_newer);
+        let updates: Vec<NodeUpdate> = candidates.by_ref().take(DELTA_NODES_MAX).map(KnownNode::update).collect();
         if candidates.next().is_some()
-            && let Some((last, _)) = news.last()
+            && let Some((last, _)) = updates.last()
         {
             self.delta_cursor = last.id;
         }
-        news
+        updates
     }
 
     /// Takes in news. Returns whether any of it was new.
-    pub fn learn(&mut self, nodes: Vec<News>) -> bool {
+    pub fn learn(&mut self, nodes: Vec<NodeUpdate>) -> bool {
         let changes_before = self.changes;
         for (info, version) in nodes {
             if info.id == self.me {
@@ -256,7 +256,7 @@ impl Nodes {
                 }
             } else if version > Version::default() && self.all.len() < NODES_MAX {
                 self.changes += 1;
-                self.all.insert(info.id, Known::new(info, version, self.changes));
+                self.all.insert(info.id, KnownNode::new(info, version, self.changes));
             }
         }
         self.changes > changes_before
@@ -264,14 +264,14 @@ impl Nodes {
 
     /// If a node says something about itself that is older than what is remembered here, returns the newer information
     /// and the address that the node gives. The caller sends it there.
-    pub fn correction_for(&self, from: NodeId, nodes: &[News]) -> Option<(String, News)> {
+    pub fn correction_for(&self, from: NodeId, nodes: &[NodeUpdate]) -> Option<(String, NodeUpdate)> {
         let (claimed, version) = nodes.iter().find(|(info, _)| info.id == from && info.id != self.me)?;
         let known = self.get(from)?;
         let is_outdated = known.version > *version || (known.version == *version && known.info != *claimed);
         if !is_outdated || claimed.peer_addr.is_empty() {
             return None;
         }
-        Some((claimed.peer_addr.clone(), known.news()))
+        Some((claimed.peer_addr.clone(), known.update()))
     }
 
     /// Other nodes know something newer about this node than it does, or something different with the same version.

@@ -35,7 +35,7 @@ use dynamo_quorum::Refusal;
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{ErrorCode, ReplicaReply, replica_reply::Reply};
 
-pub use self::request::{Attempt, News, Progress, Request, RequestId};
+pub use self::request::{Attempt, Progress, Request, RequestEvent, RequestId};
 pub(crate) use self::request::{Event, ReplicaState};
 pub use self::target::quorum;
 use crate::{ClientRequest, Host, NodeContext, Notice, Phase, Refused, errors::refusal_of_wire};

@@ -44,19 +44,19 @@ impl Attempt {
 
     /// Passes an event of this attempt to its request.
     pub(crate) fn deliver(self, event: Event<'_>, host: &mut impl Host) {
-        host.step(RequestId(self.0 >> u8::BITS), News { attempt: Some(self), event });
+        host.step(RequestId(self.0 >> u8::BITS), RequestEvent { attempt: Some(self), event });
     }
 }
 
 /// Something that happened to a request.
 #[derive(Debug)]
-pub struct News<'a> {
+pub struct RequestEvent<'a> {
     /// `None` if it concerns any attempt.
     attempt: Option<Attempt>,
     event: Event<'a>,
 }
 
-impl News<'_> {
+impl RequestEvent<'_> {
     /// The time of [`Request::next_time`] has come.
     pub fn time() -> Self {
         Self { attempt: None, event: Event::Time }
@@ -208,28 +208,29 @@ impl<C> Request<C> {
         progress
     }
 
-    /// Takes news. News of an earlier attempt changes nothing, nor does [`News::time`] before its time.
-    pub fn step(&mut self, news: News<'_>, host: &mut impl Host<Caller = C>) -> Progress {
-        let late = news.attempt.is_some_and(|attempt| attempt != self.call.attempt());
-        let early = matches!(news.event, Event::Time) && host.now_us() < self.next_time();
+    /// Takes news. News of an earlier attempt changes nothing, nor does [`RequestEvent::time`] before its time.
+    pub fn step(&mut self, event: RequestEvent<'_>, host: &mut impl Host<Caller = C>) -> Progress {
+        let late = event.attempt.is_some_and(|attempt| attempt != self.call.attempt());
+        let early = matches!(event.event, Event::Time) && host.now_us() < self.next_time();
         if late || early {
             return Progress::Pending;
         }
 
-        let sender = news.event.sender(host.me());
+        let sender = event.event.sender(host.me());
         // All requests hear of the end of a stream. A timeline shows it only if its request waits for that peer.
-        if self.call.has_timeline() && (news.attempt.is_some() || sender.is_some_and(|id| self.awaited().contains(&id)))
+        if self.call.has_timeline()
+            && (event.attempt.is_some() || sender.is_some_and(|id| self.awaited().contains(&id)))
         {
-            self.call.record_event(&news.event, host);
+            self.call.record_event(&event.event, host);
         }
 
         let was_open = self.call.caller.is_some();
         let progress = match &mut self.kind {
-            Kind::Get(get) => match get.step(news.event, &mut self.call, host) {
+            Kind::Get(get) => match get.step(event.event, &mut self.call, host) {
                 Progress::Ended => get.ready_update().map_or(Progress::Ended, |update| self.begin_update(update, host)),
                 pending => pending,
             },
-            Kind::Write(write) => write.step(news.event, &mut self.call, host),
+            Kind::Write(write) => write.step(event.event, &mut self.call, host),
         };
 
         let has_just_answered = was_open && self.call.caller.is_none();
@@ -288,7 +289,7 @@ impl<C> Request<C> {
         host.explain(caller, timeline.response.expect("a request has an answer when it ends"), timeline.events);
     }
 
-    /// When the request next needs [`News::time`].
+    /// When the request next needs [`RequestEvent::time`].
     pub fn next_time(&self) -> u64 {
         let next = match &self.kind {
             Kind::Get(get) => get.next_time(),

@@ -11,7 +11,7 @@ use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    ClientRequest, ClientResponse, ClientResult, Host as _, News, NodeContext as _,
+    ClientRequest, ClientResponse, ClientResult, Host as _, NodeContext as _, RequestEvent,
     buckets::{BucketSettings, BucketTable},
 };
 use dynamo_peer_link::Lost;
@@ -83,7 +83,7 @@ impl Cluster {
         let id = *id;
         let pause = request.next_time() - self.now_us;
         self.now_us += pause;
-        self.step(id, News::time());
+        self.step(id, RequestEvent::time());
         pause
     }
 
@@ -91,7 +91,7 @@ impl Cluster {
     fn lose(&mut self, peer: usize, lost: Lost) {
         self.queue.retain(|(to, _)| *to != peer);
         self.nodes[peer].connected = false;
-        self.0.step(self.0.requests[0].0, News::peer_lost(self.0.id(peer), lost));
+        self.0.step(self.0.requests[0].0, RequestEvent::peer_lost(self.0.id(peer), lost));
     }
 
     fn record(&self, bucket: &str) -> RecordKey {

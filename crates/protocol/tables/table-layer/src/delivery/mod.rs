@@ -42,7 +42,7 @@ type FeedId = (u16, TableId);
 pub struct Delivery<S> {
     state: Mutex<State<S>>,
     /// A feed may have something to send.
-    has_news: Signal,
+    has_changes: Signal,
     /// A feed's table is not in the node's cache, or a shard is closed that the cache has as open.
     has_stale_catalog: Signal,
     /// A target has failed.
@@ -81,7 +81,7 @@ impl<S> Default for Delivery<S> {
     fn default() -> Self {
         Delivery {
             state: Mutex::new(State { feeds: BTreeMap::new(), down: BTreeMap::new() }),
-            has_news: Signal::default(),
+            has_changes: Signal::default(),
             has_stale_catalog: Signal::default(),
             has_failure: Signal::default(),
         }
@@ -124,7 +124,7 @@ impl<S: TableSchema> Delivery<S> {
             update(feed);
         }
         drop(state);
-        self.has_news.raise();
+        self.has_changes.raise();
     }
 
     /// The delivery of each table's logs.

@@ -103,7 +103,7 @@ impl<S: TableSchema> Work<'_, S> {
         let mut timeout_ms = *TIMEOUT_MS.start();
         let mut timeout_changed_ms = 0;
         loop {
-            self.delivery.has_news.wait().await;
+            self.delivery.has_changes.wait().await;
             let mut pause_ms = 0;
             let mut has_all_responses = true;
             let full = self.backend.full_partitions();
@@ -167,7 +167,7 @@ impl<S: TableSchema> Work<'_, S> {
         }
         self.mark_down(failures, uses_reserve);
         // The next round finds out whether anything is left.
-        self.delivery.has_news.raise();
+        self.delivery.has_changes.raise();
 
         let round_ms = self.backend.now_ms() - began_ms;
         let pause_max_ms = (pause_factor * round_ms).clamp(PAUSE_MAX_MS, BUSY_PAUSE_MAX_MS);
@@ -354,7 +354,7 @@ impl<S: TableSchema> Work<'_, S> {
                 match result {
                     Ok(()) => {
                         state.down.remove(&destination);
-                        self.delivery.has_news.raise();
+                        self.delivery.has_changes.raise();
                     }
                     Err(error) => {
                         state.down.insert(destination, error);
@@ -379,7 +379,7 @@ impl<S: TableSchema> Work<'_, S> {
                     feed.is_outdated = true;
                 }
             }
-            self.delivery.has_news.raise();
+            self.delivery.has_changes.raise();
             self.backend.sleep(LOOP_PAUSE_MS).await;
         }
     }

@@ -41,7 +41,7 @@ impl<S: TableSchema> Work<'_, S> {
             }
             let trims = self.review(pass);
             // Also for the feeds whose pause after a failure has ended.
-            self.delivery.has_news.raise();
+            self.delivery.has_changes.raise();
             let results = stream::iter(trims).map(|trim| self.apply(trim)).buffer_unordered(CONCURRENCY).boxed();
             collect_until_silent(self.backend, TIMEOUT_MS, results).await;
         }

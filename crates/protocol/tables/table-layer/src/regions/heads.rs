@@ -64,7 +64,7 @@ impl Heads {
         since: (u64, u64),
     ) -> ((u64, u64), Vec<Grown>) {
         self.is_watched.store(!tables.is_empty(), Ordering::Relaxed);
-        let has_news = {
+        let has_changes = {
             let State { process, updates, logs } = &mut *self.state.lock();
             if *process == 0 {
                 *process = backend.random() | 1;
@@ -73,7 +73,7 @@ impl Heads {
             *logs = tables.iter().map(|id| (id.log(), logs.remove(&id.log()).unwrap_or_default())).collect();
             (*process, *updates) != since
         };
-        if !has_news {
+        if !has_changes {
             select(Box::pin(self.has_grown.wait()), backend.sleep(WAIT_MS)).await;
         }
 

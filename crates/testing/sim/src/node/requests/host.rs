@@ -3,8 +3,8 @@
 use std::{rc::Rc, sync::Arc};
 
 use dynamo_bucket_requests::{
-    ClientResponse, ClientResult, Host, News, NodeContext, Notice, Observation, PeerStatus, Phase, Progress, Refused,
-    Request, RequestId, Settings, Waiter, buckets::BucketSettings, forwarded_reply,
+    ClientResponse, ClientResult, Host, NodeContext, Notice, Observation, PeerStatus, Phase, Progress, Refused,
+    Request, RequestEvent, RequestId, Settings, Waiter, buckets::BucketSettings, forwarded_reply,
 };
 use dynamo_node_drivers::{links::ServerHost, maintenance};
 use dynamo_peer_link::{Class, Unsent};
@@ -157,9 +157,9 @@ impl Host for SimHost<'_> {
         self.run(id, Box::new(OpenRequest { request, notes }), |request, host| request.start(id, host));
     }
 
-    fn step(&mut self, id: RequestId, news: News<'_>) {
+    fn step(&mut self, id: RequestId, event: RequestEvent<'_>) {
         if let Some(entry) = self.node.requests.table.remove(&id) {
-            self.run(id, entry, |request, host| request.step(news, host));
+            self.run(id, entry, |request, host| request.step(event, host));
         }
     }
 

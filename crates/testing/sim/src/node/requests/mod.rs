@@ -9,7 +9,8 @@ mod observe;
 use std::collections::{BTreeMap, VecDeque};
 
 use dynamo_bucket_requests::{
-    Durability, Handoff, Host as _, News, Notice, Request, RequestId, Settings, Waiter, coordinator, hinted_handoff,
+    Durability, Handoff, Host as _, Notice, Request, RequestEvent, RequestId, Settings, Waiter, coordinator,
+    hinted_handoff,
 };
 use dynamo_node_drivers::{links, maintenance};
 use dynamo_peer_link::Lost;
@@ -136,7 +137,7 @@ impl Node {
             self.requests.broke_us = Some(kernel.clock_us());
         }
         for id in self.requests.table.keys().copied().collect::<Vec<_>>() {
-            SimHost::new(self, kernel).step(id, News::peer_lost(id_of(peer), lost));
+            SimHost::new(self, kernel).step(id, RequestEvent::peer_lost(id_of(peer), lost));
         }
     }
 
@@ -144,7 +145,7 @@ impl Node {
     pub(super) fn tick(&mut self, kernel: &mut Kernel) {
         if self.requests.tick_at.take_if(|at| *at <= kernel.clock_us()).is_some() {
             for id in self.requests.table.keys().copied().collect::<Vec<_>>() {
-                SimHost::new(self, kernel).step(id, News::time());
+                SimHost::new(self, kernel).step(id, RequestEvent::time());
             }
         }
     }

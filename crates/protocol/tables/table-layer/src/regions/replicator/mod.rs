@@ -147,7 +147,7 @@ struct Replicator<'a> {
     host: &'a dyn ReplicatorHost,
     state: Mutex<State>,
     /// For each region and lane: a log has grown.
-    has_news: BTreeMap<&'a str, [Signal; LANES]>,
+    has_changes: BTreeMap<&'a str, [Signal; LANES]>,
 }
 
 /// Runs a replicator. It never ends, and may be dropped at any time.
@@ -170,8 +170,8 @@ async fn work(settings: &Settings, host: &dyn ReplicatorHost) {
         links.insert(region.clone(), report);
     }
     let state = Mutex::new(State { links, ..State::default() });
-    let has_news = settings.links.keys().map(|region| (region.as_str(), Default::default())).collect();
-    let replicator = Replicator { settings, host, state, has_news };
+    let has_changes = settings.links.keys().map(|region| (region.as_str(), Default::default())).collect();
+    let replicator = Replicator { settings, host, state, has_changes };
 
     let mut loops = vec![replicator.make_rounds().boxed(), replicator.watch().boxed()];
     for region in settings.links.keys() {

@@ -188,7 +188,7 @@ impl Replicator<'_> {
             self.decide(table, event).await;
         }
         // A flow may have become ready.
-        for lane in &self.has_news[region] {
+        for lane in &self.has_changes[region] {
             lane.raise();
         }
     }

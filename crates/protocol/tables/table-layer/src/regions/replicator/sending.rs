@@ -96,7 +96,7 @@ impl Replicator<'_> {
             if let Some(state) = table.partitions.get_mut(usize::from(partition)) {
                 state.node = Some(node);
             }
-            for lanes in self.has_news.values() {
+            for lanes in self.has_changes.values() {
                 lanes[usize::from(partition) % LANES].raise();
             }
         }
@@ -108,7 +108,7 @@ impl Replicator<'_> {
             let BatchPlan { by_node, is_behind } = self.plan_batch(region, lane);
             if by_node.is_empty() {
                 let tick = self.host.sleep(self.settings.tick_ms);
-                select(self.has_news[region][lane].wait().boxed(), tick).await;
+                select(self.has_changes[region][lane].wait().boxed(), tick).await;
                 continue;
             }
 

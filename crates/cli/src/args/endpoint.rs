@@ -168,7 +168,7 @@ impl Endpoint {
             if let Some(value) = value
                 && is_unset(variable)
             {
-                line += &format!(" {flag} {}", hints::word(value));
+                line += &format!(" {flag} {}", hints::shell_quote(value));
             }
         }
         if self.via_endpoint && is_unset("DYNAMO_VIA_ENDPOINT") {
@@ -270,7 +270,7 @@ mod tests {
     fn nothing_is_shown_in_plaintext_and_half_a_pair_is_none() {
         let file = |name: &str| Some(PathBuf::from(name));
         let refused = |tls: Tls, says: &str| match tls.files() {
-            Err(Failure::Told(Exit::Usage, why)) => assert!(why.contains(says), "{why}"),
+            Err(Failure::Message(Exit::Usage, why)) => assert!(why.contains(says), "{why}"),
             other => panic!("{other:?}"),
         };
         assert!(Tls::default().files().unwrap().is_none());
@@ -308,10 +308,10 @@ mod tests {
         assert_eq!(config.endpoints, ["c:3"]);
         assert_eq!(config.tls.unwrap().certificate, Some(("own".into(), "key".into())));
         let half = Tls { tls_cert: Some("own".into()), ..Tls::default() };
-        assert!(matches!(given(half).config(), Err(Failure::Told(Exit::Usage, _))));
+        assert!(matches!(given(half).config(), Err(Failure::Message(Exit::Usage, _))));
         for (text, says) in [("{", "line 1"), (r#"{"tls_cat": "x"}"#, "tls_cat")] {
             fs::write(&file, text).unwrap();
-            let Err(Failure::Told(Exit::Usage, why)) = given(Tls::default()).config() else {
+            let Err(Failure::Message(Exit::Usage, why)) = given(Tls::default()).config() else {
                 panic!("{text} is taken")
             };
             assert!(why.contains("profile.json") && why.contains(says), "{why}");

@@ -14,7 +14,7 @@ use clap::{
     Args,
     builder::{PathBufValueParser, TypedValueParser},
 };
-pub use dynamo_terminal::formatting::shown;
+pub use dynamo_terminal::formatting::display_key;
 
 pub use self::endpoint::Endpoint;
 use crate::{failure::Failure, hints, output::Format};
@@ -114,10 +114,10 @@ pub struct Bucket {
 pub fn to_copy(bucket: &str, key: &[u8]) -> String {
     let bucket = match bucket {
         "" | dynamo_wire::DEFAULT_BUCKET => String::new(),
-        other => format!("--bucket {} ", hints::word(other)),
+        other => format!("--bucket {} ", hints::shell_quote(other)),
     };
     let separator = if key.starts_with(b"-") { "-- " } else { "" };
-    format!("{bucket}{separator}{}", hints::word(OsString::from_vec(key.to_vec())))
+    format!("{bucket}{separator}{}", hints::shell_quote(OsString::from_vec(key.to_vec())))
 }
 
 #[cfg(test)]

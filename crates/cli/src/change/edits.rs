@@ -6,7 +6,7 @@ use dynamo_wire::v1::{
     ring_edit::Edit::{self, Join, Leave, Remove, Replace, Update},
 };
 
-use crate::{failure::Failure, hints::word};
+use crate::{failure::Failure, hints::shell_quote};
 
 /// The highest weight that the ring accepts.
 const WEIGHT_MAX: u32 = 1_000_000;
@@ -113,7 +113,7 @@ fn parse_weight(text: &str) -> Result<u32, String> {
 /// The edits as flags for a shell.
 pub fn flags(edits: &[RingEdit]) -> String {
     let mut flags = Vec::new();
-    let mut add = |flag: &str, value: &str| flags.push(format!("{flag} {}", word(value)));
+    let mut add = |flag: &str, value: &str| flags.push(format!("{flag} {}", shell_quote(value)));
     for edit in edits.iter().filter_map(|edit| edit.edit.as_ref()) {
         match edit {
             Join(JoinEdit { node, weight: 0 }) => add("--join", node),

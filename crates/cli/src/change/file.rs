@@ -164,7 +164,7 @@ mod tests {
     fn what_is_no_plan_is_told_and_nothing_of_it_is_taken() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("plan.yaml");
-        assert!(matches!(read(&path), Err(Failure::Told(_, message)) if message.contains("can't be read")));
+        assert!(matches!(read(&path), Err(Failure::Message(_, message)) if message.contains("can't be read")));
         for text in [
             "",
             "version: 1",
@@ -174,7 +174,10 @@ mod tests {
             "version: 1\nedits: [{leave: {node: a}}]\nmore: 1",
         ] {
             fs::write(&path, text).unwrap();
-            assert!(matches!(read(&path), Err(Failure::Told(_, message)) if message.contains("is no plan")), "{text}");
+            assert!(
+                matches!(read(&path), Err(Failure::Message(_, message)) if message.contains("is no plan")),
+                "{text}"
+            );
         }
     }
 }

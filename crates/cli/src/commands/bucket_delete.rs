@@ -54,7 +54,7 @@ impl Command {
             let again = self.endpoint.command(&format!("bucket delete {}", self.name));
             let message =
                 format!("{error}. The bucket may be partly deleted, and refuse its clients. Run `{again}` again");
-            Failure::Told(exit_of(&error.code), message)
+            Failure::Message(exit_of(&error.code), message)
         })?;
         // The nodes help with a deletion that takes long, so this command may have deleted only a part.
         let deleted = deleted.max(found);

@@ -17,7 +17,7 @@ pub fn version_to_json(version: Option<&Version>) -> Value {
 /// Prints the result of a conditional put or delete. Fails if the condition did not hold.
 pub fn report(result: &Conditional, bucket: &str, key: &[u8], format: args::Output) -> Result<(), Failure> {
     let version = result.version.as_ref();
-    let shown = args::shown(key);
+    let shown = args::display_key(key);
     let printed = match version {
         _ if format.json() => output::document(&json!({
             "key": output::bytes_to_json(key),
@@ -35,5 +35,5 @@ pub fn report(result: &Conditional, bucket: &str, key: &[u8], format: args::Outp
     // The condition decides the exit code, even if the output could not be written.
     let state = version.map_or_else(|| "is not there".to_owned(), |version| format!("exists with version {version}"));
     let message = format!("the condition does not hold, because the key {shown} {state}: nothing was changed");
-    Err(Failure::Told(Exit::ConditionFailed, message))
+    Err(Failure::Message(Exit::ConditionFailed, message))
 }

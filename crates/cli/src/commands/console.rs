@@ -62,7 +62,7 @@ impl Command {
         dynamo_output::outln!("The console is at {url}{page}\n{rights}. Ctrl-C ends it.");
         tokio::select! {
             never = serving => match never {},
-            _ = stopping.told() => Ok(()),
+            _ = stopping.received() => Ok(()),
         }
     }
 

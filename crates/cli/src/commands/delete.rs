@@ -115,7 +115,7 @@ impl Command {
             // In a table the context would be a condition, for which the user has not asked.
             Content::Plain(found) if found.version().is_some() => self.delete_with(client, key, Bytes::new()).await,
             Content::Plain(found) if !found.values.is_empty() => self.delete_with(client, key, found.context).await,
-            _ => Err(Failure::not_found(format!("the key {} is not there; nothing to delete", args::shown(key)))),
+            _ => Err(Failure::not_found(format!("the key {} is not there; nothing to delete", args::display_key(key)))),
         }
     }
 
@@ -149,7 +149,7 @@ impl Command {
                 "exists": exists.ok(),
             }));
         }
-        let key = args::shown(key);
+        let key = args::display_key(key);
         output::line(match exists {
             Ok(false) => format!("deleted {key}"),
             Ok(true) => format!("deleted what was read of {key}, but the key still has a value from another write"),

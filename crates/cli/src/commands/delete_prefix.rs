@@ -73,13 +73,13 @@ async fn delete_and_recount(keys: &Keys) -> Result<u64, Failure> {
             0 if !error.is_transient() => String::new(),
             deleted => format!(". Deleted so far: at least {deleted}. Run the command again for the rest"),
         };
-        Failure::Told(exit_of(&error.code), format!("{error}{rest}"))
+        Failure::Message(exit_of(&error.code), format!("{error}{rest}"))
     })?;
 
     // A concurrent write survives the deletion of its key, and only another scan shows that.
     let recount = keys.count().await.map_err(|error| {
         let deleted = counted(keys.deleted(), "key");
-        Failure::Told(exit_of(&error.code), format!("{error}. Deleted: {deleted}. Others may be left"))
+        Failure::Message(exit_of(&error.code), format!("{error}. Deleted: {deleted}. Others may be left"))
     })?;
     Ok(recount.keys)
 }

@@ -77,7 +77,7 @@ impl Command {
             let item = Item::new(&self.endpoint, table, values, self.output).await?;
             return item.get(is_consistent, self.typed).await;
         }
-        let advice = format!("get --table TABLE {}", Vec::from_iter(values.map(hints::word)).join(" "));
+        let advice = format!("get --table TABLE {}", Vec::from_iter(values.map(hints::shell_quote)).join(" "));
         items::or_table(self.get().await, &self.endpoint, &self.bucket.bucket, &advice).await
     }
 
@@ -108,7 +108,7 @@ impl Command {
         }
         // A missing key decides the exit code, even if the output could not be written.
         if !exists {
-            return Err(Failure::not_found(format!("the key {} is not there", args::shown(&key))));
+            return Err(Failure::not_found(format!("the key {} is not there", args::display_key(&key))));
         }
         match content {
             Content::Plain(found) => self.print(&key, &found),
@@ -142,7 +142,7 @@ impl Command {
             _ if self.raw => {
                 dynamo_output::errln!(
                     "error: {} has {} siblings; --raw prints one value only",
-                    args::shown(key),
+                    args::display_key(key),
                     found.values.len()
                 );
                 Err(Failure::Silent(Exit::Usage))

@@ -146,8 +146,8 @@ fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &ApiEndpoint) ->
         Err(failure) => failure.message().contains("--param"),
     };
     match (&failure, paths) {
-        (Failure::Told(Exit::Usage, _), [path]) if (path.is_file() || path.is_dir()) && defines(path) => {
-            let create = endpoint.command(&format!("table create --from {}", hints::word(path)));
+        (Failure::Message(Exit::Usage, _), [path]) if (path.is_file() || path.is_dir()) && defines(path) => {
+            let create = endpoint.command(&format!("table create --from {}", hints::shell_quote(path)));
             failure.and(&format!("The input defines tables. To create them, use\n  {create}"))
         }
         _ => failure,

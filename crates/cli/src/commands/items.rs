@@ -87,7 +87,7 @@ impl Item {
         }
         let key: Value = names.iter().map(|name| (name, item[name].clone())).collect();
         match self.api.call(Operation::PutItem, &put).await {
-            Err(error) if error.is("ConditionalCheckFailedException") => Err(Failure::Told(
+            Err(error) if error.is("ConditionalCheckFailedException") => Err(Failure::Message(
                 Exit::ConditionFailed,
                 format!("the item {} exists. Nothing was changed", self.shown(&key)),
             )),
@@ -137,7 +137,10 @@ impl Item {
 /// Refuses a word too many for a bucket.
 pub fn check_no_sort_key(given: Option<&OsStr>) -> Result<(), Failure> {
     let why = |word| {
-        format!("unexpected argument {}: only a DynamoDB table has a sort key, and needs --table", hints::word(word))
+        format!(
+            "unexpected argument {}: only a DynamoDB table has a sort key, and needs --table",
+            hints::shell_quote(word)
+        )
     };
     given.map_or(Ok(()), |word| Err(Failure::usage(why(word))))
 }
@@ -155,11 +158,11 @@ pub async fn or_table(
         client.describe_bucket(bucket).await.err().filter(|error| error.code == Code::UnknownBucket)?;
         endpoint.api().await.ok()?.describe_table(bucket).await.ok()
     };
-    let is_refused = matches!(result, Err(Failure::Told(Exit::Usage, _))) && bucket != dynamo_wire::DEFAULT_BUCKET;
+    let is_refused = matches!(result, Err(Failure::Message(Exit::Usage, _))) && bucket != dynamo_wire::DEFAULT_BUCKET;
     if !is_refused || Box::pin(is_table).await.is_none() {
         return result;
     }
-    let command = endpoint.command(&advice.replace("TABLE", &hints::word(bucket)));
+    let command = endpoint.command(&advice.replace("TABLE", &hints::shell_quote(bucket)));
     Err(Failure::usage(format!(
         "{} is a DynamoDB table, and no bucket: nothing was read or written. Use\n  {command}",
         inert(bucket)

@@ -132,7 +132,7 @@ pub(super) fn is_redirected_to_file() -> bool {
 fn incomplete(error: dynamo_client::Error, count: u64) -> Failure {
     match count {
         0 => error.into(),
-        _ => Failure::Told(
+        _ => Failure::Message(
             exit_of(&error.code),
             format!("the listing ends early, after {}: {error}", counted(count, "key")),
         ),

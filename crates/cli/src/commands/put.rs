@@ -149,7 +149,7 @@ impl Command {
         if written.siblings > 1 {
             dynamo_output::errln!(
                 "note: {} now has {} siblings. `{} {}` shows them; put the merged value with that context",
-                args::shown(key),
+                args::display_key(key),
                 written.siblings,
                 self.endpoint.command("get"),
                 args::to_copy(bucket, key)

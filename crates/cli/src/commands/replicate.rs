@@ -62,7 +62,7 @@ impl Command {
         let replicator = Replicator { cluster, region: self.region, links, announced, may_stand_by: self.standby, log };
         tokio::select! {
             never = replicator.run() => match never {},
-            _ = stop.told() => Ok(()),
+            _ = stop.received() => Ok(()),
         }
     }
 

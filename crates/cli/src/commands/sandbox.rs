@@ -163,7 +163,7 @@ impl Command {
                 return Ok(());
             }
             result = serve_once_ready => result,
-            _ = signals.told() => Ok(()),
+            _ = signals.received() => Ok(()),
         };
         // The node stops before its folder is deleted, also after a failure.
         stop.send_replace(true);

@@ -251,10 +251,10 @@ impl Command {
         };
         let stopping = Notify::new();
         let second_signal = async {
-            stop.told().await;
+            stop.received().await;
             stopping.notify_one();
             // A supervisor may send SIGTERM both to the process and to its group.
-            while stop.told().await != SignalKind::interrupt() {}
+            while stop.received().await != SignalKind::interrupt() {}
         };
         tokio::select! {
             () = trigger.serve(connect, stopping.notified()) => Ok(()),

@@ -107,7 +107,7 @@ impl Command {
         };
 
         if !self.output.json() {
-            return output::line(format!("updated {}", args::shown(&key)));
+            return output::line(format!("updated {}", args::display_key(&key)));
         }
         let mut document = json!({ "key": output::bytes_to_json(&key), "bucket": self.bucket });
         if let Some(timeline) = timeline {

@@ -175,7 +175,7 @@ impl Command {
         };
         let result = tokio::select! {
             result = watch.run() => result.map_err(|WatchFailure(failure)| failure),
-            _ = stop.told() => Ok(()),
+            _ = stop.received() => Ok(()),
         };
         watch.save().and(result)
     }

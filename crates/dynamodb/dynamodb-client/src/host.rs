@@ -22,7 +22,7 @@ pub trait Host {
     /// A random number.
     fn random(&self) -> u64;
     /// Shows a line to the user.
-    fn tell(&self, line: &str);
+    fn note(&self, line: &str);
     /// Says why the work waits. It is called often, so the host may leave lines out.
     fn waiting(&self, why: &str);
     /// The rule that is switched off. It counts only with the feature `known-bad`.

@@ -32,7 +32,7 @@ pub fn main_with(settings: Settings) -> ExitCode {
     let code = match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            log::last_words(|| tracing::error!("{error:#}"));
+            log::log_fatal(|| tracing::error!("{error:#}"));
             ExitCode::FAILURE
         }
     };
@@ -48,7 +48,7 @@ fn start_log(settings: &Settings) -> anyhow::Result<()> {
         LogFormat::Json => Format::Json,
     };
     log::init(format, filter, |panic, backtrace| tracing::error!(%backtrace, "{panic}"));
-    if let Some(doubt) = log::doubt(level) {
+    if let Some(doubt) = log::filter_warning(level) {
         log::always(|| tracing::warn!("--log-level may hold back what you want to see: {doubt}"));
     }
     Ok(())
@@ -74,7 +74,7 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
     let leadership = Leadership::new(client.clone(), &settings.namespace, &settings.lease_name, &settings.identity);
 
     let mut signals = Stop::listen().context("signal handlers can't be installed")?;
-    let stop = signals.told();
+    let stop = signals.received();
     tokio::pin!(stop);
     let ports = serve_ports(client.clone(), settings.clone());
     tokio::pin!(ports);

@@ -73,11 +73,11 @@ impl ClientHost for &LinkRouter {
         self.membership.on_failure(peer, lost);
     }
 
-    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
+    fn notify_handoff(&mut self, event: hinted_handoff::Event) {
         self.node.handoff.send(event);
     }
 
-    fn tell_maintenance(&mut self, event: maintenance::Event<Self::ReplyPermit>) {
+    fn notify_maintenance(&mut self, event: maintenance::Event<Self::ReplyPermit>) {
         self.node.maintenance.report(event);
     }
 }

@@ -35,7 +35,7 @@ impl Signals {
 
     async fn next_signal(&mut self) -> SignalKind {
         loop {
-            let kind = self.stop.told().await;
+            let kind = self.stop.received().await;
             if kind != SignalKind::interrupt() || !self.with_stdin {
                 return kind;
             }

@@ -104,7 +104,7 @@ impl Host for StartingNode<'_> {
     }
 
     /// A sender that is gone counts as a stop, as it does for the node's tasks.
-    fn is_told_to_stop(&self) -> bool {
+    fn is_stopping(&self) -> bool {
         *self.stop.borrow() || self.stop.has_changed().is_err()
     }
 }

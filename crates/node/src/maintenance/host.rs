@@ -133,11 +133,11 @@ impl Host for MaintenanceHost {
         metrics::gauge!("dynamo_store_strained").set(u8::from(upkeep.is_strained));
     }
 
-    fn tell_membership(&mut self, version: u64, ring_config: &RingConfig) {
+    fn notify_membership(&mut self, version: u64, ring_config: &RingConfig) {
         self.membership.ring_changed(version, ring_config);
     }
 
-    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
+    fn notify_handoff(&mut self, event: hinted_handoff::Event) {
         self.node.handoff.send(event);
     }
 

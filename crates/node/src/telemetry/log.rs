@@ -22,7 +22,7 @@ pub fn init(config: &LogConfig) -> Result<(), String> {
         filter,
         |panic, backtrace| tracing::error!(target: "dynamo_node::telemetry", %backtrace, "{panic}"),
     );
-    if let Some(doubt) = log::doubt(&config.level) {
+    if let Some(doubt) = log::filter_warning(&config.level) {
         log::always(|| {
             tracing::warn!(target: "dynamo_node::telemetry", "log.level may hold back what you want to see: \
                 {doubt}")
@@ -33,5 +33,5 @@ pub fn init(config: &LogConfig) -> Result<(), String> {
 
 /// Logs why the process ends, even if the filter hides errors.
 pub fn log_fatal(error: &dyn Display) {
-    log::last_words(|| tracing::error!(target: "dynamo_node::telemetry", "{error}"));
+    log::log_fatal(|| tracing::error!(target: "dynamo_node::telemetry", "{error}"));
 }

@@ -40,9 +40,9 @@ pub trait ClientHost {
     /// Calls [`membership::Driver::on_failure`](crate::membership::Driver::on_failure).
     fn peer_failed(&mut self, peer: NodeId, lost: Lost);
     /// Queues an event for hinted handoff.
-    fn tell_handoff(&mut self, event: hinted_handoff::Event);
+    fn notify_handoff(&mut self, event: hinted_handoff::Event);
     /// Queues an event for the driver of maintenance.
-    fn tell_maintenance(&mut self, event: maintenance::Event<Self::ReplyPermit>);
+    fn notify_maintenance(&mut self, event: maintenance::Event<Self::ReplyPermit>);
 }
 
 /// A peer has sent a request.
@@ -68,7 +68,7 @@ pub fn on_stream_open(peer: NodeId, class: Class, host: &mut impl ClientHost) {
         // that it is reachable.
         Class::Background => {
             if host.availability(peer) == Some(Availability::Up) {
-                host.tell_handoff(hinted_handoff::Event::Reachable(peer, true));
+                host.notify_handoff(hinted_handoff::Event::Reachable(peer, true));
             }
         }
     }
@@ -83,8 +83,8 @@ pub fn on_reply(peer: NodeId, class: Class, reply: ReplicaReply, host: &mut impl
     match class {
         Class::Foreground => host.bucket_reply(peer, reply),
         Class::Background => match maintenance::call_of(&reply) {
-            Some(call) => host.tell_maintenance(maintenance::Event::Reply { call, reply: reply.reply }),
-            None => host.tell_handoff(hinted_handoff::Event::Reply(reply)),
+            Some(call) => host.notify_maintenance(maintenance::Event::Reply { call, reply: reply.reply }),
+            None => host.notify_handoff(hinted_handoff::Event::Reply(reply)),
         },
     }
 }
@@ -99,8 +99,8 @@ pub fn on_stream_end(peer: NodeId, class: Class, lost: Lost, host: &mut impl Cli
             host.bucket_stream_end(peer, lost);
         }
         Class::Background => {
-            host.tell_handoff(hinted_handoff::Event::Reachable(peer, false));
-            host.tell_maintenance(maintenance::Event::StreamEnded(peer));
+            host.notify_handoff(hinted_handoff::Event::Reachable(peer, false));
+            host.notify_maintenance(maintenance::Event::StreamEnded(peer));
         }
     }
 }

@@ -53,9 +53,9 @@ pub trait Host {
     /// Sets whether a peer has a newer ring configuration, and so perhaps a new bucket.
     fn set_behind(&mut self, is_behind: bool);
     /// Queues an [`Event::Version`](crate::maintenance::Event::Version) for maintenance.
-    fn tell_maintenance(&mut self, node: NodeId, version: u64);
+    fn notify_maintenance(&mut self, node: NodeId, version: u64);
     /// Queues an event for hinted handoff.
-    fn tell_handoff(&mut self, event: hinted_handoff::Event);
+    fn notify_handoff(&mut self, event: hinted_handoff::Event);
 
     /// A round of gossip is over. The host does its own periodic work then.
     fn round_ended(&mut self, gossip: &Gossip);
@@ -259,11 +259,11 @@ impl Driver {
     /// Tells requests, hinted handoff and maintenance what gossip knows about each node.
     fn publish_peers(&self, host: &mut impl Host) {
         for (info, detector) in self.machine.members() {
-            host.tell_maintenance(info.id, info.ring_version);
+            host.notify_maintenance(info.id, info.ring_version);
             if host.has_links(info.id) {
                 let availability = Availability::of(detector.state(), info);
                 host.set_peer(info, availability);
-                host.tell_handoff(hinted_handoff::Event::Reachable(info.id, availability == Availability::Up));
+                host.notify_handoff(hinted_handoff::Event::Reachable(info.id, availability == Availability::Up));
             }
         }
     }

@@ -38,7 +38,7 @@ pub trait Host {
     /// The other nodes in the view.
     fn peers(&self) -> Vec<PeerLink>;
     /// Whether the node was told to stop. It then waits no longer.
-    fn is_told_to_stop(&self) -> bool;
+    fn is_stopping(&self) -> bool;
 }
 
 /// A peer to which the node has links.
@@ -131,7 +131,7 @@ impl Startup {
     /// What the host has to do next. `None` once the node has started.
     pub fn next_action(&mut self, host: &impl Host) -> Option<Action> {
         let is_waiting = !matches!(self.stage, Stage::TakeRequests | Stage::BecomeReady | Stage::Done);
-        if is_waiting && host.is_told_to_stop() {
+        if is_waiting && host.is_stopping() {
             self.stage = Stage::TakeRequests;
         }
         while !matches!(self.stage, Stage::Done) {
@@ -287,7 +287,7 @@ mod tests {
         gossip: Gossip,
         peer: PeerLink,
         ring_members: Vec<NodeId>,
-        is_told_to_stop: bool,
+        is_stopping: bool,
     }
 
     impl Node {
@@ -297,7 +297,7 @@ mod tests {
             let mut gossip = Gossip::new(info(ME), 1, Vec::new(), vec![info(PEER)], settings);
             gossip.on_tick(0, 0, &mut Effects::new());
             let peer = PeerLink { id: PEER, availability: Availability::Down, is_open: false };
-            Self { now_us: 0, gossip, peer, ring_members: ring_members.to_vec(), is_told_to_stop: false }
+            Self { now_us: 0, gossip, peer, ring_members: ring_members.to_vec(), is_stopping: false }
         }
 
         fn connect(&mut self) {
@@ -349,8 +349,8 @@ mod tests {
             vec![self.peer]
         }
 
-        fn is_told_to_stop(&self) -> bool {
-            self.is_told_to_stop
+        fn is_stopping(&self) -> bool {
+            self.is_stopping
         }
     }
 
@@ -382,7 +382,7 @@ mod tests {
             [Action::ReportAlone, Action::ReportNoRing, Action::ReportNoRing]
         );
 
-        node.is_told_to_stop = true;
+        node.is_stopping = true;
         assert_eq!(node.run(&mut startup, SECOND), [Action::TakeRequests, Action::BecomeReady]);
     }
 }

@@ -45,7 +45,7 @@ pub fn init(format: Format, filter: EnvFilter, panicked: fn(&PanicHookInfo<'_>, 
 
 /// Logs why the process ends, whatever the filter is, and returns once the line is written. It does not wait for a
 /// reader that does not read.
-pub fn last_words(log: impl Fn()) {
+pub fn log_fatal(log: impl Fn()) {
     // Makes room, in case the reader is only slow.
     dynamo_output::flush();
     always(log);
@@ -123,7 +123,7 @@ pub fn filter(level: &str) -> Result<EnvFilter, String> {
 }
 
 /// A warning about a valid filter that may hide more than its author wants.
-pub fn doubt(level: &str) -> Option<String> {
+pub fn filter_warning(level: &str) -> Option<String> {
     let targets = level.split(',').map(|part| part.split(['=', '[']).next().unwrap_or_default().trim());
     let modules = targets.filter(|target| !target.is_empty() && target.parse::<LevelFilter>().is_err());
     for module in modules {
@@ -159,17 +159,17 @@ mod tests {
     fn arbitrary_filters_never_panic() {
         dynamo_test_support::fuzz::with_rubbish(5_000, |bytes| {
             let level = String::from_utf8_lossy(bytes);
-            let _ = (filter(&level), doubt(&level));
+            let _ = (filter(&level), filter_warning(&level));
         });
     }
 
     #[test]
     fn filters_that_silence_nearly_all_get_a_warning() {
         for good in ["info", "off", "warn,dynamo_node=debug", "dynamo_node::link=trace", "[span]=debug", ""] {
-            assert_eq!(doubt(good), None, "{good}");
+            assert_eq!(filter_warning(good), None, "{good}");
         }
-        assert!(doubt("info,dynamo-node=debug").unwrap().contains("\"dynamo-node\""));
-        assert!(doubt("inof").unwrap().contains("no level"));
+        assert!(filter_warning("info,dynamo-node=debug").unwrap().contains("\"dynamo-node\""));
+        assert!(filter_warning("inof").unwrap().contains("no level"));
     }
 
     #[test]

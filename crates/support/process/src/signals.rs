@@ -17,7 +17,8 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// From now on, SIGTERM, SIGINT and SIGHUP no longer end the process. They are kept until [`Stop::told`] is called.
+    /// From now on, SIGTERM, SIGINT and SIGHUP no longer end the process. They are kept until [`Stop::received`] is
+    /// called.
     ///
     /// # Errors
     /// The system refused.
@@ -36,7 +37,7 @@ impl Stop {
     }
 
     /// Waits until the process is told to stop: by SIGTERM (`kill`), SIGINT (Ctrl-C) or SIGHUP (its terminal closed).
-    pub async fn told(&mut self) -> SignalKind {
+    pub async fn received(&mut self) -> SignalKind {
         tokio::select! {
             () = next(&mut self.terminate) => SignalKind::terminate(),
             () = next(&mut self.interrupt) => SignalKind::interrupt(),

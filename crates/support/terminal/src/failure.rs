@@ -24,7 +24,7 @@ pub enum Exit {
 #[derive(Debug)]
 pub enum Failure {
     /// Print the message, and exit with the code.
-    Told(Exit, String),
+    Message(Exit, String),
     /// The message was printed already.
     Silent(Exit),
     /// The reader of the output has closed the pipe, as in `dynamo ring | head`. This is no failure.
@@ -34,28 +34,28 @@ pub enum Failure {
 impl Failure {
     /// Wrong usage.
     pub fn usage(message: impl Into<String>) -> Self {
-        Self::Told(Exit::Usage, message.into())
+        Self::Message(Exit::Usage, message.into())
     }
 
     /// A failure that may be temporary, or that was not expected.
     pub fn unavailable(message: impl Into<String>) -> Self {
-        Self::Told(Exit::Unavailable, message.into())
+        Self::Message(Exit::Unavailable, message.into())
     }
 
     /// Something does not exist.
     pub fn not_found(message: impl Into<String>) -> Self {
-        Self::Told(Exit::NotFound, message.into())
+        Self::Message(Exit::NotFound, message.into())
     }
 
     /// A file can't be used. `doing` says what the command tried.
     pub fn file(doing: impl fmt::Display, error: &io::Error) -> Self {
-        Self::Told(Exit::Unavailable, format!("{doing}: {error}"))
+        Self::Message(Exit::Unavailable, format!("{doing}: {error}"))
     }
 
     /// The message. It is empty if there is nothing left to tell.
     pub fn message(&self) -> &str {
         match self {
-            Self::Told(_, message) => message,
+            Self::Message(_, message) => message,
             Self::Silent(_) | Self::BrokenPipe => "",
         }
     }
@@ -64,7 +64,7 @@ impl Failure {
     #[must_use]
     pub fn and(self, more: &str) -> Self {
         match self {
-            Self::Told(exit, message) => Self::Told(exit, format!("{}. {more}", message.trim_end_matches('.'))),
+            Self::Message(exit, message) => Self::Message(exit, format!("{}. {more}", message.trim_end_matches('.'))),
             other => other,
         }
     }
@@ -72,7 +72,7 @@ impl Failure {
     /// Prints the message to standard error, and returns the exit code.
     pub fn report(self) -> ExitCode {
         match self {
-            Self::Told(exit, message) => {
+            Self::Message(exit, message) => {
                 dynamo_output::errln!("error: {}", crate::formatting::inert_lines(&message));
                 ExitCode::from(exit as u8)
             }
@@ -84,7 +84,7 @@ impl Failure {
 
 impl From<dynamo_client::Error> for Failure {
     fn from(error: dynamo_client::Error) -> Self {
-        Self::Told(exit_of(&error.code), error.to_string())
+        Self::Message(exit_of(&error.code), error.to_string())
     }
 }
 
@@ -136,6 +136,6 @@ mod tests {
     fn a_reader_that_went_away_is_no_failure() {
         let broken = Failure::from(io::Error::from(io::ErrorKind::BrokenPipe));
         assert!(matches!(broken, Failure::BrokenPipe));
-        assert!(matches!(Failure::from(io::Error::other("disk")), Failure::Told(Exit::Unavailable, _)));
+        assert!(matches!(Failure::from(io::Error::other("disk")), Failure::Message(Exit::Unavailable, _)));
     }
 }

@@ -5,10 +5,10 @@ use std::{borrow::Cow, ffi::OsStr, os::unix::ffi::OsStrExt};
 use crate::hints;
 
 /// A key in a form for users.
-pub fn shown(key: &[u8]) -> String {
+pub fn display_key(key: &[u8]) -> String {
     match std::str::from_utf8(key) {
         Ok(text) => text.to_owned(),
-        Err(_) => hints::word(OsStr::from_bytes(key)),
+        Err(_) => hints::shell_quote(OsStr::from_bytes(key)),
     }
 }
 

@@ -11,7 +11,7 @@ pub fn program() -> String {
     if let Some(called) = by_kubectl() {
         return called;
     }
-    env::args_os().next().map_or_else(|| "dynamo".to_owned(), word)
+    env::args_os().next().map_or_else(|| "dynamo".to_owned(), shell_quote)
 }
 
 /// How `kubectl dynamo` was called, if it runs this program. Its commands differ from those of `dynamo`.
@@ -20,7 +20,7 @@ pub fn by_kubectl() -> Option<String> {
 }
 
 /// Quotes an argument as one word for a shell.
-pub fn word(argument: impl AsRef<OsStr>) -> String {
+pub fn shell_quote(argument: impl AsRef<OsStr>) -> String {
     let argument = argument.as_ref();
     let Some(text) = argument.to_str().filter(|text| !text.contains(char::is_control)) else {
         return escaped(argument.as_bytes());
@@ -57,10 +57,10 @@ mod tests {
             [b"cart:alice", "zażółć".as_bytes(), b"two words", b"it's $HOME", b"", b"~", b"a\nb\\", b"\xff\x00'\xfe"];
         for text in texts.map(|text| text.strip_suffix(b"\0").unwrap_or(text)) {
             let text: Vec<u8> = text.iter().copied().filter(|byte| *byte != 0).collect();
-            let word = word(OsStr::from_bytes(&text));
+            let word = shell_quote(OsStr::from_bytes(&text));
             let printed = Command::new("/bin/bash").args(["-c", &format!("printf %s {word}")]).output().unwrap();
             assert_eq!(printed.stdout, text, "{word}");
         }
-        assert_eq!(word("a/b.c"), "a/b.c");
+        assert_eq!(shell_quote("a/b.c"), "a/b.c");
     }
 }

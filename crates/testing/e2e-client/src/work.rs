@@ -112,7 +112,7 @@ fn watch_for_stop(file: PathBuf) -> anyhow::Result<watch::Receiver<Stop>> {
         let mut poll = interval(Duration::from_millis(100));
         loop {
             tokio::select! {
-                _ = signals.told() => break,
+                _ = signals.received() => break,
                 _ = poll.tick() => {}
             }
             if *sender.borrow() == Stop::No && file.exists() {

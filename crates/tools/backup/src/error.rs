@@ -74,7 +74,7 @@ impl From<Error> for Failure {
             _ if error.is_refusal() => Exit::Usage,
             _ => Exit::Unavailable,
         };
-        Self::Told(exit, error.to_string())
+        Self::Message(exit, error.to_string())
     }
 }
 

@@ -182,8 +182,8 @@ impl Server {
         let _ = self.calls.send(QueuedCall { call, reply }).await;
         match response.await.unwrap_or_else(|_| Err(Failure::unavailable("the console is ending"))) {
             Ok(response) => document(StatusCode::OK, &response),
-            Err(Failure::Told(Exit::Unavailable, why)) => refusal(StatusCode::SERVICE_UNAVAILABLE, &why),
-            Err(Failure::Told(_, why)) => refusal(StatusCode::BAD_REQUEST, &why),
+            Err(Failure::Message(Exit::Unavailable, why)) => refusal(StatusCode::SERVICE_UNAVAILABLE, &why),
+            Err(Failure::Message(_, why)) => refusal(StatusCode::BAD_REQUEST, &why),
             Err(Failure::Silent(_) | Failure::BrokenPipe) => unreachable!("a call prints nothing"),
         }
     }

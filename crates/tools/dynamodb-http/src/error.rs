@@ -36,7 +36,7 @@ impl From<CallError> for Failure {
         match error {
             Error::Differs(why) => Self::not_found(why),
             _ if error.is("ConditionalCheckFailedException") || error.is("DuplicateItemException") => {
-                Self::Told(Exit::ConditionFailed, format!("{error}. Nothing was changed"))
+                Self::Message(Exit::ConditionFailed, format!("{error}. Nothing was changed"))
             }
             _ if error.is_not_found() => {
                 Self::usage(format!("{error}. `{} table list` shows the tables", hints::program()))
@@ -59,7 +59,7 @@ pub fn failure(error: Error) -> Failure {
 /// For a failure that keeps a call from being sent.
 pub fn unsent(failure: Failure) -> Error {
     match failure {
-        Failure::Told(Exit::Unavailable, why) => Error::Unavailable(why),
+        Failure::Message(Exit::Unavailable, why) => Error::Unavailable(why),
         failure => Error::Usage(failure.message().to_owned()),
     }
 }

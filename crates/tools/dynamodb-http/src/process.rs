@@ -56,7 +56,7 @@ impl Host for Process {
         rand::random()
     }
 
-    fn tell(&self, line: &str) {
+    fn note(&self, line: &str) {
         match &self.progress {
             Some(progress) => progress.note(line),
             None => dynamo_output::errln!("{:.0} {line}", Timestamp::now()),
@@ -66,7 +66,7 @@ impl Host for Process {
     fn waiting(&self, why: &str) {
         match &self.progress {
             Some(progress) => progress.waiting(why),
-            None => self.tell(why),
+            None => self.note(why),
         }
     }
 }

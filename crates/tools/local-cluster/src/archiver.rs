@@ -31,7 +31,7 @@ async fn archive(layout: &Layout, endpoints: Vec<String>) -> Result<(), Error> {
         every: Duration::from_secs(2),
         new_cluster: true,
         is_fallback: true,
-        tell: Arc::new(|sentence| dynamo_output::errln!("archiver: {sentence}")),
+        log: Arc::new(|sentence| dynamo_output::errln!("archiver: {sentence}")),
         ..ArchiveOptions::default()
     };
     let mut archiver = Archiver::new(Client::connect(config).await?.records(), folder.display().to_string(), options);

@@ -199,7 +199,7 @@ pub async fn ask_any(layout: &Layout, request: &Request) -> Result<Reply, Failur
     let mut response = String::new();
     BufReader::new(read).read_line(&mut response).await.map_err(lost)?;
     match serde_json::from_str(&response) {
-        Ok(Reply::Refused(message)) => Err(Failure::Told(Exit::Usage, message)),
+        Ok(Reply::Refused(message)) => Err(Failure::Message(Exit::Usage, message)),
         Ok(Reply::Failed(message)) => Err(Failure::unavailable(message)),
         Ok(reply) => Ok(reply),
         Err(error) => Err(lost(io::Error::other(error))),
@@ -252,13 +252,13 @@ mod tests {
             });
             assert_eq!(ask(&layout, &Request::Restart("node-2".into())).await.unwrap(), row());
             let refused = ask(&layout, &Request::Kill("x".into())).await;
-            assert!(matches!(refused, Err(Failure::Told(Exit::Usage, message)) if message == "no Kill(\"x\")"));
+            assert!(matches!(refused, Err(Failure::Message(Exit::Usage, message)) if message == "no Kill(\"x\")"));
             let left = ask_any(&layout, &Request::Remove("node-2".into())).await.unwrap();
             assert_eq!(left, Reply::Left("node-2.left-1".into()));
             assert!(ask(&layout, &Request::Remove("node-2".into())).await.is_err());
             drop(control);
             let gone = ask(&layout, &Request::Restart("node-2".into())).await;
-            assert!(matches!(gone, Err(Failure::Told(_, message)) if message.contains("no cluster is running")));
+            assert!(matches!(gone, Err(Failure::Message(_, message)) if message.contains("no cluster is running")));
         }
     }
 }

@@ -78,7 +78,10 @@ impl Endpoint {
         let accepts = match &self.keys_dir {
             None => "any access key".to_owned(),
             Some(dir) if *dir == layout.access_keys_dir() => {
-                format!("the access key of AWS_SHARED_CREDENTIALS_FILE={}", hints::word(layout.access_key_file()))
+                format!(
+                    "the access key of AWS_SHARED_CREDENTIALS_FILE={}",
+                    hints::shell_quote(layout.access_key_file())
+                )
             }
             Some(dir) => format!("the access keys in {}", dir.display()),
         };

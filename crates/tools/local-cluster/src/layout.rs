@@ -50,7 +50,7 @@ impl Layout {
                 "no cluster is running in {}: there is no such directory. Start one with `{} local --dir {}`",
                 dir.display(),
                 hints::program(),
-                hints::word(dir)
+                hints::shell_quote(dir)
             ))),
         }
     }
@@ -67,7 +67,7 @@ impl Layout {
 
     /// The same, quoted for a shell, for commands to copy.
     pub fn to_copy(&self) -> String {
-        hints::word(&self.given)
+        hints::shell_quote(&self.given)
     }
 
     /// The settings with which the directory was created.
@@ -233,7 +233,7 @@ mod tests {
             host: Ipv4Addr::LOCALHOST,
             port,
         };
-        let Err(Failure::Told(_, message)) = check_ports(&[plan]) else { panic!("the port is free") };
+        let Err(Failure::Message(_, message)) = check_ports(&[plan]) else { panic!("the port is free") };
         assert!(message.contains(&format!("127.0.0.1:{port}")) && message.contains("--port"), "{message}");
     }
 
@@ -242,7 +242,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::new(dir.path()).unwrap();
         let held = layout.lock().unwrap();
-        assert!(matches!(layout.lock(), Err(Failure::Told(..))));
+        assert!(matches!(layout.lock(), Err(Failure::Message(..))));
         // A process that another test is starting has a copy of the descriptor, so closing it is not enough.
         held.unlock().unwrap();
         assert!(layout.lock().is_ok());

@@ -275,7 +275,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         Settings::open(&layout(&dir), &GivenFlags::default()).unwrap().save(&layout(&dir)).unwrap();
         let given = GivenFlags { nodes: Some(3), port: Some(7500), ..Default::default() };
-        let Err(Failure::Told(_, message)) = Settings::open(&layout(&dir), &given) else { panic!("taken") };
+        let Err(Failure::Message(_, message)) = Settings::open(&layout(&dir), &given) else { panic!("taken") };
         assert!(message.contains("--nodes 5, not 3") && message.contains("--port 7400, not 7500"), "{message}");
         assert!(message.contains("another --dir"), "{message}");
     }
@@ -292,7 +292,7 @@ mod tests {
         let plain = tempfile::tempdir().unwrap();
         Settings::open(&layout(&plain), &GivenFlags::default()).unwrap().save(&layout(&plain)).unwrap();
         assert!(!fs::read_to_string(plain.path().join("cluster.yaml")).unwrap().contains("tls"));
-        let Err(Failure::Told(_, message)) = Settings::open(&layout(&plain), &tls) else { panic!("taken") };
+        let Err(Failure::Message(_, message)) = Settings::open(&layout(&plain), &tls) else { panic!("taken") };
         assert!(message.contains("plaintext, not --tls") && message.contains("another --dir"), "{message}");
     }
 
@@ -319,7 +319,7 @@ mod tests {
     fn a_half_written_settings_file_is_told() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("cluster.yaml"), "nodes: 5\nzo").unwrap();
-        assert!(matches!(Settings::open(&layout(&dir), &GivenFlags::default()), Err(Failure::Told(..))));
+        assert!(matches!(Settings::open(&layout(&dir), &GivenFlags::default()), Err(Failure::Message(..))));
     }
 
     #[test]

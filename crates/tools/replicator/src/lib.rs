@@ -123,7 +123,7 @@ impl ReplicatorHost for Connections<'_> {
         self.began.elapsed().as_millis() as u64
     }
 
-    fn tell(&self, sentence: &str) {
+    fn log(&self, sentence: &str) {
         (self.replicator.log)(sentence);
     }
 }

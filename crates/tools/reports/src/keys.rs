@@ -60,6 +60,6 @@ mod tests {
         let printed = text::encode(&[1, 2, 250, 255]);
         assert_eq!(parse_context(Some(&format!(" {printed}\n"))).unwrap()[..], [1, 2, 250, 255]);
         assert_eq!(parse_context(None).unwrap()[..], [0u8; 0]);
-        assert!(matches!(parse_context(Some("not base64!")), Err(Failure::Told(Exit::Usage, _))));
+        assert!(matches!(parse_context(Some("not base64!")), Err(Failure::Message(Exit::Usage, _))));
     }
 }

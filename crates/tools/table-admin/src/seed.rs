@@ -133,5 +133,5 @@ fn advice(tables: &[String], path: &Path) -> String {
     if tables.is_empty() {
         return "Give its table's definition with another --seed".to_owned();
     }
-    format!("Name one of {} as in --seed TABLE={}", tables.join(", "), hints::word(path))
+    format!("Name one of {} as in --seed TABLE={}", tables.join(", "), hints::shell_quote(path))
 }

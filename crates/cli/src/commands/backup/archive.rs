@@ -92,7 +92,7 @@ impl Command {
             new_cluster: self.new_cluster,
             is_fallback: false,
             s3: self.access.s3(),
-            tell: Arc::new(|sentence| errln!("{} {sentence}", time(Timestamp::now()))),
+            log: Arc::new(|sentence| errln!("{} {sentence}", time(Timestamp::now()))),
         };
         let archiver = Archiver::new(records, location, options);
 
@@ -100,9 +100,9 @@ impl Command {
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let (drain, draining) = watch::channel(false);
         let drain_timeout = async {
-            stop.told().await;
+            stop.received().await;
             drain.send_replace(true);
-            let _ = timeout(DRAIN_TIMEOUT, stop.told()).await;
+            let _ = timeout(DRAIN_TIMEOUT, stop.received()).await;
         };
         tokio::select! {
             result = archiver.run(repository.archive(), draining) => result.map_err(Failure::from),

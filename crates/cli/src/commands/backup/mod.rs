@@ -88,7 +88,7 @@ impl Datasets {
 fn with_state(error: Error, state: &str) -> Failure {
     let is_midway = matches!(error, Error::Location(_) | Error::Cluster(_));
     match Failure::from(error) {
-        Failure::Told(exit, message) if is_midway => Failure::Told(exit, format!("{message}. {state}")),
+        Failure::Message(exit, message) if is_midway => Failure::Message(exit, format!("{message}. {state}")),
         failure => failure,
     }
 }

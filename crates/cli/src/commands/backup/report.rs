@@ -50,7 +50,7 @@ impl ReportFile {
     pub fn write(&self, result: Result<Report, &Failure>) {
         let document = match result {
             Ok(report) => json!(report),
-            Err(Failure::Told(_, message)) => json!({ "error": shortened(message) }),
+            Err(Failure::Message(_, message)) => json!({ "error": shortened(message) }),
             Err(Failure::Silent(_) | Failure::BrokenPipe) => json!({ "error": "the command was cancelled" }),
         };
         if let Err(why) = self.save(&format!("{document}\n")) {

@@ -155,16 +155,18 @@ impl Session {
                 return result;
             }
             Some(limit) = self.stall() => Some(limit),
-            _ = stop.told() => None,
+            _ = stop.received() => None,
         };
         self.progress.finish();
         // A lock that stays expires by itself, so a second signal or a dead server may cut this short.
         tokio::select! {
             _ = timeout(UNLOCK_WITHIN, self.repository.unlock()) => {}
-            _ = stop.told() => {}
+            _ = stop.received() => {}
         }
         Err(match stalled_for {
-            Some(limit) => Failure::Told(Exit::Stalled, format!("no progress for {} s. {}", limit.as_secs(), state())),
+            Some(limit) => {
+                Failure::Message(Exit::Stalled, format!("no progress for {} s. {}", limit.as_secs(), state()))
+            }
             None => Failure::unavailable(format!("interrupted. {}", state())),
         })
     }

@@ -76,7 +76,7 @@ impl Command {
             return Ok(());
         }
         let advice = "Create a new backup now. To get what is left of a damaged one, restore it with --skip-damaged";
-        Err(Failure::Told(Exit::NotFound, format!("{} holds damaged backups. {advice}", self.url)))
+        Err(Failure::Message(Exit::NotFound, format!("{} holds damaged backups. {advice}", self.url)))
     }
 }
 

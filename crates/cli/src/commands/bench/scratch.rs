@@ -47,9 +47,9 @@ impl Scratch<'_> {
         let measured = match self.create().await {
             Ok(()) => tokio::select! {
                 measured = measurement => measured,
-                _ = signals.told() => Err(Failure::unavailable("stopped before the measurement had ended")),
+                _ = signals.received() => Err(Failure::unavailable("stopped before the measurement had ended")),
             },
-            Err(refusal @ Failure::Told(Exit::Usage, _)) => {
+            Err(refusal @ Failure::Message(Exit::Usage, _)) => {
                 let kind = self.kind();
                 return Err(refusal.and(&format!("Nothing was written: the benchmark has to create its own {kind}")));
             }
@@ -59,7 +59,7 @@ impl Scratch<'_> {
 
         let deleted = tokio::select! {
             deleted = self.delete() => deleted,
-            _ = signals.told() => Err(Failure::unavailable("stopped during the deletion")),
+            _ = signals.received() => Err(Failure::unavailable("stopped during the deletion")),
         };
         let Err(failure) = deleted else { return measured };
         if let Err(earlier) = measured {

@@ -176,8 +176,8 @@ fn arguments(flags: &ServerFlags<'_>, role: Role) -> String {
         ("-region", flags.region),
         ("-streams", flags.streams),
     ];
-    let texts = texts.into_iter().map(|(name, text)| (name, text.map(hints::word)));
-    let all = texts.chain([("-ca", flags.ca.map(hints::word))]);
+    let texts = texts.into_iter().map(|(name, text)| (name, text.map(hints::shell_quote)));
+    let all = texts.chain([("-ca", flags.ca.map(hints::shell_quote))]);
     all.filter_map(|(name, word)| Some(format!(" {}{name} {}", role.flag(), word?))).collect()
 }
 
@@ -315,7 +315,7 @@ impl Command {
         let plans = plans.map_err(|error| failure(error.and(UNTOUCHED)))?;
         for question in plans.iter().flat_map(|plan| &plan.questions) {
             confirm::ask(question, self.yes).map_err(|failure| match failure {
-                Failure::Told(exit, why) => Failure::Told(exit, format!("{question} {why}")),
+                Failure::Message(exit, why) => Failure::Message(exit, format!("{question} {why}")),
                 declined => declined,
             })?;
         }
@@ -387,12 +387,12 @@ impl Command {
         command += &arguments(&self.flags(Role::Target), Role::Source);
         command += &arguments(&self.flags(Role::Source), Role::Target);
         let mut folder = self.state.components().as_path().as_os_str().to_owned();
-        command += &format!(" --back-from {}", hints::word(&folder));
+        command += &format!(" --back-from {}", hints::shell_quote(&folder));
         if self.cut.keep_definition {
             command += " --keep-definition";
         }
         folder.push(BACK_SUFFIX);
-        command + &format!(" --state {} --since {} --follow --yes", hints::word(folder), time(cut_ms))
+        command + &format!(" --state {} --since {} --follow --yes", hints::shell_quote(folder), time(cut_ms))
     }
 }
 
@@ -400,6 +400,6 @@ async fn until_stopped<T>(stop: &mut Option<Stop>, work: impl Future<Output = T>
     let Some(stop) = stop else { return Ok(work.await) };
     tokio::select! {
         result = work => Ok(result),
-        _ = stop.told() => Err(Failure::unavailable("stopped")),
+        _ = stop.received() => Err(Failure::unavailable("stopped")),
     }
 }

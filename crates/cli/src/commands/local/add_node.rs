@@ -102,7 +102,7 @@ fn removal_command(id: &str, layout: &Layout) -> String {
 /// disk.
 fn with_removal_advice(failure: Failure, id: &str, layout: &Layout) -> Failure {
     match failure {
-        Failure::Told(exit, message) => Failure::Told(
+        Failure::Message(exit, message) => Failure::Message(
             exit,
             format!(
                 "{message}\n{id} runs still, and holds no data of the ring: run the same command again, or take it \

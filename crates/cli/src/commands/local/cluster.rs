@@ -117,7 +117,7 @@ impl Cluster<'_> {
 
     fn print_examples(&self, nodes: &[control::Row]) {
         let endpoint = if self.layout.caller().is_some() {
-            format!(" --profile {}", hints::word(self.layout.given().join("profile.json")))
+            format!(" --profile {}", hints::shell_quote(self.layout.given().join("profile.json")))
         } else if self.first_port == args::LOCAL_PORT {
             String::new()
         } else {

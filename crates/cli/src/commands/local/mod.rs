@@ -267,7 +267,7 @@ impl Command {
         };
         let result = tokio::select! {
             result = work => result,
-            _ = stopping.told() => Ok(()),
+            _ = stopping.received() => Ok(()),
         };
         supervisor.stop().await;
         result

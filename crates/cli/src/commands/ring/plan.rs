@@ -66,7 +66,7 @@ impl Command {
         preview::print(&plan)?;
         let apply = self.endpoint.command("ring apply");
         match &self.out {
-            Some(path) => output::line(format!("\nKept. Apply it with\n  {apply} --plan {}", hints::word(path))),
+            Some(path) => output::line(format!("\nKept. Apply it with\n  {apply} --plan {}", hints::shell_quote(path))),
             None if plan.blocked_by.is_empty() => {
                 output::line(format!("\nApply it with\n  {apply} {flags}{}", risks.flags()))
             }

@@ -63,7 +63,7 @@ impl Show {
         let Placement { position, partition, replicas, fallbacks } = placement;
         output::line(format!(
             "{} is at {position} on the ring, in partition {partition} of {}",
-            args::shown(key),
+            args::display_key(key),
             description.partitions
         ))?;
         let mut rows = Vec::new();

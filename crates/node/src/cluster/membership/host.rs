@@ -123,11 +123,11 @@ impl Host for MembershipHost<'_> {
         self.node().buckets.set_behind(is_behind);
     }
 
-    fn tell_maintenance(&mut self, node: NodeId, version: u64) {
+    fn notify_maintenance(&mut self, node: NodeId, version: u64) {
         self.node().maintenance.report(maintenance::Event::Version(node, version));
     }
 
-    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
+    fn notify_handoff(&mut self, event: hinted_handoff::Event) {
         self.node().handoff.send(event);
     }
 

@@ -200,7 +200,7 @@ impl One {
             value = value.next(ring_config.voters(), ring_config.encode()).unwrap();
         }
         let epoch = ring_configs.last().unwrap().ring().epoch();
-        self.request(&MaintenanceRequest::Tell(value)).await;
+        self.request(&MaintenanceRequest::Announce(value)).await;
         // The node shows that it has the new ring when it no longer refuses a member's write of that epoch as too new.
         until(async || {
             (self.write(self.id("b"), epoch).await.map_err(|why| why.0) != Err(Reason::Behind)).then_some(())

@@ -34,7 +34,7 @@ pub enum MaintenanceRequest {
         version: u64,
     },
     /// This value is chosen.
-    Tell(Value),
+    Announce(Value),
     /// How far are you with the present step?
     Report {
         /// The register's version at the asking node.
@@ -71,7 +71,7 @@ pub enum MaintenanceResponse {
         /// Its incarnation.
         incarnation: u64,
     },
-    /// To [`MaintenanceRequest::Pull`] and [`MaintenanceRequest::Tell`]: a newer value, if there is one.
+    /// To [`MaintenanceRequest::Pull`] and [`MaintenanceRequest::Announce`]: a newer value, if there is one.
     Newer(Option<Value>),
     /// To [`MaintenanceRequest::Report`] and [`MaintenanceRequest::Seal`].
     Report(Report),
@@ -145,7 +145,7 @@ impl std::error::Error for Malformed {}
 const VOTE: u8 = 1;
 const ATTEST: u8 = 2;
 const PULL: u8 = 3;
-const TELL: u8 = 4;
+const ANNOUNCE: u8 = 4;
 const REPORT: u8 = 5;
 const SEAL: u8 = 6;
 const COMPARE: u8 = 7;
@@ -167,7 +167,7 @@ impl MaintenanceRequest {
             MaintenanceRequest::Vote(request) => with_kind(VOTE, request.encode()),
             MaintenanceRequest::Attest { incarnation } => number(ATTEST, *incarnation),
             MaintenanceRequest::Pull { version } => number(PULL, *version),
-            MaintenanceRequest::Tell(value) => with_kind(TELL, value.encode()),
+            MaintenanceRequest::Announce(value) => with_kind(ANNOUNCE, value.encode()),
             MaintenanceRequest::Report { version } => number(REPORT, *version),
             MaintenanceRequest::Seal { version } => number(SEAL, *version),
             MaintenanceRequest::Compare(request) => with_kind(COMPARE, request.encode()),
@@ -193,7 +193,7 @@ impl MaintenanceRequest {
             VOTE => MaintenanceRequest::Vote(register::RegisterRequest::decode(&rest).map_err(malformed)?),
             ATTEST => MaintenanceRequest::Attest { incarnation: decode_number(&rest)? },
             PULL => MaintenanceRequest::Pull { version: decode_number(&rest)? },
-            TELL => MaintenanceRequest::Tell(Value::decode(&rest).map_err(malformed)?),
+            ANNOUNCE => MaintenanceRequest::Announce(Value::decode(&rest).map_err(malformed)?),
             REPORT => MaintenanceRequest::Report { version: decode_number(&rest)? },
             SEAL => MaintenanceRequest::Seal { version: decode_number(&rest)? },
             COMPARE => MaintenanceRequest::Compare(dynamo_transfer::SyncRequest::decode(&rest).map_err(malformed)?),

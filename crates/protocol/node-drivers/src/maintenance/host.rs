@@ -67,9 +67,9 @@ pub trait Host {
     /// Calls [`membership::Driver::set_upkeep`](crate::membership::Driver::set_upkeep).
     fn set_upkeep(&mut self, upkeep: Upkeep);
     /// Calls [`membership::Driver::on_ring_changed`](crate::membership::Driver::on_ring_changed).
-    fn tell_membership(&mut self, version: u64, ring_config: &RingConfig);
+    fn notify_membership(&mut self, version: u64, ring_config: &RingConfig);
     /// Queues an event for hinted handoff.
-    fn tell_handoff(&mut self, event: hinted_handoff::Event);
+    fn notify_handoff(&mut self, event: hinted_handoff::Event);
     /// Calls [`exchange`](dynamo_table_replication::driver::Driver::exchange), and returns the tables' summary.
     fn exchange_with_tables(&mut self, maintenance: &mut Maintenance) -> Summary;
     /// Gives hinted handoff and scans their shares of the background rate, by [`Maintenance::hints_moved`] and

@@ -153,7 +153,7 @@ impl<ReplyPermit> Driver<ReplyPermit> {
             Event::Admin(number, request) => self.on_admin_request(number, request, host),
             Event::Watched => self.machine.watch(host.now_us() + WATCH_US),
             Event::NewerRing(peer) => self.step(host, |machine, _, effects| machine.pull_from(peer, effects)),
-            Event::OlderRing(peer) => self.step(host, |machine, _, effects| machine.tell_to(peer, effects)),
+            Event::OlderRing(peer) => self.step(host, |machine, _, effects| machine.send_ring_to(peer, effects)),
             Event::Version(node, version) => self.on_version(node, version, host),
             Event::Damaged(key) => {
                 host.observe(Observation::Damaged(&key), &self.machine);
@@ -282,8 +282,8 @@ impl<ReplyPermit> Driver<ReplyPermit> {
         set_view(version, ring_config, host);
         // Gossip gets the upkeep before it names the ring. Otherwise a refill that has not begun would look done.
         self.publish_upkeep(host);
-        host.tell_membership(version, ring_config);
-        host.tell_handoff(hinted_handoff::Event::RingChanged);
+        host.notify_membership(version, ring_config);
+        host.notify_handoff(hinted_handoff::Event::RingChanged);
         host.observe(Observation::Adopted { version, ring_config }, &self.machine);
     }
 

@@ -58,7 +58,7 @@ impl Application {
     /// steps fail.
     pub async fn change(&self, operation: Operation, table: &str, mut call: Value) {
         call["TableName"] = table.into();
-        self.stage.tell(&format!("{operation:?} {call}"));
+        self.stage.note(&format!("{operation:?} {call}"));
         self.stage.call_with_retries(operation, &call).await.ok();
         self.stage.aws.forget_descriptions();
     }

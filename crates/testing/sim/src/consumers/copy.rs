@@ -183,7 +183,7 @@ impl Direction<'_> {
     /// One process of `dynamo copy --yes`.
     async fn run(&self, settings: Settings, read_units: Option<u32>) -> Result<Option<Proof>> {
         let stage = self.stage;
-        stage.tell(&format!("copy from {} with {read_units:?} units: {settings:?}", self.source));
+        stage.note(&format!("copy from {} with {read_units:?} units: {settings:?}", self.source));
         let end = |role, table, read_units| {
             let is_aws = if table == OLD { stage.plan.old_is_aws } else { stage.plan.new_is_aws };
             End::new(role, stage.client(is_aws), is_aws, read_units)
@@ -198,7 +198,7 @@ impl Direction<'_> {
             copy.save().and(ended).map(|()| copy.tables[0].state().proof)
         };
         let ended = Box::pin(work).await;
-        stage.tell(&format!("the copy ends: {ended:?}"));
+        stage.note(&format!("the copy ends: {ended:?}"));
         ended
     }
 

@@ -54,7 +54,7 @@ impl SimHandler {
         let items = BTreeSet::from_iter(records.iter().copied().map(item_of));
         for item in &items {
             if !self.busy.borrow_mut().insert(*item) {
-                stage.tell(&format!("two calls have the item {item}"));
+                stage.note(&format!("two calls have the item {item}"));
                 self.contested.set(Some(*item));
             }
         }

@@ -143,13 +143,13 @@ impl Host for Stage {
         self.chance().next()
     }
 
-    fn tell(&self, line: &str) {
+    fn note(&self, line: &str) {
         super::copy::count_branches(line);
         self.region.wire.lock().messages.push(line.to_owned());
     }
 
     fn waiting(&self, why: &str) {
-        self.tell(&format!("waiting: {why}"));
+        self.note(&format!("waiting: {why}"));
     }
 
     fn broken_rule(&self) -> Option<Rule> {

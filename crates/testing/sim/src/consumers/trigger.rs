@@ -61,7 +61,7 @@ pub async fn story(stage: &Rc<Stage>) -> Result<(), Finding> {
         story.skipped = sample.acknowledged;
         story.settings.start_after = Some(sample.watermark);
     }
-    stage.tell(&format!("{:?}", story.settings));
+    stage.note(&format!("{:?}", story.settings));
 
     let work = async {
         let samples = Samples::default();
@@ -136,10 +136,10 @@ impl TriggerStory<'_> {
                 trigger.serve(connect, pending::<()>()).await;
             } else if stage.permille(600) {
                 trigger.serve(connect, stage.sleep(lifetime_ms)).await;
-                stage.tell("a process has stopped");
+                stage.note("a process has stopped");
             } else {
                 stage.host().within(lifetime_ms, trigger.serve(connect, pending::<()>())).await;
-                stage.tell("a process is killed");
+                stage.note("a process is killed");
             }
         }
     }

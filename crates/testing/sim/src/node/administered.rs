@@ -64,12 +64,12 @@ impl Node {
 
     /// Tells an operator the ring, after a quorum read has shown whether it is the newest.
     pub fn operator_reads_ring(&mut self, request: u64, kernel: &mut Kernel) {
-        self.tell_maintenance(Event::Watched, kernel);
+        self.notify_maintenance(Event::Watched, kernel);
         self.administer(request, AdminRequest::QuorumRead, kernel);
     }
 
     /// The quorum read has ended.
-    pub(super) fn tell_operator(&self, request: u64, confirmed: bool, kernel: &mut Kernel) {
+    pub(super) fn notify_operator(&self, request: u64, confirmed: bool, kernel: &mut Kernel) {
         assert!(request & OPERATOR_REQUEST != 0, "an administrator's question");
         let ring = Box::new(self.ring_view(confirmed, &kernel.shape));
         kernel.operator_responses.push(OperatorResponse::Ring { request, node: self.me, ring });

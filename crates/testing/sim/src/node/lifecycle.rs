@@ -244,7 +244,7 @@ impl startup::Host for LifecycleHost<'_> {
         self.node.maintenance.peers.iter().copied().filter(|id| *id != self.node.id()).map(link).collect()
     }
 
-    fn is_told_to_stop(&self) -> bool {
+    fn is_stopping(&self) -> bool {
         // An old disk is no signal: it stops the node only after its start.
         self.node.is_stopping() && self.node.outlived().is_none()
     }

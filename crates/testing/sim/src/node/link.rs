@@ -147,11 +147,11 @@ impl ClientHost for LinkHost<'_> {
         self.node.on_peer_failed(peer, lost, self.kernel);
     }
 
-    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
-        self.node.tell_handoff(event, self.kernel);
+    fn notify_handoff(&mut self, event: hinted_handoff::Event) {
+        self.node.notify_handoff(event, self.kernel);
     }
 
-    fn tell_maintenance(&mut self, event: maintenance::Event<ReplyStream>) {
-        self.node.tell_maintenance(event, self.kernel);
+    fn notify_maintenance(&mut self, event: maintenance::Event<ReplyStream>) {
+        self.node.notify_maintenance(event, self.kernel);
     }
 }

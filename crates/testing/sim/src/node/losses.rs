@@ -39,7 +39,7 @@ impl Node {
     }
 
     /// Tells the checker what this node's disk does and reports.
-    pub(super) fn tell_loss_checker(&mut self, kernel: &mut Kernel) {
+    pub(super) fn notify_loss_checker(&mut self, kernel: &mut Kernel) {
         if self.maintenance.machine().is_verified() {
             kernel.losses.serves(self.me, self.maintenance.start.started.incarnation);
         }

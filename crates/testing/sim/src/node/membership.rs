@@ -262,12 +262,12 @@ impl Host for MembershipHost<'_> {
         self.node.is_behind = is_behind;
     }
 
-    fn tell_maintenance(&mut self, node: NodeId, version: u64) {
+    fn notify_maintenance(&mut self, node: NodeId, version: u64) {
         self.node.maintenance.queue(maintenance::Event::Version(node, version));
     }
 
-    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
-        self.node.tell_handoff(event, self.kernel);
+    fn notify_handoff(&mut self, event: hinted_handoff::Event) {
+        self.node.notify_handoff(event, self.kernel);
     }
 
     fn round_ended(&mut self, _: &Gossip) {

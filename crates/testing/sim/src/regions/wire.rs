@@ -200,7 +200,7 @@ impl ReplicatorHost for RegionClient {
         self.now_us() / 1000
     }
 
-    fn tell(&self, message: &str) {
+    fn log(&self, message: &str) {
         self.wire.lock().messages.push(format!("the replicator of {}: {message}", name(self.region)));
     }
 }

@@ -43,7 +43,7 @@ pub struct ArchiveOptions {
     /// How to reach S3 for the exports and imports of the API.
     pub s3: location::Options,
     /// Gets a sentence for each event and each failure.
-    pub tell: Arc<dyn Fn(String) + Send + Sync>,
+    pub log: Arc<dyn Fn(String) + Send + Sync>,
 }
 
 impl Default for ArchiveOptions {
@@ -56,7 +56,7 @@ impl Default for ArchiveOptions {
             new_cluster: false,
             is_fallback: false,
             s3: location::Options::default(),
-            tell: Arc::new(drop),
+            log: Arc::new(drop),
         }
     }
 }
@@ -109,7 +109,7 @@ impl Archiver {
         archive.outer.initialize().await?;
         archive.inner.initialize().await?;
         let replaces = check_may_write(&archive, &description, options.new_cluster).await?;
-        (options.tell)(format!("archiving the cluster {} to {}", description.cluster, archive.outer.location));
+        (options.log)(format!("archiving the cluster {} to {}", description.cluster, archive.outer.location));
 
         let host = ProcessHost { connection, archive, options, stop, started: Instant::now() };
         let result = driver.run(&host, replaces).await;

@@ -196,7 +196,7 @@ impl Host for ProcessHost {
 
     fn observe(&self, event: Event<'_, Error>) {
         if let Some(sentence) = sentences::of_event(event) {
-            (self.options.tell)(sentence);
+            (self.options.log)(sentence);
         }
     }
 }

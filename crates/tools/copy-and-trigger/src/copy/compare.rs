@@ -147,7 +147,7 @@ async fn compare(table: &TableCopy<'_>, id: u64) -> Result<Tally> {
     let host = &table.run.host;
     let begun = table.state().comparison.clone().expect("the caller has begun it");
     if begun.items > 0 {
-        host.tell(&format!("{}: the comparison resumes behind {}", table.name, counted(begun.items, "item")));
+        host.note(&format!("{}: the comparison resumes behind {}", table.name, counted(begun.items, "item")));
     }
     let numbers = |role| (0..begun.source.len()).map(move |number| (role, number));
     let segments = numbers(Role::Source).chain(numbers(Role::Target));
@@ -247,10 +247,10 @@ async fn mend(table: &TableCopy<'_>, id: u64) -> Result<Tally> {
                 examples.concat()
             )));
         }
-        _ if has_gap => run.host.tell(&format!("{name}: copying {count} that the stream did not name{saved}")),
+        _ if has_gap => run.host.note(&format!("{name}: copying {count} that the stream did not name{saved}")),
         different => {
             table.unexplained.update(|unexplained| unexplained + different);
-            run.host.tell(&format!(
+            run.host.note(&format!(
                 "warning: {name} differs in {count} that no change explains. They are copied again:{}{saved}",
                 examples.concat()
             ));

@@ -113,7 +113,7 @@ async fn open_target(table: &TableCopy<'_>, found: &Definitions, view: &str) -> 
     }
     match switch_recovery_on(table).await {
         Err(error) if table.run.settings.keeps_definition => {
-            host.tell(&format!("warning: {name} gets no point-in-time recovery: {error}"));
+            host.note(&format!("warning: {name} gets no point-in-time recovery: {error}"));
         }
         Err(error) if !error.is_transient() => {
             return Err(error.and(&format!(

@@ -106,7 +106,7 @@ impl Definitions {
     pub fn judge(&self, run: &Run, state: &TableState) -> Result<()> {
         self.refuse_conflicts(run, state)?;
         for conflict in self.conflicts(state) {
-            run.host.tell(&format!("warning: the target's table {} {}", state.target, inert(&conflict)));
+            run.host.note(&format!("warning: the target's table {} {}", state.target, inert(&conflict)));
         }
         Ok(())
     }
@@ -147,7 +147,7 @@ pub(super) async fn add_next_index(table: &TableCopy<'_>, found: &Definitions) -
     let request = UpdateTable::create_index(&table.target, &index);
 
     table.indexes_settle_ms.set(host.now_ms() + STALE_MS);
-    host.tell(&format!("adding the index {} to the target's table {}", inert(name), table.target));
+    host.note(&format!("adding the index {} to the target's table {}", inert(name), table.target));
     let has_index = async || Ok(target.describe(&table.target, "").await?.index(name).is_some());
     let added = target.unless_made(target.update_table(&request).await, has_index).await;
     added.map_err(|error| error.and("Delete the target's indexes that the source lacks, or add this one yourself"))
@@ -181,7 +181,7 @@ pub(super) async fn delete_unfit_index(table: &TableCopy<'_>, item: &Value) -> R
         let name = index.name.as_str();
         table.state.borrow_mut().left_out_indexes.retain(|index| index != name);
         table.save()?;
-        host.tell(&format!(
+        host.note(&format!(
             "note: the item {} does not fit the index {}. The target gets that index after its items",
             table.items.show_key(item),
             inert(name)

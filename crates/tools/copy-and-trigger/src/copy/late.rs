@@ -122,7 +122,7 @@ impl<'a> LateWrites<'a> {
         // The late writes so far are in the new table, where the application may change their items again.
         table.state.borrow_mut().position = late_writes.reader.position();
         if caught_up != CaughtUp::Proven {
-            run.host.tell(&format!("note: the stream of {name} shows no write after the cut, which is no proof"));
+            run.host.note(&format!("note: the stream of {name} shows no write after the cut, which is no proof"));
         }
         Ok(())
     }
@@ -142,7 +142,7 @@ impl<'a> LateWrites<'a> {
     fn on_gap(&self, why: &str) {
         if !self.has_gap.replace(true) {
             let table = &self.old.table;
-            self.run.host.tell(&format!("warning: the stream of the old table {table} may miss late writes: {why}"));
+            self.run.host.note(&format!("warning: the stream of the old table {table} may miss late writes: {why}"));
         }
     }
 
@@ -322,7 +322,7 @@ impl<'a> LateWrites<'a> {
             export.whereabouts()
         );
         if overwrites {
-            run.host.tell(&format!("warning: {message}\nThey are overwritten."));
+            run.host.note(&format!("warning: {message}\nThey are overwritten."));
             return Ok(());
         }
         Err(Error::Differs(format!(

@@ -142,7 +142,7 @@ impl Run {
         }
         for name in TableState::unfinished(&*self.folder)? {
             if tables.iter().all(|names| names.source != name) {
-                self.host.tell(&format!("warning: the copy of {name} is not finished, and nothing follows it now"));
+                self.host.note(&format!("warning: the copy of {name} is not finished, and nothing follows it now"));
             }
         }
         Ok(plans)

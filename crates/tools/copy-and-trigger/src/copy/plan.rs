@@ -266,7 +266,7 @@ impl Plan {
             notes.push(format!("the copy shares the read units of {name} with its users. --read-units limits it"));
         }
         for note in notes {
-            run.host.tell(&format!("note: {note}"));
+            run.host.note(&format!("note: {note}"));
         }
         self.target_step = TargetStep::Create(parameters);
         Ok(())
@@ -286,7 +286,7 @@ impl Plan {
             match run.target.call(Operation::CreateTable, parameters).await {
                 // The tag shows whether an attempt of this call has made it.
                 Err(error) if !error.is("ResourceInUseException") => return Err(error),
-                _ => run.host.tell(&format!("created the table {target} at the target")),
+                _ => run.host.note(&format!("created the table {target} at the target")),
             }
         }
         self.source = run.source.until_active(name, self.follows(run)).await?;

@@ -75,7 +75,7 @@ async fn choose(table: &TableCopy<'_>) -> Result<Proof> {
     }
     if run.settings.fallback == Proof::Comparison && !table.needs_final_comparison.replace(true) {
         let advice = if table.needs_its_stream { "" } else { ". --close-stream is quicker for a large table" };
-        run.host.tell(&format!(
+        run.host.note(&format!(
             "note: the source can't say when the stream of {} is complete, so a whole comparison proves the cut. \
              {}{advice}",
             table.name,
@@ -164,7 +164,7 @@ async fn close_stream(table: &TableCopy<'_>) -> Result<()> {
     if closed.map(label) != Some(label(&stream)) || reader_of(table).stream() != stream {
         return Err(Error::Unavailable(format!("the stream of {name} was replaced during the cut")));
     }
-    run.host.tell(&format!("switched the stream of {name} off at the source, and reading it to its end"));
+    run.host.note(&format!("switched the stream of {name} off at the source, and reading it to its end"));
     table.state.borrow_mut().closed_ms = Some(closed_ms);
     table.save()
 }

@@ -148,7 +148,7 @@ impl<'a> TableCopy<'a> {
 
     fn on_gap(&self, why: &str) {
         if self.run.host.keeps(Rule::GapIsCompared) {
-            self.run.host.tell(&format!("warning: {}: {why}. Both sides will be compared", self.name));
+            self.run.host.note(&format!("warning: {}: {why}. Both sides will be compared", self.name));
             self.state.borrow_mut().on_gap();
             self.changes.update(|changes| changes + 1);
         }

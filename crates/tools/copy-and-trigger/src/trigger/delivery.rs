@@ -156,7 +156,7 @@ impl Delivery<'_> {
         if host.keeps(Rule::DeadLetterIsStored) {
             self.session.store.add_dead_letters(events, why).await?;
         }
-        host.tell(&format!("stored {}: {why}", counted(events.len() as u64, "dead letter")));
+        host.note(&format!("stored {}: {why}", counted(events.len() as u64, "dead letter")));
         self.settle(lane, events, Fate::DeadLetter);
         Ok(())
     }

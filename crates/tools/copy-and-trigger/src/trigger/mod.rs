@@ -204,7 +204,7 @@ impl Trigger {
             }
             let is_held = !before.holder.is_empty() && before.holder != self.holder && host.keeps(Rule::OneHolder);
             if is_held && seen_beat.is_none() {
-                host.tell("another process has this trigger. This one takes over when that is silent for 10s");
+                host.note("another process has this trigger. This one takes over when that is silent for 10s");
             }
             // Only a change of the beat shows that the holder lives, so no clocks are compared.
             if seen_beat.replace(before.beat) != Some(before.beat) {
@@ -246,7 +246,7 @@ impl Problems {
     fn set(&self, part: &str, why: &str) {
         let mut parts = self.parts.borrow_mut();
         if parts.values().all(|known| known.why != why) {
-            self.host.tell(why);
+            self.host.note(why);
         }
         parts.insert(part.to_owned(), Problem { why: why.to_owned(), seen_ms: self.host.now_ms() });
     }
@@ -265,7 +265,7 @@ impl Problems {
     fn clear(&self, part: &str) {
         let mut parts = self.parts.borrow_mut();
         if parts.remove(part).is_some() && parts.is_empty() {
-            self.host.tell("records flow again");
+            self.host.note("records flow again");
         }
     }
 }

@@ -87,7 +87,7 @@ impl<'a> Session<'a> {
     pub async fn run(&self, stop: impl Future) -> Result<()> {
         let Trigger { host, problems, handler, .. } = self.trigger;
         if let wait_ms @ 1.. = self.grace_left_ms() {
-            host.tell(&format!("waiting {}s, so that the handler can end earlier calls", wait_ms.div_ceil(1000)));
+            host.note(&format!("waiting {}s, so that the handler can end earlier calls", wait_ms.div_ceil(1000)));
         }
         let work = self.work();
         let Some(Err(error)) = unless(self.drain(stop), work).await else {
@@ -121,7 +121,7 @@ impl<'a> Session<'a> {
         let host = &self.trigger.host;
         stop.await;
         if !self.calls_ms.borrow().is_empty() && host.keeps(Rule::StopFinishesCalls) {
-            host.tell("stopping when the handler has answered");
+            host.note("stopping when the handler has answered");
             self.finish_calls().await;
         }
     }
@@ -170,7 +170,7 @@ impl<'a> Session<'a> {
         if let Some(why) = self.reader.take_gap()
             && host.keeps(Rule::GapIsReported)
         {
-            host.tell(&format!("the handler has MISSED records: {why}"));
+            host.note(&format!("the handler has MISSED records: {why}"));
             self.gap.set(Some(why));
         }
         Report {
@@ -211,7 +211,7 @@ impl<'a> Session<'a> {
                 problems.age();
                 if bookmark.is_fixed() && !is_announced {
                     is_announced = true;
-                    host.tell(&format!("sending the changes of {} to {}", settings.table, handler.function.shown()));
+                    host.note(&format!("sending the changes of {} to {}", settings.table, handler.function.shown()));
                 }
             }
             host.sleep(SAVING_MS).await;

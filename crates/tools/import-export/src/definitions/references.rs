@@ -62,7 +62,7 @@ impl<'a> References<'a> {
         missing.sort_by(|one, other| one.name.cmp(&other.name));
         missing.dedup_by(|one, other| one.name == other.name);
         let line = |Missing { reference, name }: &Missing| {
-            format!("\n  {reference} has no value: give --param {}", hints::word(format!("{name}=VALUE")))
+            format!("\n  {reference} has no value: give --param {}", hints::shell_quote(format!("{name}=VALUE")))
         };
         let lines = String::from_iter(missing.iter().map(line));
         if lines.is_empty() { Ok(()) } else { Err(format!("the tables depend on values that only you know:{lines}")) }

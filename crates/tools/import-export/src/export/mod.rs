@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use dynamo_terminal::{
     failure::Failure,
-    formatting::shown,
+    formatting::display_key,
     hints,
     progress::{Progress, counted},
 };
@@ -153,7 +153,7 @@ impl Export {
     /// Refuses a path that suggests a mistake: a name for CSV, or the name of another bucket or table.
     fn check_path(&self, datasets: &[Dataset]) -> Result<(), Failure> {
         let Some(path) = &self.path else { return Ok(()) };
-        let word = hints::word(path);
+        let word = hints::shell_quote(path);
         if self.format == Format::Jsonl && ["csv", "tsv"].contains(&ending(path).as_str()) {
             return Err(Failure::usage(format!(
                 "an export has JSON lines, and {word} is a name for CSV. Nothing was written. End the name with \
@@ -194,8 +194,11 @@ impl Export {
     /// See [`State::subject`].
     fn subject(&self, dataset: &Dataset, cluster: &str) -> String {
         let id = dataset.dynamodb_table().map(|table| format!(" (id {:x})", table.id)).unwrap_or_default();
-        let prefix =
-            if self.prefix.is_empty() { String::new() } else { format!(" with the prefix {}", shown(&self.prefix)) };
+        let prefix = if self.prefix.is_empty() {
+            String::new()
+        } else {
+            format!(" with the prefix {}", display_key(&self.prefix))
+        };
         format!("the {}{id} of the cluster {cluster}{prefix}", self.name)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use dynamo_terminal::{failure::Failure, formatting::shown};
+use dynamo_terminal::{failure::Failure, formatting::display_key};
 use dynamo_wire::v1::ScanRequest;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
@@ -81,7 +81,7 @@ async fn fetch(store: Arc<dyn Store>, request: ScanRequest, encoding: Encoding) 
     let mut lines = Vec::new();
     let mut counts = Counts::default();
     for record in &response.records {
-        let refusal = |why| Failure::usage(format!("the key {} can't be exported: {why}", shown(&record.key)));
+        let refusal = |why| Failure::usage(format!("the key {} can't be exported: {why}", display_key(&record.key)));
         counts.bytes += record.bytes() as u64;
         counts.billed_bytes += encoding.write(record, &mut lines).map_err(refusal)? as u64;
         counts.keys += 1;

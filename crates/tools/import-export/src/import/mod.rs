@@ -348,7 +348,7 @@ impl Import {
         let read = read.and_then(|()| writer.finish(decoder.digest()));
         let whole = read.and_then(|()| decoder.check_whole(&source.name, &batches));
         let advice = "The records up to there are imported. It is safe to run the import again";
-        whole.map_err(|why| Failure::Told(Exit::NotFound, why).and(advice))
+        whole.map_err(|why| Failure::Message(Exit::NotFound, why).and(advice))
     }
 }
 

@@ -91,8 +91,8 @@ impl Target {
             progress.note(format_args!(
                 "note: the new table has TTL off, so that it keeps all items. To let them expire, run `dynamo table \
                  update {} --ttl {}`",
-                hints::word(self.dataset.name()),
-                hints::word(attribute)
+                hints::shell_quote(self.dataset.name()),
+                hints::shell_quote(attribute)
             ));
         }
         Ok(response.created)
@@ -191,7 +191,7 @@ fn how_to_create(name: &Name, settings: Option<&Dataset>) -> String {
         (_, Some(exported)) => {
             format!("The input is an export of the {exported}, so name its copy with --{}", exported.parts().0)
         }
-        (Name::Bucket(name), None) => format!("Create it with `dynamo bucket create {}`", hints::word(name)),
+        (Name::Bucket(name), None) => format!("Create it with `dynamo bucket create {}`", hints::shell_quote(name)),
         (Name::Table(_), None) => HOW_TO_CREATE.to_owned(),
     }
 }

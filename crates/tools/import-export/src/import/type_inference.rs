@@ -70,7 +70,7 @@ impl TypeInference {
                 && let Some(kind) = inferred
                 && wanted.contains(kind)
             {
-                flags.push(format!("--type {} ", hints::word(format!("{}:{kind}", attribute.name))));
+                flags.push(format!("--type {} ", hints::shell_quote(format!("{}:{kind}", attribute.name))));
             }
         }
         if flags.is_empty() { None } else { Some(flags.concat()) }

@@ -363,7 +363,7 @@ impl Command {
                      meanwhile. Stop them, and restore again",
                     preview::differences(&checked.datasets)
                 );
-                return Err(Failure::Told(Exit::NotFound, message));
+                return Err(Failure::Message(Exit::NotFound, message));
             }
             restored.warnings.extend(checked.warnings);
         }

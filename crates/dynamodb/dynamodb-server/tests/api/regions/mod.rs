@@ -91,7 +91,7 @@ impl ReplicatorHost for Side<'_> {
         self.own.memory().now_ms()
     }
 
-    fn tell(&self, _: &str) {}
+    fn log(&self, _: &str) {}
 }
 
 fn update(verb: &str, region: &str) -> Json {

@@ -37,7 +37,7 @@ impl Spread {
         let to: Vec<_> = peers.reachable().iter().filter(behind).copied().collect();
         for id in to {
             peers.set_version(id, value.version());
-            out.request(id, PendingRequest::Newer, MaintenanceRequest::Tell(value.clone()));
+            out.request(id, PendingRequest::Newer, MaintenanceRequest::Announce(value.clone()));
         }
     }
 
@@ -62,8 +62,8 @@ pub(crate) fn pull_from(from: NodeId, version: u64, out: &mut Outbox) {
 }
 
 /// Sends a value to a node, unless an exchange with that node is under way.
-pub(crate) fn tell_to(to: NodeId, value: &Value, out: &mut Outbox) {
+pub(crate) fn send_ring_to(to: NodeId, value: &Value, out: &mut Outbox) {
     if !out.is_open(to, PendingRequest::Newer) {
-        out.request(to, PendingRequest::Newer, MaintenanceRequest::Tell(value.clone()));
+        out.request(to, PendingRequest::Newer, MaintenanceRequest::Announce(value.clone()));
     }
 }

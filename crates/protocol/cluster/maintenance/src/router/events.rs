@@ -93,7 +93,7 @@ impl Maintenance {
                 let newer = (self.version() > version).then(|| self.known().clone());
                 self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Newer(newer) });
             }
-            MaintenanceRequest::Tell(value) => {
+            MaintenanceRequest::Announce(value) => {
                 let newer = self.known().is_newer(&value).then(|| self.known().clone());
                 self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Newer(newer) });
                 self.registry.on_chosen(value, &mut out);
@@ -360,8 +360,8 @@ impl Maintenance {
     }
 
     /// Another node has an older ring than this one.
-    pub fn tell_to(&mut self, to: NodeId, effects: &mut Effects) {
-        spread::tell_to(to, self.registry.known(), &mut self.outbox);
+    pub fn send_ring_to(&mut self, to: NodeId, effects: &mut Effects) {
+        spread::send_ring_to(to, self.registry.known(), &mut self.outbox);
         self.outbox.flush(effects);
     }
 

@@ -101,7 +101,7 @@ impl Maintenance {
         self.losses.on_response(from, report);
         // Only lost disks may have known that this node has joined. Then no member asks it for its ring.
         if is_behind && self.losses.open().is_some() {
-            spread::tell_to(from, self.registry.known(), &mut self.outbox);
+            spread::send_ring_to(from, self.registry.known(), &mut self.outbox);
         }
         self.watch_for_losses(context);
     }

@@ -64,7 +64,7 @@ fn requests() -> Vec<MaintenanceRequest> {
         MaintenanceRequest::Attest { incarnation: u64::MAX },
         MaintenanceRequest::Boot(Started { incarnation: 1, boot: u64::MAX, nonce: 3, found: 4, durable: 5 }),
         MaintenanceRequest::Pull { version: 9 },
-        MaintenanceRequest::Tell(value()),
+        MaintenanceRequest::Announce(value()),
         MaintenanceRequest::Report { version: 1 },
         MaintenanceRequest::Seal { version: 2 },
         MaintenanceRequest::Roots(RootsRequest::Digest { round: 1, epoch: 2, digest: 3 }),

@@ -166,12 +166,12 @@ impl Host for MaintenanceHost<'_> {
         self.node.drive_membership(self.kernel, |driver, _| driver.set_upkeep(upkeep));
     }
 
-    fn tell_membership(&mut self, version: u64, ring_config: &RingConfig) {
+    fn notify_membership(&mut self, version: u64, ring_config: &RingConfig) {
         self.node.drive_membership(self.kernel, |driver, host| driver.on_ring_changed(version, ring_config, host));
     }
 
-    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
-        self.node.tell_handoff(event, self.kernel);
+    fn notify_handoff(&mut self, event: hinted_handoff::Event) {
+        self.node.notify_handoff(event, self.kernel);
     }
 
     fn exchange_with_tables(&mut self, maintenance: &mut Maintenance) -> Summary {

@@ -135,14 +135,14 @@ impl Node {
     }
 
     /// Gives the driver an event, at once or when the step under way has ended.
-    pub(super) fn tell_maintenance(&mut self, event: Event<ReplyStream>, kernel: &mut Kernel) {
+    pub(super) fn notify_maintenance(&mut self, event: Event<ReplyStream>, kernel: &mut Kernel) {
         self.maintenance.queue(event);
         self.run_maintenance(kernel);
     }
 
     /// Gives the driver an administrator's request.
     pub(super) fn administer(&mut self, number: u64, request: AdminRequest, kernel: &mut Kernel) {
-        self.tell_maintenance(Event::Admin(number, request), kernel);
+        self.notify_maintenance(Event::Admin(number, request), kernel);
     }
 
     /// Asks for a change of the ring configuration that has the version `expected`.
@@ -207,14 +207,14 @@ impl Node {
                 Unchecked::Answered { number, response } => self.answer_admin(number, response, kernel),
             }
         }
-        self.tell_loss_checker(kernel);
+        self.notify_loss_checker(kernel);
     }
 
     fn answer_admin(&self, number: u64, response: AdminResponse, kernel: &mut Kernel) {
         let is_of_operator = number & OPERATOR_REQUEST != 0;
         match response {
             AdminResponse::BucketsChanged(result) => self.buckets_changed(number, &result, kernel),
-            AdminResponse::QuorumRead(result) if is_of_operator => self.tell_operator(number, result.is_ok(), kernel),
+            AdminResponse::QuorumRead(result) if is_of_operator => self.notify_operator(number, result.is_ok(), kernel),
             AdminResponse::QuorumRead(result) => kernel.on_quorum_read(number, self.me, result),
             AdminResponse::Changed(result) if is_of_operator => {
                 say!(kernel, "node-{} tells an operator what came of a change: {result:?}", self.me);

@@ -124,6 +124,6 @@ impl Node {
             }
             _ => {}
         }
-        self.tell_maintenance(Event::Stored(io_id, done), kernel);
+        self.notify_maintenance(Event::Stored(io_id, done), kernel);
     }
 }

@@ -142,7 +142,7 @@ impl ServerHost for SimHost<'_> {
     }
 
     fn maintenance_request(&mut self, request: maintenance::PeerRequest<ReplyStream>) {
-        self.node.tell_maintenance(maintenance::Event::Request(request), self.kernel);
+        self.node.notify_maintenance(maintenance::Event::Request(request), self.kernel);
     }
 }
 

@@ -163,14 +163,14 @@ impl Node {
         match notice {
             Notice::NewerRing(peer) => {
                 cover!("ring.heard_of_newer");
-                self.tell_maintenance(maintenance::Event::NewerRing(peer), kernel);
+                self.notify_maintenance(maintenance::Event::NewerRing(peer), kernel);
             }
             Notice::OlderRing(peer) => {
                 cover!("ring.told_who_is_behind");
-                self.tell_maintenance(maintenance::Event::OlderRing(peer), kernel);
+                self.notify_maintenance(maintenance::Event::OlderRing(peer), kernel);
             }
             Notice::Damaged(record) => {
-                self.tell_maintenance(maintenance::Event::Damaged(record.as_bytes().clone()), kernel);
+                self.notify_maintenance(maintenance::Event::Damaged(record.as_bytes().clone()), kernel);
             }
             Notice::ReadOnly => {
                 self.peers[usize::from(self.me)].availability = dynamo_bucket_requests::Availability::ReadOnly
@@ -179,7 +179,7 @@ impl Node {
                 let peer = &mut self.peers[usize::from(index_of(peer))];
                 peer.latency_us = dynamo_bucket_requests::average_latency_us(peer.latency_us, us);
             }
-            Notice::Handoff(event) => self.tell_handoff(event, kernel),
+            Notice::Handoff(event) => self.notify_handoff(event, kernel),
         }
     }
 
@@ -190,7 +190,7 @@ impl Node {
         self.requests.handoff = Some(handoff);
     }
 
-    pub(super) fn tell_handoff(&mut self, event: hinted_handoff::Event, kernel: &mut Kernel) {
+    pub(super) fn notify_handoff(&mut self, event: hinted_handoff::Event, kernel: &mut Kernel) {
         self.drive_handoff(kernel, |handoff, host| handoff.on_event(event, host));
     }
 

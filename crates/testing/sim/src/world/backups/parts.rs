@@ -119,7 +119,7 @@ impl Backup {
             self.degraded.insert(partition);
         }
         if self.unread.iter().all(|part| part.partition != partition) {
-            self.tell_checkers(partition, plan, kernel);
+            self.notify_checkers(partition, plan, kernel);
         }
     }
 
@@ -132,7 +132,7 @@ impl Backup {
         record.map_or(&[], |record| &record.values)
     }
 
-    fn tell_checkers(&self, partition: u16, plan: &PlannedBackup, kernel: &mut Kernel) {
+    fn notify_checkers(&self, partition: u16, plan: &PlannedBackup, kernel: &mut Kernel) {
         let shape = kernel.shape.clone();
         let began_us = self.began_us;
         let ended_us = kernel.now;

@@ -178,7 +178,7 @@ impl TrackedTransfer {
             Err(Stop::Final(_, why)) => format!("has failed: {why}"),
         };
         let kind = if self.order.is_export() { "export" } else { "import" };
-        (options.tell)(format!("the {kind} {} of the table {} {news}", self.order.id, self.order.table));
+        (options.log)(format!("the {kind} {} of the table {} {news}", self.order.id, self.order.table));
 
         self.state.lock().outcome = match result {
             Ok(()) => Some(TransferOutcome::Finished),

@@ -131,9 +131,9 @@ impl Host for WorldHost<'_> {
 
     fn set_upkeep(&mut self, _: Upkeep) {}
 
-    fn tell_membership(&mut self, _: u64, _: &RingConfig) {}
+    fn notify_membership(&mut self, _: u64, _: &RingConfig) {}
 
-    fn tell_handoff(&mut self, _: hinted_handoff::Event) {}
+    fn notify_handoff(&mut self, _: hinted_handoff::Event) {}
 
     fn exchange_with_tables(&mut self, _: &mut Maintenance) -> Summary {
         Summary::default()

@@ -76,7 +76,7 @@ impl Replicator<'_> {
 
             let (name, membership_id) = comparison.table;
             let Check { items, differences, .. } = check;
-            self.host.tell(&format!("Table {name}: {differences} items differ from {region}. {items} were read."));
+            self.host.log(&format!("Table {name}: {differences} items differ from {region}. {items} were read."));
             let mut state = self.state.lock();
             check.ended_ms = state.cluster_ms(self.host.now_ms());
             state.checks.insert((region.to_owned(), membership_id), check);

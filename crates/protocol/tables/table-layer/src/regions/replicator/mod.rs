@@ -77,7 +77,7 @@ pub trait ReplicatorHost: Send + Sync {
     /// A monotonic clock.
     fn now_ms(&self) -> u64;
     /// Logs a sentence.
-    fn tell(&self, sentence: &str);
+    fn log(&self, sentence: &str);
 }
 
 /// What a replicator is started with.

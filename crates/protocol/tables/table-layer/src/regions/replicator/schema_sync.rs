@@ -34,7 +34,7 @@ impl Replicator<'_> {
                     stands_by = true;
                     let sentence =
                         "Another replicator works. This one takes over when that is silent, or loses a link.";
-                    self.host.tell(sentence);
+                    self.host.log(sentence);
                 }
                 self.stand_by(survey);
                 self.host.sleep(self.settings.tick_ms).await;
@@ -49,7 +49,7 @@ impl Replicator<'_> {
                 Err(why) => Some(why),
             };
             if new_problem != problem {
-                self.host.tell(&match &new_problem {
+                self.host.log(&match &new_problem {
                     Some(why) => format!("This cluster fails: {why}"),
                     None => format!("This cluster is the region {}.", self.settings.region),
                 });
@@ -66,7 +66,7 @@ impl Replicator<'_> {
             let name = table.0.clone();
             let consequence = if matches!(event, Event::Restart(_)) { ", so all regions copy it again" } else { "" };
             if self.decide(table, event).await {
-                self.host.tell(&format!("Table {name}: {why}{consequence}."));
+                self.host.log(&format!("Table {name}: {why}{consequence}."));
             }
         }
     }
@@ -236,7 +236,7 @@ impl Replicator<'_> {
 
         let problem = found.as_ref().err().cloned();
         if problem != link.problem {
-            self.host.tell(&match &problem {
+            self.host.log(&match &problem {
                 Some(why) => format!("The link to {region} fails: {why}"),
                 None => format!("The link to {region} works."),
             });

@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// No node sends a larger answer. A silent node is pinged, and the connection ends if it does not answer that either.
-const LIMITS: Limits = Limits { message_bytes: 256 << 20, silence: Duration::from_secs(5) };
+const LIMITS: Limits = Limits { message_bytes: 256 << 20, idle_timeout: Duration::from_secs(5) };
 
 /// An open session.
 pub(crate) struct Session {
@@ -208,18 +208,18 @@ impl Incoming for Responses {
         Poll::Ready(())
     }
 
-    fn heard(&mut self) {
+    fn on_bytes_received(&mut self) {
         self.liveness.note_received();
     }
 
-    fn take(&mut self, SessionResponse { id, response }: SessionResponse) {
+    fn on_message(&mut self, SessionResponse { id, response }: SessionResponse) {
         match response {
             Some(Response::End(_)) => self.pending.close_answered(ENDED),
             response => self.pending.answered(id, response),
         }
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         // The end of the stream is no error if the node has announced it, which has closed `pending`.
         if self.pending.is_open() { Err(Status::unavailable(CLOSED)) } else { Ok(()) }
     }

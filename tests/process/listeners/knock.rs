@@ -119,7 +119,7 @@ impl Knocker {
         let (opened, _) = dynamo_frames::open(socket, &Call { path: SESSION_PATH.to_owned(), headers }).await?;
         let request = SessionRequest { id: 1, request: Some(session_request::Request::Put(put)) };
         let (responses, mut answered) = mpsc::unbounded_channel();
-        let limits = Limits { message_bytes: 1 << 20, silence: Duration::from_secs(60) };
+        let limits = Limits { message_bytes: 1 << 20, idle_timeout: Duration::from_secs(60) };
         tokio::spawn(Exchange::new(
             opened,
             limits,
@@ -144,11 +144,11 @@ impl Incoming for Responses {
         Poll::Ready(())
     }
 
-    fn take(&mut self, response: SessionResponse) {
+    fn on_message(&mut self, response: SessionResponse) {
         let _ = self.0.send(response);
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         Ok(())
     }
 }

@@ -117,7 +117,7 @@ impl Listeners {
         let (opened, _) = dynamo_frames::open(socket, &call).await.map_err(|_| "broken")?;
         let requests = (1..).zip(requests).map(|(id, request)| SessionRequest { id, request: Some(request) });
         let responses = Responses { stall: Box::pin(sleep(STALL * self.stalls.into())), reply: Err("broken") };
-        let limits = Limits { message_bytes: usize::MAX, silence: TIMEOUT };
+        let limits = Limits { message_bytes: usize::MAX, idle_timeout: TIMEOUT };
         let mut exchange = Exchange::new(opened, limits, responses, stream::iter(Vec::from_iter(requests)));
         let _ = (&mut exchange).await;
         exchange.incoming().reply.clone()
@@ -136,7 +136,7 @@ impl Incoming for Responses {
         self.stall.as_mut().poll(cx)
     }
 
-    fn take(&mut self, response: SessionResponse) {
+    fn on_message(&mut self, response: SessionResponse) {
         self.reply = match response.response {
             Some(Response::End(_)) => return,
             Some(Response::Failure(failure)) => self.reply.clone().or(Err(failed(&failure))),
@@ -144,7 +144,7 @@ impl Incoming for Responses {
         };
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         Ok(())
     }
 }

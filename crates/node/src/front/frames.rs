@@ -46,7 +46,7 @@ pub struct SessionService {
 impl SessionService {
     /// The service in front of `node`. `message_bytes` is the largest request.
     pub fn new(node: Arc<LocalNode>, closing: GracefulClose, message_bytes: usize) -> Self {
-        Self { node, closing, limits: Limits { message_bytes, silence: PING_AFTER } }
+        Self { node, closing, limits: Limits { message_bytes, idle_timeout: PING_AFTER } }
     }
 }
 
@@ -106,11 +106,11 @@ impl Incoming for Requests {
         }
     }
 
-    fn poll_room(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
+    fn poll_memory(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
         self.inflow.poll_room(cx, bytes)
     }
 
-    fn take(&mut self, request: SessionRequest) {
+    fn on_message(&mut self, request: SessionRequest) {
         let memory = self.inflow.take();
         // A session outlives its token, so each request checks it. Without the right to read, the session ends.
         self.node.front.renew(&mut self.principal);
@@ -123,7 +123,7 @@ impl Incoming for Requests {
         begin(&self.node, &self.principal, request, reply_permit);
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         self.responses = None;
         Ok(())
     }

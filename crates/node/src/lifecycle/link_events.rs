@@ -65,8 +65,8 @@ impl ClientHost for &LinkRouter {
         tables::on_stream_end(&self.node, peer, class, lost);
     }
 
-    fn peer_heard(&mut self, peer: NodeId) {
-        self.membership.on_heard(peer);
+    fn on_peer_activity(&mut self, peer: NodeId) {
+        self.membership.on_activity(peer);
     }
 
     fn peer_failed(&mut self, peer: NodeId, lost: Lost) {

@@ -44,7 +44,7 @@ impl Inflow {
         Self { pool, uncounted_bytes: LINK_BUFFER_BYTES, timeout: PEER_TIMEOUT, ..Self::of_session(memory) }
     }
 
-    /// For [`Incoming::poll_room`](dynamo_frames::Incoming::poll_room).
+    /// For [`Incoming::poll_memory`](dynamo_frames::Incoming::poll_memory).
     #[inline]
     pub fn poll_room(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
         if bytes <= self.uncounted_bytes || self.reserved.is_some() { Poll::Ready(()) } else { self.reserve(cx, bytes) }

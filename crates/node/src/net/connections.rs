@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::{Buf, Bytes};
-use dynamo_frames::{Opened, Pending, is_ours};
+use dynamo_frames::{Opened, Pending, read_preface};
 use futures_util::{Stream, StreamExt, future::BoxFuture, stream};
 use http::HeaderMap;
 use metrics::{Counter, counter, describe_counter};
@@ -138,7 +138,7 @@ impl<F: Framed> Dispatcher<F> {
     /// Does the TLS handshake, and serves frames and HTTP/1.1. Returns the other connections.
     async fn dispatch(self: Arc<Self>, connection: Connection) -> Option<Connection> {
         let mut connection = self.handshakes.complete(connection).await?;
-        let (is_framed, peeked) = is_ours(&mut connection).await.ok()?;
+        let (is_framed, peeked) = read_preface(&mut connection).await.ok()?;
         if is_framed {
             let port = self.handshakes.port;
             if let Err(why) = self.serve_frames(connection).await {
@@ -172,7 +172,7 @@ impl<F: Framed> Dispatcher<F> {
             Err(Status::unimplemented(format!("{:?} is not served over frames on this port", call.path)))
         };
         match admitted {
-            Ok((caller, headers)) => Ok((caller, pending.consent(&headers).await?)),
+            Ok((caller, headers)) => Ok((caller, pending.accept(&headers).await?)),
             Err(why) => {
                 pending.refuse(&why).await?;
                 Err(why)

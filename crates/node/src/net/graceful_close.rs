@@ -70,7 +70,7 @@ impl Open {
             () = self.until_ending() => {}
         }
         // Ends as if the other side had closed its half.
-        exchange.incoming().ended()?;
+        exchange.incoming().on_closed()?;
         exchange.await
     }
 }

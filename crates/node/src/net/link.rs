@@ -48,7 +48,7 @@ const QUEUE_REQUESTS: usize = 16 * 1024;
 /// The largest message that a peer may send. The largest set of siblings fits in, with room to spare.
 pub const PEER_MESSAGE_BYTES: usize = 256 << 20;
 /// A silent peer is pinged after this time.
-const LIMITS: Limits = Limits { message_bytes: PEER_MESSAGE_BYTES, silence: Duration::from_secs(5) };
+const LIMITS: Limits = Limits { message_bytes: PEER_MESSAGE_BYTES, idle_timeout: Duration::from_secs(5) };
 const RECONNECT_MIN: Duration = Duration::from_millis(50);
 const RECONNECT_MAX: Duration = Duration::from_secs(1);
 
@@ -76,7 +76,7 @@ pub struct Link {
     /// When the first request was sent that has had no reply since. 0: none is waiting.
     waiting_since_us: AtomicU64,
     /// When the peer last sent anything over this link.
-    heard_us: AtomicU64,
+    last_activity_us: AtomicU64,
     /// Whether the peer is in another zone.
     pub is_far: AtomicBool,
     /// The shortest time in which the peer has accepted a stream.
@@ -99,7 +99,7 @@ impl Link {
             memory,
             clock,
             waiting_since_us: AtomicU64::new(0),
-            heard_us: AtomicU64::new(0),
+            last_activity_us: AtomicU64::new(0),
             is_far: AtomicBool::new(false),
             round_trip_us: AtomicU64::new(u64::MAX),
             retired: watch::Sender::new(false),
@@ -135,8 +135,8 @@ impl Link {
     }
 
     /// When the peer last replied over this link; 0: never.
-    pub fn heard_us(&self) -> u64 {
-        self.heard_us.load(Ordering::Relaxed)
+    pub fn last_activity_us(&self) -> u64 {
+        self.last_activity_us.load(Ordering::Relaxed)
     }
 
     /// The time of a round trip to the peer, once a stream was open.
@@ -187,7 +187,7 @@ impl Link {
             };
             self.sender.store(None);
             self.waiting_since_us.store(0, Ordering::Relaxed);
-            self.heard_us.store(0, Ordering::Relaxed);
+            self.last_activity_us.store(0, Ordering::Relaxed);
 
             if let Some((lost, status)) = outcome {
                 self.log_failure(&status, &mut last_refusal);
@@ -320,20 +320,20 @@ impl Incoming for Replies<'_> {
         Poll::Ready(())
     }
 
-    fn poll_room(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
+    fn poll_memory(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
         self.inflow.poll_room(cx, bytes)
     }
 
-    fn heard(&mut self) {
+    fn on_bytes_received(&mut self) {
         self.has_received = true;
     }
 
-    fn take(&mut self, reply: ReplicaReply) {
+    fn on_message(&mut self, reply: ReplicaReply) {
         // From here on the request that gets the reply counts it, or drops it.
         let _arrived = self.inflow.take();
         // Once for everything that arrived together.
         if std::mem::take(&mut self.has_received) {
-            self.link.heard_us.store(self.link.clock.now_us(), Ordering::Relaxed);
+            self.link.last_activity_us.store(self.link.clock.now_us(), Ordering::Relaxed);
             self.link.waiting_since_us.store(0, Ordering::Relaxed);
         }
         match reply.reply {
@@ -342,7 +342,7 @@ impl Incoming for Replies<'_> {
         }
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         Err(closed())
     }
 }

@@ -36,7 +36,7 @@ use crate::{
 /// The number of replies that a slow peer may leave unread. After that, its requests are no longer read.
 const UNREAD_REPLIES_MAX: usize = 16 * 1024;
 /// The peer pings sooner, because its requests wait for this node.
-const LIMITS: Limits = Limits { message_bytes: PEER_MESSAGE_BYTES, silence: Duration::from_secs(20) };
+const LIMITS: Limits = Limits { message_bytes: PEER_MESSAGE_BYTES, idle_timeout: Duration::from_secs(20) };
 
 /// Serves the links of peers.
 pub struct ReplicaService {
@@ -138,11 +138,11 @@ impl Incoming for Requests {
         }
     }
 
-    fn poll_room(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
+    fn poll_memory(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
         self.inflow.poll_room(cx, bytes)
     }
 
-    fn take(&mut self, request: ReplicaRequest) {
+    fn on_message(&mut self, request: ReplicaRequest) {
         // From here on the store's queue counts it.
         let _arrived = self.inflow.take();
         let Some(replies) = self.replies.clone() else { return };
@@ -150,7 +150,7 @@ impl Incoming for Requests {
         links::on_request(self.from, request, permit, &mut NodeHost::new(&self.node));
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         self.replies = None;
         Ok(())
     }

@@ -35,8 +35,8 @@ pub trait ClientHost {
     /// Tells the driver of tables that a stream has ended.
     fn table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost);
 
-    /// Calls [`membership::Driver::on_heard`](crate::membership::Driver::on_heard).
-    fn peer_heard(&mut self, peer: NodeId);
+    /// Calls [`membership::Driver::on_activity`](crate::membership::Driver::on_activity).
+    fn on_peer_activity(&mut self, peer: NodeId);
     /// Calls [`membership::Driver::on_failure`](crate::membership::Driver::on_failure).
     fn peer_failed(&mut self, peer: NodeId, lost: Lost);
     /// Queues an event for hinted handoff.
@@ -63,7 +63,7 @@ pub fn on_request<H: ServerHost>(from: NodeId, request: ReplicaRequest, permit: 
 /// A stream to a peer has opened.
 pub fn on_stream_open(peer: NodeId, class: Class, host: &mut impl ClientHost) {
     match class {
-        Class::Foreground => host.peer_heard(peer),
+        Class::Foreground => host.on_peer_activity(peer),
         // If only the background stream was broken, the peer's state has not changed, and no other event would report
         // that it is reachable.
         Class::Background => {

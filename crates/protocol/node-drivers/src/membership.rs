@@ -36,8 +36,8 @@ pub trait Host {
     fn stream_activity(&self) -> Vec<StreamActivity>;
 
     /// Sends a message to an address, which is empty if it is not known. With an id, only that node may take it. The
-    /// host may drop the message, because the next round repeats it. It later calls [`Driver::on_heard`] for the node
-    /// that has taken the message, or [`Driver::on_failure`] for the one with the id.
+    /// host may drop the message, because the next round repeats it. It later calls [`Driver::on_activity`] for the
+    /// node that has taken the message, or [`Driver::on_failure`] for the one with the id.
     fn send(&mut self, address: String, id: Option<NodeId>, message: Message);
     /// Stores the table of buckets. A failure does no harm, because the node learns the table again from its peers.
     fn save_buckets(&mut self, table: &BucketTable);
@@ -71,7 +71,7 @@ pub struct StreamActivity {
     /// How long requests have waited without any reply. 0 if none waits.
     pub silent_us: u64,
     /// When the peer last replied. 0 if it never has.
-    pub heard_us: u64,
+    pub last_activity_us: u64,
 }
 
 /// The background work that a node has left. Gossip spreads it.
@@ -126,11 +126,11 @@ impl Driver {
     pub fn on_time(&mut self, host: &mut impl Host) {
         let now = host.now_us();
         // Requests show much sooner than gossip whether a peer answers (§4.8.3).
-        for StreamActivity { peer, silent_us, heard_us } in host.stream_activity() {
+        for StreamActivity { peer, silent_us, last_activity_us } in host.stream_activity() {
             if silent_us > self.settings.silence_us {
                 self.on_failure(peer, Lost::Timeout, host);
-            } else if now.saturating_sub(heard_us) < POLL_US {
-                self.on_heard(peer, host);
+            } else if now.saturating_sub(last_activity_us) < POLL_US {
+                self.on_activity(peer, host);
             }
         }
 
@@ -149,8 +149,8 @@ impl Driver {
     }
 
     /// A peer has answered.
-    pub fn on_heard(&mut self, peer: NodeId, host: &mut impl Host) {
-        self.step(host, |machine, now, effects| machine.heard_from(peer, now, effects));
+    pub fn on_activity(&mut self, peer: NodeId, host: &mut impl Host) {
+        self.step(host, |machine, now, effects| machine.on_response_from(peer, now, effects));
     }
 
     /// A peer could not be reached.

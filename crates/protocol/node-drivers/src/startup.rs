@@ -239,7 +239,7 @@ impl RingWait {
         let version = host.ring_version();
         let is_behind = host.with_gossip(|gossip| gossip.ahead_of(version).next().is_some());
         let gives_up = self.give_up_at_us.is_some_and(|at_us| host.now_us() >= at_us);
-        !is_behind && (version > FIRST_VERSION || has_heard_member(host) || gives_up)
+        !is_behind && (version > FIRST_VERSION || has_reached_member(host) || gives_up)
     }
 }
 
@@ -262,7 +262,7 @@ fn are_peers_settled(host: &impl Host) -> bool {
 }
 
 /// Whether another member of this node's ring is up, and gossip has said by which ring it goes.
-fn has_heard_member(host: &impl Host) -> bool {
+fn has_reached_member(host: &impl Host) -> bool {
     let me = host.me();
     let mut others = host.ring_members().into_iter().filter(|id| *id != me);
     host.with_gossip(|gossip| {
@@ -301,7 +301,7 @@ mod tests {
         }
 
         fn connect(&mut self) {
-            self.gossip.heard_from(PEER, self.now_us, &mut Effects::new());
+            self.gossip.on_response_from(PEER, self.now_us, &mut Effects::new());
             self.peer = PeerLink { id: PEER, availability: Availability::Up, is_open: true };
         }
 

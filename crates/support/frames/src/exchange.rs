@@ -40,23 +40,23 @@ pub trait Incoming: Unpin {
 
     /// Whether there is memory for the next message, which has this size. While it is pending, the connection is not
     /// read. It is polled again and again until the message is taken.
-    fn poll_room(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
+    fn poll_memory(&mut self, cx: &mut Context<'_>, bytes: usize) -> Poll<()> {
         let _ = (cx, bytes);
         Poll::Ready(())
     }
 
     /// Bytes have arrived: a part of a message, one message or many. An implementation can note the time here instead
     /// of reading the clock for each message.
-    fn heard(&mut self) {}
+    fn on_bytes_received(&mut self) {}
 
     /// Takes one message. Must not block.
-    fn take(&mut self, message: Self::Message);
+    fn on_message(&mut self, message: Self::Message);
 
     /// The other side has closed its half. Queued messages are still sent, unless this returns an error.
     ///
     /// # Errors
     /// The exchange ends at once, with this error.
-    fn ended(&mut self) -> Result<(), Status>;
+    fn on_closed(&mut self) -> Result<(), Status>;
 }
 
 /// Bounds of a connection.
@@ -66,7 +66,7 @@ pub struct Limits {
     pub message_bytes: usize,
     /// If the other side is silent for this long, it is pinged. After the same time again, the connection ends. It
     /// also ends if the other side takes none of the bytes that are sent.
-    pub silence: Duration,
+    pub idle_timeout: Duration,
 }
 
 /// Reads and writes a connection until both sides have closed their halves, or it breaks. Await it to run it.
@@ -122,7 +122,7 @@ where
     /// `incoming`.
     pub fn new(opened: Opened<T>, limits: Limits, incoming: I, outgoing: O) -> Self {
         let Opened { io, received } = opened;
-        let mut keepalive = interval_at(Instant::now() + limits.silence, limits.silence);
+        let mut keepalive = interval_at(Instant::now() + limits.idle_timeout, limits.idle_timeout);
         keepalive.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
             io,
@@ -156,14 +156,14 @@ where
             // No memory is requested for a message above the limit: the buffer refuses it below.
             let next_bytes = self.received.next_message_bytes().filter(|bytes| *bytes <= self.message_bytes);
             if self.incoming.poll_ready(cx).is_pending()
-                || next_bytes.is_some_and(|bytes| self.incoming.poll_room(cx, bytes).is_pending())
+                || next_bytes.is_some_and(|bytes| self.incoming.poll_memory(cx, bytes).is_pending())
             {
                 self.reading = Reading::Paused;
                 return Ok(false);
             }
             self.reading = Reading::Open;
             match self.received.next(self.message_bytes)? {
-                Some(Frame::Message(message)) => self.incoming.take(decode(message)?),
+                Some(Frame::Message(message)) => self.incoming.on_message(decode(message)?),
                 // After this side has finished sending, it answers no pings either.
                 Some(Frame::Ping) if self.writing == Writing::Open => self.send_buffer.put_u32_le(PONG),
                 Some(Frame::Ping | Frame::Pong) => {}
@@ -179,9 +179,9 @@ where
         self.has_received = true;
         if read.map_err(connection_error)? == 0 {
             self.reading = Reading::Ended;
-            self.incoming.ended()?;
+            self.incoming.on_closed()?;
         } else {
-            self.incoming.heard();
+            self.incoming.on_bytes_received();
         }
         Ok(true)
     }

@@ -1,6 +1,6 @@
 //! Length-prefixed messages over one connection. Requests about data travel this way (§6.4), between clients and nodes
 //! and among nodes. Everything else is gRPC on the same ports: the first bytes of a connection tell the two apart
-//! ([`is_ours`]).
+//! ([`read_preface`]).
 //!
 //! Why not gRPC for all: a request of 1 KiB over an HTTP/2 stream costs both ends several times what its bytes cost by
 //! themselves. Here one task reads and writes a connection ([`Exchange`]). It handles all messages that one read
@@ -21,5 +21,5 @@ pub mod opening;
 mod queue;
 
 pub use exchange::{Exchange, Incoming, Limits};
-pub use opening::{Call, Opened, Pending, is_ours, open};
+pub use opening::{Call, Opened, Pending, open, read_preface};
 pub use queue::Queue;

@@ -83,7 +83,7 @@ fn from_wire(headers: Vec<Header>) -> Result<HeaderMap, Status> {
 ///
 /// # Errors
 /// The other end has closed the connection.
-pub async fn is_ours(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(bool, Bytes)> {
+pub async fn read_preface(io: &mut (impl AsyncRead + Unpin)) -> io::Result<(bool, Bytes)> {
     let mut read = BytesMut::with_capacity(PREFACE.len());
     while PREFACE.starts_with(&read) {
         if read.len() == PREFACE.len() {
@@ -130,7 +130,7 @@ pub struct Pending<T> {
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
-    /// Reads the caller's request, after [`is_ours`] has returned true.
+    /// Reads the caller's request, after [`read_preface`] has returned true.
     ///
     /// # Errors
     /// The connection broke, or the request can't be decoded.
@@ -144,7 +144,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
     ///
     /// # Errors
     /// The connection broke.
-    pub async fn consent(mut self, headers: &HeaderMap) -> Result<Opened<T>, Status> {
+    pub async fn accept(mut self, headers: &HeaderMap) -> Result<Opened<T>, Status> {
         self.respond(OpeningResponse { code: wire_code(Code::Ok), message: String::new(), headers: to_wire(headers) })
             .await?;
         Ok(Opened { io: self.io, received: self.received })

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_frames::{Call, Exchange, Incoming, Limits, Opened, Pending, is_ours, open};
+use dynamo_frames::{Call, Exchange, Incoming, Limits, Opened, Pending, open, read_preface};
 use futures_util::stream;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex},
@@ -14,7 +14,7 @@ use tokio::{
 };
 use tonic::{Code, Status};
 
-const LIMITS: Limits = Limits { message_bytes: 1 << 20, silence: Duration::from_secs(5) };
+const LIMITS: Limits = Limits { message_bytes: 1 << 20, idle_timeout: Duration::from_secs(5) };
 
 type Message = Vec<u8>;
 
@@ -34,14 +34,14 @@ impl Incoming for Echo {
         }
     }
 
-    fn take(&mut self, message: Message) {
+    fn on_message(&mut self, message: Message) {
         if let Some(back) = &self.back {
             back.try_send(message.clone()).unwrap();
         }
         self.came.lock().unwrap().push(message);
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         self.back = None;
         Ok(())
     }
@@ -50,11 +50,11 @@ impl Incoming for Echo {
 async fn connected() -> (Opened<DuplexStream>, Opened<DuplexStream>) {
     let (here, mut there) = duplex(10_000);
     let accepted = async {
-        assert!(is_ours(&mut there).await.unwrap().0);
+        assert!(read_preface(&mut there).await.unwrap().0);
         let (call, pending) = Pending::read(there).await.unwrap();
         assert_eq!((call.path.as_str(), call.headers["who"].to_str().unwrap()), ("/a/B", "me"));
         let headers = [("you".parse().unwrap(), "are".parse().unwrap())];
-        pending.consent(&headers.into_iter().collect()).await.unwrap()
+        pending.accept(&headers.into_iter().collect()).await.unwrap()
     };
     let headers = [("who".parse().unwrap(), "me".parse().unwrap())].into_iter().collect();
     let call = Call { path: "/a/B".to_owned(), headers };
@@ -89,7 +89,7 @@ async fn all_that_is_sent_comes_back_in_order_through_a_narrow_way_and_both_ends
 async fn a_refusal_arrives_with_its_code_its_words_and_its_headers() {
     let (here, mut there) = duplex(1000);
     let refusing = async {
-        assert!(is_ours(&mut there).await.unwrap().0);
+        assert!(read_preface(&mut there).await.unwrap().0);
         let (_, pending) = Pending::read(there).await.unwrap();
         let mut why = Status::permission_denied("not you");
         why.metadata_mut().insert("dynamo-code", "NOT_ALLOWED".parse().unwrap());
@@ -108,13 +108,13 @@ async fn what_begins_otherwise_is_given_back_as_far_as_it_was_read() {
         let (mut here, mut there) = duplex(1000);
         here.write_all(said.as_bytes()).await.unwrap();
         drop(here);
-        let (ours, mut read) = is_ours(&mut there).await.map(|(ours, read)| (ours, read.to_vec())).unwrap();
+        let (ours, mut read) = read_preface(&mut there).await.map(|(ours, read)| (ours, read.to_vec())).unwrap();
         there.read_to_end(&mut read).await.unwrap();
         assert_eq!((ours, read.as_slice()), (false, said.as_bytes()));
     }
     let (here, mut there) = duplex(1000);
     drop(here);
-    assert!(is_ours(&mut there).await.is_err());
+    assert!(read_preface(&mut there).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_frames::{Exchange, Incoming, Limits, Pending, is_ours};
+use dynamo_frames::{Exchange, Incoming, Limits, Pending, read_preface};
 use dynamo_wire::{
     CLUSTER_METADATA, CODE_METADATA, SESSION_PATH,
     v1::{ErrorCode, SessionEnd, SessionRequest, SessionResponse, session_response::Response},
@@ -33,7 +33,7 @@ struct Requests {
 impl Service {
     /// Serves a session over a new connection, until the client ends it.
     pub async fn serve_session(self, mut stream: TcpStream, message_bytes: usize) -> Result<(), Status> {
-        let (is_frames, read) = is_ours(&mut stream).await?;
+        let (is_frames, read) = read_preface(&mut stream).await?;
         assert!(is_frames, "{read:?} is neither gRPC nor frames");
         let (call, pending) = Pending::read(stream).await?;
         assert_eq!(call.path, SESSION_PATH);
@@ -50,11 +50,11 @@ impl Service {
             return pending.refuse(&other_cluster(ours, expected)).await;
         }
         let cluster_header = ours.map(|ours| (HeaderName::from_static(CLUSTER_METADATA), ours));
-        let opened = pending.consent(&cluster_header.into_iter().collect()).await?;
+        let opened = pending.accept(&cluster_header.into_iter().collect()).await?;
 
         let (responses, mut queue) = mpsc::unbounded_channel();
         let queue = poll_fn(move |cx| queue.poll_recv(cx).map(Option::flatten));
-        let limits = Limits { message_bytes, silence: Duration::from_secs(3600) };
+        let limits = Limits { message_bytes, idle_timeout: Duration::from_secs(3600) };
         let mut reads = self.state.reads.subscribe();
         let mut exchange = pin!(Exchange::new(opened, limits, Requests { service: self, responses }, queue));
         // The exchange is polled only while the test lets the node read.
@@ -89,12 +89,12 @@ impl Incoming for Requests {
         Poll::Ready(())
     }
 
-    fn take(&mut self, SessionRequest { id, request }: SessionRequest) {
+    fn on_message(&mut self, SessionRequest { id, request }: SessionRequest) {
         let reply = self.service.reply_to(&request.expect("a client asks something"), false);
         self.send_reply(id, reply);
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         self.service.state.broken_off.fetch_add(1, Ordering::Relaxed);
         Err(Status::cancelled("the client needs no more"))
     }

@@ -264,7 +264,7 @@ impl World {
                 self.at(node, |gossip, now, effects| gossip.on_tick(now, random, effects));
             }
             Event::Acknowledge { node, peer } if self.nodes[node].incarnation == incarnation => {
-                self.at(node, |gossip, now, effects| gossip.heard_from(peer, now, effects));
+                self.at(node, |gossip, now, effects| gossip.on_response_from(peer, now, effects));
             }
             Event::Fail { node, peer: Target::Node(peer), failure } if self.nodes[node].incarnation == incarnation => {
                 self.at(node, |gossip, now, effects| gossip.failed(peer, failure, now, effects));

@@ -57,7 +57,7 @@ pub fn document(status: &RegionStatus) -> Value {
 fn link_document(link: &LinkReport) -> Value {
     json!({
         "region": link.region, "endpoint": link.endpoint, "up": link.problem.is_none(), "problem": link.problem,
-        "last_up": time(link.heard_ms), "round_trip_ms": link.round_trip_ms, "skew_ms": link.skew_ms,
+        "last_up": time(link.last_reply_ms), "round_trip_ms": link.round_trip_ms, "skew_ms": link.skew_ms,
         "certificate_expires": link.expires_ms.and_then(time),
         "tables": Value::from_iter(link.tables.iter().map(flow_document)),
     })

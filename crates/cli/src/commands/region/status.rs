@@ -145,8 +145,8 @@ fn flow_row(status: &RegionStatus, region: &str, flow: &FlowReport, is_stuck: bo
 fn notes(status: &RegionStatus, links: &[LinkReport]) -> Vec<String> {
     let mut notes = Vec::from_iter(status.problems().into_iter().map(|problem| problem.message));
     for link @ LinkReport { region, .. } in links {
-        if link.problem.is_some() && link.heard_ms > 0 {
-            notes.push(format!("The link to {region} last worked {}.", ago(status.now_ms, link.heard_ms)));
+        if link.problem.is_some() && link.last_reply_ms > 0 {
+            notes.push(format!("The link to {region} last worked {}.", ago(status.now_ms, link.last_reply_ms)));
         }
         if let Some(expiry) = link.expires_ms.filter(|ms| *ms < status.now_ms + EXPIRY_NOTICE_MS).and_then(time) {
             notes.push(format!("The certificate of the link to {region} is valid until {expiry}: renew it."));

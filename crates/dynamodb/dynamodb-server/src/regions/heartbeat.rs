@@ -220,7 +220,7 @@ impl Exchange<'_> {
         };
 
         // Most heartbeats change nothing. A trial on copies spares them the write to the catalog.
-        let event = Event::Hear(from.to_owned(), membership.clone());
+        let event = Event::MergeMembership(from.to_owned(), membership.clone());
         let mut merged = global.clone();
         merged.apply(&event, 0);
         let changed_settings = settings::take_newer(&mut table.definition.clone(), shared, backend)?;

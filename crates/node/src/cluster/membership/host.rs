@@ -59,7 +59,7 @@ impl Host for MembershipHost<'_> {
                 activity.push(StreamActivity {
                     peer: peer.id,
                     silent_us: stream.silent_us(now),
-                    heard_us: stream.heard_us(),
+                    last_activity_us: stream.last_activity_us(),
                 });
             }
         }

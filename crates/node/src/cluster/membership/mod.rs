@@ -102,8 +102,8 @@ impl Membership {
     }
 
     /// A peer has answered.
-    pub fn on_heard(self: &Arc<Self>, id: NodeId) {
-        self.drive(|driver, host| driver.on_heard(id, host));
+    pub fn on_activity(self: &Arc<Self>, id: NodeId) {
+        self.drive(|driver, host| driver.on_activity(id, host));
     }
 
     /// A peer could not be reached.
@@ -215,7 +215,7 @@ impl Membership {
             gossip_wire::id_from_wire(&receipt.from).ok_or_else(|| Status::internal("the receipt names no node"))
         });
         match (receiver, id) {
-            (Ok(receiver), _) => self.on_heard(receiver),
+            (Ok(receiver), _) => self.on_activity(receiver),
             (Err(status), Some(id)) => self.on_failure(id, lost(&status)),
             (Err(status), None) => {
                 tracing::debug!(target: "dynamo_node::membership", address, %status, "a seed does not answer");

@@ -23,10 +23,16 @@ use crate::{
 };
 
 impl NodeService {
-    fn node_status(&self, info: &NodeInfo, state: PeerState, heard_us: u64, own_compaction: &Compaction) -> NodeStatus {
+    fn node_status(
+        &self,
+        info: &NodeInfo,
+        state: PeerState,
+        last_activity_us: u64,
+        own_compaction: &Compaction,
+    ) -> NodeStatus {
         let is_me = info.id == self.node.cluster.me;
         let now = self.node.clock.now_us();
-        let last_heard_ms = if is_me { 0 } else { now.saturating_sub(heard_us) / 1000 };
+        let last_response_ms = if is_me { 0 } else { now.saturating_sub(last_activity_us) / 1000 };
         // Gossip's copy of this node's own statistics is a round old.
         let load = if is_me { membership::load(&self.node) } else { info.load };
         NodeStatus {
@@ -44,7 +50,7 @@ impl NodeService {
             clock_skew_s: load.clock_skew_s,
             disk: disk_name(info.disk).to_owned(),
             ring_epoch: info.ring_epoch,
-            last_heard_ms,
+            last_heard_ms: last_response_ms,
             incarnation: info.incarnation,
             certificate: info.certificate.clone(),
             certificate_until_s: info.certificate_until_s,
@@ -156,7 +162,7 @@ impl Admin for NodeService {
         self.membership.with_gossip(|gossip| {
             for (info, detector) in gossip.members() {
                 if is_listed(info, detector) {
-                    nodes.push(self.node_status(info, detector.state(), detector.heard_us(), &compaction));
+                    nodes.push(self.node_status(info, detector.state(), detector.last_response_us(), &compaction));
                 }
             }
             for known in self.membership.unheard(gossip) {

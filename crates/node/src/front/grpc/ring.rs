@@ -102,12 +102,13 @@ impl RingService {
     }
 
     /// The time since each node was last heard from, in milliseconds.
-    fn heard_ms(&self) -> BTreeMap<NodeId, u64> {
+    fn last_response_ms(&self) -> BTreeMap<NodeId, u64> {
         let me = self.node.cluster.me;
         let now = self.node.clock.now_us();
-        let ago = |id: NodeId, heard_us: u64| if id == me { 0 } else { now.saturating_sub(heard_us) / 1000 };
+        let ago =
+            |id: NodeId, last_activity_us: u64| if id == me { 0 } else { now.saturating_sub(last_activity_us) / 1000 };
         self.membership.with_gossip(|gossip| {
-            gossip.members().map(|(info, detector)| (info.id, ago(info.id, detector.heard_us()))).collect()
+            gossip.members().map(|(info, detector)| (info.id, ago(info.id, detector.last_response_us()))).collect()
         })
     }
 
@@ -303,7 +304,7 @@ impl RingAdmin for RingService {
         let n = status.ring_config.ring().n();
         let buckets = &self.node.buckets;
         let name = known.iter().find(|known| known.info.id == cluster.me).map(|known| known.info.name.clone());
-        let view = View { status: &status, known: &known, heard_ms: &self.heard_ms() };
+        let view = View { status: &status, known: &known, last_response_ms: &self.last_response_ms() };
         Ok(Response::new(ViewResponse {
             cluster: cluster.name.clone(),
             asked: name.unwrap_or_default(),

@@ -23,7 +23,7 @@ pub struct View<'a> {
     /// Each node that gossip knows.
     pub known: &'a [Known],
     /// The time since each node was last heard from, in milliseconds.
-    pub heard_ms: &'a BTreeMap<NodeId, u64>,
+    pub last_response_ms: &'a BTreeMap<NodeId, u64>,
 }
 
 impl View<'_> {
@@ -93,7 +93,7 @@ impl View<'_> {
             disk_free_bytes: info.load.disk_free,
             ring_epoch: info.ring_epoch,
             ring_version: info.ring_version,
-            last_heard_ms: self.heard_ms.get(&id).copied().unwrap_or_default(),
+            last_heard_ms: self.last_response_ms.get(&id).copied().unwrap_or_default(),
             client_address: info.client_addr.clone(),
             peer_address: info.peer_addr.clone(),
             tokens: tokens(ring_config.ring(), id),

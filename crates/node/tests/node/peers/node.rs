@@ -245,13 +245,13 @@ impl Incoming for Replies {
         Poll::Ready(())
     }
 
-    fn take(&mut self, reply: ReplicaReply) {
+    fn on_message(&mut self, reply: ReplicaReply) {
         // The test may no longer wait for it.
         let _ = self.0.send(reply);
     }
 
     /// Fails as in a real node: no more requests can be sent.
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         Err(Status::unavailable("closed"))
     }
 }

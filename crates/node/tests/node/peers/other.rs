@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_frames::{Exchange, Incoming, Limits, Pending, Queue, is_ours};
+use dynamo_frames::{Exchange, Incoming, Limits, Pending, Queue, read_preface};
 use dynamo_maintenance::MaintenanceResponse;
 use dynamo_ring::NodeId;
 use dynamo_wire::{
@@ -34,7 +34,7 @@ use tokio::{
 use tonic::{Request, Response, Status, transport::Server};
 
 /// Limits for the connections of this test.
-pub const LIMITS: Limits = Limits { message_bytes: 1 << 20, silence: Duration::from_secs(60) };
+pub const LIMITS: Limits = Limits { message_bytes: 1 << 20, idle_timeout: Duration::from_secs(60) };
 
 /// Accepts writes once the test allows it, and records their epochs. Answers writes that it has to coordinate once the
 /// test allows that.
@@ -99,7 +99,7 @@ impl Other {
         if connection.peek(&mut first).await.is_ok() && first != *b"D" {
             return drop(to_grpc.send(connection).await);
         }
-        if let Ok((true, _)) = is_ours(&mut connection).await {
+        if let Ok((true, _)) = read_preface(&mut connection).await {
             // The node notices how the connection ends.
             let _ = self.exchange(connection).await;
         }
@@ -112,7 +112,7 @@ impl Other {
         self.opened.lock().push([said(PROTOCOL_LOWEST_METADATA), said(PROTOCOL_METADATA)]);
         let mut headers = HeaderMap::new();
         headers.insert(HeaderName::from_static(PROTOCOL_METADATA), self.responses.load(Ordering::Relaxed).into());
-        let opened = pending.consent(&headers).await?;
+        let opened = pending.accept(&headers).await?;
         let (replies, queue) = mpsc::channel(1000);
         let broke = Arc::new(Notify::new());
         let requests = Requests { other: self, broke: broke.clone(), replies: Some(replies) };
@@ -174,7 +174,7 @@ impl Incoming for Requests {
         Poll::Ready(())
     }
 
-    fn take(&mut self, request: ReplicaRequest) {
+    fn on_message(&mut self, request: ReplicaRequest) {
         use replica_request::Request;
         let breaks = match request.request {
             Some(Request::Write(_)) => self.other.takes.load(Ordering::Relaxed) && is_one_of(&self.other.breaks),
@@ -189,7 +189,7 @@ impl Incoming for Requests {
         tokio::spawn(async move { drop(replies.send(other.reply(request).await).await) });
     }
 
-    fn ended(&mut self) -> Result<(), Status> {
+    fn on_closed(&mut self) -> Result<(), Status> {
         self.replies = None;
         Ok(())
     }

@@ -33,10 +33,10 @@ const TIMEOUTS_BEFORE_SUSPECT: u32 = 3;
 pub struct Detector {
     state: PeerState,
     since_us: u64,
-    heard_us: u64,
+    last_response_us: u64,
     /// Timeouts since the last response.
     timeouts: u32,
-    others_heard_us: u64,
+    last_indirect_response_us: u64,
 }
 
 impl Detector {
@@ -51,18 +51,18 @@ impl Detector {
     }
 
     /// When the peer last answered, in microseconds. 0 means never.
-    pub fn heard_us(&self) -> u64 {
-        self.heard_us
+    pub fn last_response_us(&self) -> u64 {
+        self.last_response_us
     }
 
     /// When another node last said that the peer answers it, in microseconds. 0 means never.
-    pub fn others_heard_us(&self) -> u64 {
-        self.others_heard_us
+    pub fn last_indirect_response_us(&self) -> u64 {
+        self.last_indirect_response_us
     }
 
     /// The peer answered at `now`, in microseconds.
-    pub fn heard(&mut self, now: u64) {
-        self.heard_us = now;
+    pub fn on_response(&mut self, now: u64) {
+        self.last_response_us = now;
         self.timeouts = 0;
         self.set_state(PeerState::Up, now);
     }
@@ -82,8 +82,8 @@ impl Detector {
     }
 
     /// Another node said at `now`, in microseconds, that the peer answers it.
-    pub fn others_heard(&mut self, now: u64) {
-        self.others_heard_us = now;
+    pub fn on_indirect_response(&mut self, now: u64) {
+        self.last_indirect_response_us = now;
     }
 
     /// Time has passed. A suspect that stays silent for `down_after_us` microseconds counts as down.

@@ -49,7 +49,7 @@ pub enum Target {
 /// What the driver has to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Send a message. Report the result with [`Gossip::heard_from`] or [`Gossip::failed`].
+    /// Send a message. Report the result with [`Gossip::on_response_from`] or [`Gossip::failed`].
     Send {
         /// The receiver.
         to: Target,
@@ -253,7 +253,7 @@ impl Gossip {
 
         // Only a delta with a digest is a response, and expects one.
         let Some(digest) = digest else { return };
-        self.heard_from(from, now, effects);
+        self.on_response_from(from, now, effects);
         self.note_peer_buckets(digest.buckets);
         self.nodes.note_digest(from, &digest);
         if self.nodes.differs_in_others(&digest) {
@@ -283,18 +283,18 @@ impl Gossip {
     }
 
     fn on_ack(&mut self, from: NodeId, seq: u64, now: u64, effects: &mut Effects) {
-        self.heard_from(from, now, effects);
+        self.on_response_from(from, now, effects);
         if let Some(relay) = self.probes.end_relay(seq, from) {
             self.send(relay.requester, Message::PingReply { target: from, seq: relay.requester_seq }, effects);
         }
     }
 
     fn on_ping_reply(&mut self, from: NodeId, target: NodeId, seq: u64, now: u64, effects: &mut Effects) {
-        self.heard_from(from, now, effects);
+        self.on_response_from(from, now, effects);
         if self.probes.was_requested(target, seq)
             && let Some(known) = self.nodes.other_mut(target)
         {
-            known.detector.others_heard(now);
+            known.detector.on_indirect_response(now);
         }
     }
 
@@ -319,9 +319,9 @@ impl Gossip {
     }
 
     /// A peer answered, in whatever way. `now` is in microseconds.
-    pub fn heard_from(&mut self, id: NodeId, now: u64, effects: &mut Effects) {
+    pub fn on_response_from(&mut self, id: NodeId, now: u64, effects: &mut Effects) {
         self.has_reached_a_peer |= id != self.nodes.my_id();
-        self.observe(id, effects, |detector| detector.heard(now));
+        self.observe(id, effects, |detector| detector.on_response(now));
     }
 
     /// A peer could not be reached. `now` is in microseconds (§4.8.3). While this node suspects itself, a refusal says

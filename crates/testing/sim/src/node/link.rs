@@ -29,12 +29,12 @@ pub struct Link {
     /// When the oldest request was sent that has had no reply since. 0: no reply is expected.
     waiting_since_us: u64,
     /// When the peer last replied on this stream.
-    heard_us: u64,
+    last_activity_us: u64,
 }
 
 /// The closed streams of a node that starts: two for each peer.
 pub fn links(shape: &Shape) -> Vec<Link> {
-    let link = Link { up: false, pause_us: RECONNECT_MIN_US, waiting_since_us: 0, heard_us: 0 };
+    let link = Link { up: false, pause_us: RECONNECT_MIN_US, waiting_since_us: 0, last_activity_us: 0 };
     vec![link; usize::from(shape.nodes()) * 2]
 }
 
@@ -75,7 +75,7 @@ impl Node {
         let link = self.link(peer, class);
         let connected = std::mem::take(&mut link.up);
         link.waiting_since_us = 0;
-        link.heard_us = 0;
+        link.last_activity_us = 0;
         link.pause_us = if connected { RECONNECT_MIN_US } else { (link.pause_us * 2).min(RECONNECT_MAX_US) };
         let pause_us = link.pause_us;
         kernel.node_after(pause_us, self.me, self.boot, NodeEvent::Connect { peer, class });
@@ -86,7 +86,7 @@ impl Node {
     pub fn on_reply(&mut self, peer: u8, class: Class, reply: ReplicaReply, kernel: &mut Kernel) {
         let now = kernel.clock_us();
         let link = self.link(peer, class);
-        link.heard_us = now;
+        link.last_activity_us = now;
         link.waiting_since_us = 0;
         router::on_reply(id_of(peer), class, reply, &mut LinkHost { node: self, kernel });
     }
@@ -106,7 +106,7 @@ impl Node {
     pub(super) fn stream_activity(&self, peer: u8, now: u64) -> StreamActivity {
         let link = &self.links[usize::from(peer) * 2 + Class::Foreground as usize];
         let silent_us = if link.waiting_since_us == 0 { 0 } else { now.saturating_sub(link.waiting_since_us) };
-        StreamActivity { peer: id_of(peer), silent_us, heard_us: link.heard_us }
+        StreamActivity { peer: id_of(peer), silent_us, last_activity_us: link.last_activity_us }
     }
 }
 
@@ -139,8 +139,8 @@ impl ClientHost for LinkHost<'_> {
         self.node.on_table_stream_end(peer, class, lost, self.kernel);
     }
 
-    fn peer_heard(&mut self, peer: NodeId) {
-        self.node.on_peer_heard(peer, self.kernel);
+    fn on_peer_activity(&mut self, peer: NodeId) {
+        self.node.on_peer_bytes(peer, self.kernel);
     }
 
     fn peer_failed(&mut self, peer: NodeId, lost: Lost) {

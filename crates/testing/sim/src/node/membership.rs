@@ -131,8 +131,8 @@ impl Node {
         self.drive_membership(kernel, |driver, host| driver.on_message(id_of(from), message, host));
     }
 
-    pub(super) fn on_peer_heard(&mut self, peer: NodeId, kernel: &mut Kernel) {
-        self.drive_membership(kernel, |driver, host| driver.on_heard(peer, host));
+    pub(super) fn on_peer_bytes(&mut self, peer: NodeId, kernel: &mut Kernel) {
+        self.drive_membership(kernel, |driver, host| driver.on_activity(peer, host));
     }
 
     pub(super) fn on_peer_failed(&mut self, peer: NodeId, lost: Lost, kernel: &mut Kernel) {

@@ -296,7 +296,7 @@ impl Node {
     pub fn on_event(&mut self, what: NodeEvent, kernel: &mut Kernel) {
         match what {
             NodeEvent::Connect { peer, class } => kernel.connect(self.me, peer, self.address_of(peer), class),
-            NodeEvent::GossipReceipt { peer } => self.on_peer_heard(id_of(peer), kernel),
+            NodeEvent::GossipReceipt { peer } => self.on_peer_bytes(id_of(peer), kernel),
             NodeEvent::GossipFailed { peer, lost } => self.on_peer_failed(id_of(peer), lost, kernel),
             NodeEvent::Listener(event) => self.on_listener(*event, kernel),
             NodeEvent::Lifecycle => self.advance_lifecycle(kernel),

@@ -176,7 +176,7 @@ fn a_message_from_itself_is_not_answered() {
     let mut effects = Effects::new();
     gossip.on_tick(1, 0, &mut effects);
     gossip.on_message(id(0), Message::Digest(Digest::default()), 1, &mut effects);
-    gossip.heard_from(id(0), 1, &mut effects);
+    gossip.on_response_from(id(0), 1, &mut effects);
     gossip.failed(id(0), Failure::Refused, 1, &mut effects);
     assert!(effects.is_empty(), "nor is its own address a seed for it: {effects:?}");
     assert_eq!(gossip.state(id(0)), PeerState::Up);
@@ -252,7 +252,7 @@ fn step(gossip: &mut Gossip, input: Input, now: u64, effects: &mut Effects) {
     match input {
         Input::Message(from, message) => gossip.on_message(from, message, now, effects),
         Input::Tick(random) => gossip.on_tick(now, random, effects),
-        Input::Answered(id) => gossip.heard_from(id, now, effects),
+        Input::Answered(id) => gossip.on_response_from(id, now, effects),
         Input::Failed(id, failure) => gossip.failed(id, failure, now, effects),
         Input::SetSelf(keys) => gossip.set_self(|info| info.load.keys = keys),
         Input::Spread => gossip.spread_now(effects),

@@ -30,7 +30,7 @@ fn pairs(nodes: usize) -> impl Iterator<Item = (usize, usize)> {
 
 fn others_heard_us(world: &World, node: usize, of: usize) -> u64 {
     let mut members = world.gossip(node).members();
-    members.find(|(info, _)| info.id == id(of)).expect("it is known").1.others_heard_us()
+    members.find(|(info, _)| info.id == id(of)).expect("it is known").1.last_indirect_response_us()
 }
 
 fn state_changes(world: &World, node: usize, of: usize) -> Vec<PeerState> {
@@ -189,7 +189,7 @@ fn an_answer_between_time_outs_begins_the_count_anew() {
     let mut gossip = alone(2);
     let mut effects = Effects::new();
     for now in 1..50 {
-        gossip.heard_from(id(1), now, &mut effects);
+        gossip.on_response_from(id(1), now, &mut effects);
         gossip.failed(id(1), Failure::Timeout, now, &mut effects);
         gossip.failed(id(1), Failure::Timeout, now, &mut effects);
         assert_eq!(gossip.state(id(1)), PeerState::Up);
@@ -200,7 +200,7 @@ fn an_answer_between_time_outs_begins_the_count_anew() {
 fn a_refused_connection_means_down_at_once_and_a_time_out_does_not_soften_it() {
     let mut gossip = alone(2);
     let refused = |gossip: &mut Gossip, effects: &mut Effects| {
-        gossip.heard_from(id(1), 1, effects);
+        gossip.on_response_from(id(1), 1, effects);
         gossip.failed(id(1), Failure::Refused, 2, effects);
     };
     assert_eq!(states_after(&mut gossip, refused), PeerState::Down);
@@ -210,7 +210,7 @@ fn a_refused_connection_means_down_at_once_and_a_time_out_does_not_soften_it() {
         }
     };
     assert_eq!(states_after(&mut gossip, timed_out), PeerState::Down);
-    assert_eq!(states_after(&mut gossip, |gossip, effects| gossip.heard_from(id(1), 4, effects)), PeerState::Up);
+    assert_eq!(states_after(&mut gossip, |gossip, effects| gossip.on_response_from(id(1), 4, effects)), PeerState::Up);
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn a_refusal_says_nothing_of_a_peer_until_somebody_is_heard_or_time_has_shown_th
         if has_answered {
             // A peer is killed while the others are well. As soon as any peer answers, a refusal is the peer's own.
             now -= 1;
-            gossip.heard_from(id(2), now, &mut effects);
+            gossip.on_response_from(id(2), now, &mut effects);
         }
         gossip.failed(id(1), Failure::Refused, now, &mut effects);
         assert_eq!(gossip.state(id(1)), PeerState::Down, "heard: {has_answered}");
@@ -244,7 +244,7 @@ fn a_node_suspects_itself_until_another_answers_it_and_for_five_seconds_at_most(
     assert!(gossip.suspects_itself(7), "it has not begun to look for others");
     let mut effects = Effects::new();
     gossip.on_tick(7, 0, &mut effects);
-    gossip.heard_from(id(0), 8, &mut effects);
+    gossip.on_response_from(id(0), 8, &mut effects);
     assert!(gossip.suspects_itself(5_000_006), "it has found only itself");
     assert!(!gossip.suspects_itself(5_000_007), "however patient it is with others");
     gossip.failed(id(1), Failure::Refused, 5_000_007, &mut effects);
@@ -252,7 +252,7 @@ fn a_node_suspects_itself_until_another_answers_it_and_for_five_seconds_at_most(
 
     let mut gossip = Gossip::new(info(0), 1, vec!["seed:1".into()], others(), patient);
     gossip.on_tick(7, 0, &mut effects);
-    gossip.heard_from(id(5), 8, &mut effects);
+    gossip.on_response_from(id(5), 8, &mut effects);
     assert!(!gossip.suspects_itself(9), "a stranger at a seed's address has answered");
 }
 
@@ -260,7 +260,7 @@ fn a_node_suspects_itself_until_another_answers_it_and_for_five_seconds_at_most(
 fn only_an_answer_is_a_proof_of_life() {
     let mut peer = Gossip::new(info(1), 1, Vec::new(), vec![configured(0)], SETTINGS);
     let mut peer_effects = Effects::new();
-    peer.heard_from(id(0), 1, &mut peer_effects);
+    peer.on_response_from(id(0), 1, &mut peer_effects);
     peer.on_tick(1, 0, &mut peer_effects);
     peer.spread_now(&mut peer_effects);
     let mut unasked: Vec<Message> = peer_effects.into_iter().filter_map(message_of).collect();
@@ -298,7 +298,7 @@ fn with_one_down(nodes: usize) -> Gossip {
     let mut gossip = alone(nodes);
     let mut effects = Effects::new();
     for peer in 1..nodes {
-        gossip.heard_from(id(peer), 1, &mut effects);
+        gossip.on_response_from(id(peer), 1, &mut effects);
     }
     gossip.failed(id(1), Failure::Refused, 1, &mut effects);
     gossip
@@ -323,7 +323,7 @@ fn two_different_helpers_are_asked_where_there_are_two() {
 #[test]
 fn what_others_heard_counts_only_when_it_was_asked_of_late() {
     let others_heard =
-        |gossip: &Gossip| gossip.members().find(|(info, _)| info.id == id(1)).unwrap().1.others_heard_us();
+        |gossip: &Gossip| gossip.members().find(|(info, _)| info.id == id(1)).unwrap().1.last_indirect_response_us();
     let mut gossip = with_one_down(4);
     let (helper, target, seq) = requests(&mut gossip, 1)[0];
     let reply = |gossip: &mut Gossip, target, seq, now| {

@@ -23,7 +23,7 @@ pub enum RingConfigError {
     /// A node that left or was removed comes back with the disk that it had then.
     Returned(String),
     /// The planning node does not know the incarnation of this node's disk.
-    Unheard(String),
+    UnknownIncarnation(String),
     /// No such member.
     NoMember(NodeId),
     /// A step would make no valid ring.
@@ -53,7 +53,7 @@ impl fmt::Display for RingConfigError {
                 "{name} left this cluster or was removed with the disk that it has: nothing was changed; start it with \
                  an empty data directory to let it join as a new node"
             ),
-            Self::Unheard(name) => write!(
+            Self::UnknownIncarnation(name) => write!(
                 f,
                 "this node has not heard of {name} itself since it started: nothing was changed; try again in a \
                  second, or at another node"

@@ -380,7 +380,7 @@ impl RingConfig {
             }
             // A node that is down for good may never have started at all.
             if *incarnation == 0 && !change.lost.contains(id) {
-                return Err(RingConfigError::Unheard(name()));
+                return Err(RingConfigError::UnknownIncarnation(name()));
             }
         }
         Ok(self)

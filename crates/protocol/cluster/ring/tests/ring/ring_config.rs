@@ -170,7 +170,7 @@ fn incarnations_that_the_planner_does_not_know_are_filled_in_or_the_change_is_re
             .begin(2, Proposed { what, members, steps: vec![moves], lost, accept_loss: false, incarnations })
             .unwrap()
     };
-    assert_eq!(leave(vec![]).with_incarnations(|_| 0), Err(RingConfigError::Unheard("node-4".into())));
+    assert_eq!(leave(vec![]).with_incarnations(|_| 0), Err(RingConfigError::UnknownIncarnation("node-4".into())));
     let gone = leave(vec![]).with_incarnations(|_| 44).unwrap().switch_epoch().unwrap();
     assert!(gone.gone().contains(&Gone { id: leaves, incarnation: 44 }));
     // The node is down for good, and no other node ever heard of its disk.

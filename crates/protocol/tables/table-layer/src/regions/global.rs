@@ -98,7 +98,8 @@ pub enum Event {
     /// All regions copy their items to each other, unless the generation with this hash has ended anyway.
     Restart(Option<u64>),
     /// The named region has reported this membership.
-    Hear(String, Membership),
+    #[serde(rename = "Hear")]
+    MergeMembership(String, Membership),
     /// The named region is no member any more. It is not asked.
     Remove(String),
     /// The named region has no such table, and was to leave in this incarnation or has never opened. With a reason, it
@@ -119,7 +120,7 @@ impl Event {
     pub fn summary(&self) -> String {
         match self {
             Event::Restart(_) => "copy again".to_owned(),
-            Event::Hear(region, _) => format!("take the regions from {region}"),
+            Event::MergeMembership(region, _) => format!("take the regions from {region}"),
             Event::Remove(region) | Event::Gone(region, ..) => format!("remove {region}"),
             Event::Drained(_) | Event::Released => "leave".to_owned(),
             Event::Check => "check".to_owned(),
@@ -285,7 +286,7 @@ impl Global {
             Event::Restart(expected) if expected.is_none_or(|expected| expected == generation) => {
                 self.membership.restarts.insert(random);
             }
-            Event::Hear(region, theirs) => self.merge(region, theirs),
+            Event::MergeMembership(region, theirs) => self.merge(region, theirs),
             Event::Remove(region) if *region != self.region => {
                 self.membership.advance(region, Stage::Left);
                 self.failures.remove(region);

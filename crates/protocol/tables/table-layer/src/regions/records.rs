@@ -46,7 +46,8 @@ pub struct LinkReport {
     /// Why the link does not work.
     pub problem: Option<String>,
     /// When it has last worked. 0 if it never has.
-    pub heard_ms: u64,
+    #[serde(rename = "heard_ms")]
+    pub last_reply_ms: u64,
     /// How long the last heartbeat took.
     pub round_trip_ms: u64,
     /// How far that region's time is ahead of this one's.
@@ -190,7 +191,8 @@ pub struct Relay {
     /// A random number.
     pub number: u64,
     /// When the caller began to wait.
-    pub asked_ms: u64,
+    #[serde(rename = "asked_ms")]
+    pub requested_ms: u64,
     /// The other region.
     pub region: String,
     /// The table's name, and its [`Membership::id`].
@@ -233,11 +235,11 @@ impl Site {
 impl LinkReport {
     /// Whether it has failed for so long that another replicator should try.
     pub fn is_dead(&self, now_ms: u64) -> bool {
-        self.problem.is_some() && now_ms.abs_diff(self.heard_ms) >= TAKEOVER_MS
+        self.problem.is_some() && now_ms.abs_diff(self.last_reply_ms) >= TAKEOVER_MS
     }
 
     fn works(&self, now_ms: u64) -> bool {
-        self.problem.is_none() && now_ms.abs_diff(self.heard_ms) < TAKEOVER_MS
+        self.problem.is_none() && now_ms.abs_diff(self.last_reply_ms) < TAKEOVER_MS
     }
 
     /// What the link does for a table.

@@ -134,7 +134,8 @@ impl Definition {
         let before = global.own();
         // The low watermarks don't show old disks if all members that this region remembers have gone back with it, or
         // were emptied. A member that it has forgotten does.
-        let has_gone_back = matches!(event, Event::Hear(region, theirs) if global.has_forgotten_member(region, theirs));
+        let has_gone_back =
+            matches!(event, Event::MergeMembership(region, theirs) if global.has_forgotten_member(region, theirs));
         global.apply(event, backend.random());
         // A client of this region sets the stage directly. So an event that does so comes from another region.
         self.billing.replica.is_dismissed |= before.stage <= Stage::Open && global.is_deleting();

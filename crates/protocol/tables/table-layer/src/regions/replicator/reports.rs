@@ -85,7 +85,7 @@ impl Followed {
         }
 
         // The event costs a write to the catalog, so it is stored only if it changes something.
-        let event = Event::Hear(region.to_owned(), theirs);
+        let event = Event::MergeMembership(region.to_owned(), theirs);
         let mut merged = global.clone();
         merged.apply(&event, 0);
         (merged != *global).then_some(event)

@@ -229,7 +229,7 @@ impl Replicator<'_> {
             // The other region has read its clock about half a round trip ago.
             link.skew_ms = (now_us / 1000 + link.round_trip_ms / 2) as i64 - cluster_ms as i64;
             if tables.is_ok() {
-                link.heard_ms = cluster_ms;
+                link.last_reply_ms = cluster_ms;
             }
             tables
         });
@@ -292,11 +292,11 @@ impl State {
 
     /// Takes over what only the reports of earlier replicators have.
     fn inherit(&mut self, site: Site) {
-        for LinkReport { region, endpoint, id, heard_ms, tables, .. } in site.links {
+        for LinkReport { region, endpoint, id, last_reply_ms, tables, .. } in site.links {
             if let Some(link) = self.links.get_mut(&region).filter(|link| link.endpoint == endpoint) {
                 // A standby may have tried the link itself.
                 link.id = link.id.or(id);
-                link.heard_ms = link.heard_ms.max(heard_ms);
+                link.last_reply_ms = link.last_reply_ms.max(last_reply_ms);
             }
             for report in tables {
                 if let Some(check) = report.check {

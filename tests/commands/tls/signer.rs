@@ -35,7 +35,7 @@ impl Signer {
             trust: pki.write("signer-trust", &own.pem),
         };
         let material = Material::load(&files).unwrap();
-        let mut config = server::config(&material, server::Certificates::Asked).unwrap();
+        let mut config = server::config(&material, server::Certificates::Optional).unwrap();
         config.alpn_protocols.clear();
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let runtime = Runtime::new().unwrap();

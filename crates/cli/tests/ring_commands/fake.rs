@@ -85,7 +85,7 @@ impl Fake {
         let fake = Self { address: node.address.clone(), node, state: Arc::new(Mutex::new(state)) };
         let script = fake.clone();
         fake.node.does_to_the_ring(move |call| {
-            script.with(|state| state.answer(call)).map_or_else(RingReply::Refuse, RingReply::Say)
+            script.with(|state| state.answer(call)).map_or_else(RingReply::Refuse, RingReply::Respond)
         });
         fake
     }

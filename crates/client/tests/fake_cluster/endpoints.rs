@@ -159,7 +159,7 @@ async fn the_first_endpoint_that_is_a_node_is_enough() {
     let config = Config::new([&bad[..], &[cluster.nodes[1].address.clone()]].concat());
     let client = Client::connect(config).await.unwrap();
     get(&client, "k").await.unwrap();
-    assert_eq!(cluster.walk("k")[0].asked(), 1);
+    assert_eq!(cluster.walk("k")[0].request_count(), 1);
 }
 
 #[tokio::test]
@@ -192,5 +192,5 @@ async fn an_address_that_something_else_has_taken_over_is_passed_over() {
         put(&client, &key).await.unwrap();
         get(&client, &key).await.unwrap();
     }
-    assert_eq!(cluster.nodes[1].asked(), 0);
+    assert_eq!(cluster.nodes[1].request_count(), 0);
 }

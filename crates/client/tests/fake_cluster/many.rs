@@ -19,7 +19,7 @@ async fn each_of_many_has_its_own_outcome_in_their_order() {
     let cluster = Cluster::start(3).await;
     cluster.all_do(|request| {
         let bad = key(request).ends_with(b"7");
-        Reply::Say(if bad { fail(ErrorCode::InvalidArgument) } else { normal(request) })
+        Reply::Respond(if bad { fail(ErrorCode::InvalidArgument) } else { normal(request) })
     });
     let client = cluster.client().await;
     let keys: Vec<Bytes> = (0..1500).map(|number| Bytes::from(format!("key-{number}"))).collect();

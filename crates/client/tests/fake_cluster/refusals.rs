@@ -12,9 +12,9 @@ async fn where_nothing_was_written_the_next_node_is_asked_and_the_caller_sees_su
         let cluster = Cluster::start(3).await;
         let client = cluster.client().await;
         let key = cluster.key_of(0);
-        cluster.nodes[0].says(fail(code));
+        cluster.nodes[0].always_respond(fail(code));
         put(&client, &key).await.unwrap();
-        assert_eq!((cluster.nodes[0].asked(), cluster.walk(&key)[1].asked()), (1, 1), "{code:?}");
+        assert_eq!((cluster.nodes[0].request_count(), cluster.walk(&key)[1].request_count()), (1, 1), "{code:?}");
     }
 }
 
@@ -30,7 +30,7 @@ async fn what_all_nodes_would_say_is_told_at_once_in_the_node_s_words() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     for (wire_code, code) in codes {
-        cluster.all_do(move |_| Reply::Say(fail(wire_code)));
+        cluster.all_do(move |_| Reply::Respond(fail(wire_code)));
         let errors = [put(&client, "k").await.unwrap_err(), get(&client, "k").await.unwrap_err()];
         for error in errors {
             assert_eq!((error.code, error.may_have_happened()), (code, false));
@@ -51,12 +51,12 @@ async fn a_write_that_may_have_happened_is_not_sent_to_another_node() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     for (wire_code, code) in codes {
-        cluster.all_do(move |_| Reply::Say(fail(wire_code)));
+        cluster.all_do(move |_| Reply::Respond(fail(wire_code)));
         let error = put(&client, "k").await.unwrap_err();
         assert_eq!((error.code, error.may_have_happened()), (code, true));
         let delete = Delete { bucket: "default".to_owned(), key: bytes("k"), context: bytes("c"), w: None };
         assert_eq!(client.delete(delete).await.unwrap_err().code, code);
-        assert_eq!((cluster.walk("k")[0].asked(), cluster.asked()), (2, 2), "{code:?}");
+        assert_eq!((cluster.walk("k")[0].request_count(), cluster.asked()), (2, 2), "{code:?}");
         cluster.forget();
     }
 }
@@ -66,7 +66,7 @@ async fn a_write_that_may_have_happened_is_not_sent_to_another_node() {
 async fn a_write_that_was_not_begun_for_want_of_replicas_is_asked_of_one_other() {
     let cluster = Cluster::start(5).await;
     let client = cluster.client().await;
-    cluster.all_do(|_| Reply::Say(fail(ErrorCode::NotEnoughReplicas)));
+    cluster.all_do(|_| Reply::Respond(fail(ErrorCode::NotEnoughReplicas)));
     let error = put(&client, "k").await.unwrap_err();
     assert_eq!((error.code, cluster.asked()), (Code::NotEnoughReplicas, 2), "two nodes agree");
     assert_eq!(error.message, "the fake node says ERROR_CODE_NOT_ENOUGH_REPLICAS");
@@ -77,11 +77,11 @@ async fn a_read_that_one_node_can_not_do_is_asked_of_one_other() {
     for wire_code in [ErrorCode::NotEnoughReplicas, ErrorCode::Internal] {
         let cluster = Cluster::start(5).await;
         let client = cluster.client().await;
-        cluster.walk("k")[0].says(fail(wire_code));
+        cluster.walk("k")[0].always_respond(fail(wire_code));
         get(&client, "k").await.unwrap();
         assert_eq!(cluster.asked(), 2, "{wire_code:?}");
 
-        cluster.all_do(move |_| Reply::Say(fail(wire_code)));
+        cluster.all_do(move |_| Reply::Respond(fail(wire_code)));
         cluster.forget();
         let error = get(&client, "k").await.unwrap_err();
         assert_eq!(error.message, format!("the fake node says {}", wire_code.as_str_name()));
@@ -94,8 +94,8 @@ async fn a_read_whose_coordinator_was_lost_is_asked_elsewhere_until_it_succeeds(
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let walk = cluster.walk("k");
-    walk[0].says(fail(ErrorCode::CoordinatorLost));
-    walk[1].does(|_| Reply::HangUp);
+    walk[0].always_respond(fail(ErrorCode::CoordinatorLost));
+    walk[1].set_script(|_| Reply::HangUp);
     assert_eq!(get(&client, "k").await.unwrap().values, ["k"]);
     assert_eq!(cluster.asked(), 3);
 }
@@ -105,7 +105,7 @@ async fn nodes_that_are_not_ready_are_asked_again_until_they_are() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     for node in &cluster.nodes {
-        node.does_once(Reply::Say(fail(ErrorCode::NotReady)));
+        node.does_once(Reply::Respond(fail(ErrorCode::NotReady)));
     }
     put(&client, "k").await.unwrap();
     assert_eq!(cluster.asked(), 4);
@@ -118,7 +118,7 @@ async fn a_node_that_refuses_the_session_is_passed_over() {
         let client = cluster.client().await;
         *cluster.walk("k")[0].state.no_session.lock().unwrap() = Some(refusal.clone());
         put(&client, "k").await.unwrap_or_else(|error| panic!("{refusal:?}: {error}"));
-        assert_eq!(cluster.walk("k")[1].asked(), 1);
+        assert_eq!(cluster.walk("k")[1].request_count(), 1);
     }
 }
 
@@ -144,10 +144,10 @@ async fn an_r_or_w_of_zero_is_refused_before_anybody_is_asked() {
 async fn an_answer_to_something_else_is_not_taken() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
-    cluster.walk("k")[0].does(|_| Reply::Empty);
+    cluster.walk("k")[0].set_script(|_| Reply::Empty);
     assert_eq!(get(&client, "k").await.unwrap().values, ["k"]);
     let get_request = dynamo_wire::v1::session_request::Request::Get(Default::default());
-    cluster.walk("k")[0].says(normal(&get_request));
+    cluster.walk("k")[0].always_respond(normal(&get_request));
     for _ in 0..2 {
         let error = put(&client, "k").await.unwrap_err();
         assert_eq!((error.code, error.may_have_happened()), (Code::Internal, true));

@@ -19,7 +19,7 @@ async fn a_node_that_has_moved_is_found_at_its_new_address() {
     addresses[1].1.clone_from(&moved.address);
     cluster.nodes[1].die().await;
     cluster.describe_as("fake", &addresses);
-    asked_until("it is found", || get(&client, &key), || moved.asked() > 0).await;
+    asked_until("it is found", || get(&client, &key), || moved.request_count() > 0).await;
 }
 
 #[tokio::test]
@@ -30,9 +30,9 @@ async fn an_address_that_was_unknown_at_first_is_learnt_without_a_failure() {
     let client = cluster.client().await;
     let key = cluster.key_of(1);
     get(&client, &key).await.unwrap();
-    assert_eq!(cluster.nodes[0].asked(), 1);
+    assert_eq!(cluster.nodes[0].request_count(), 1);
     cluster.describe_as("fake", &known);
-    asked_until("it is learnt", || get(&client, &key), || cluster.nodes[1].asked() > 0).await;
+    asked_until("it is learnt", || get(&client, &key), || cluster.nodes[1].request_count() > 0).await;
 }
 
 #[tokio::test]
@@ -162,5 +162,5 @@ async fn one_node_whose_address_another_cluster_has_taken_is_passed_over() {
     for _ in 0..10 {
         put(&client, &key).await.unwrap();
     }
-    assert_eq!((cluster.nodes[0].asked(), cluster.asked()), (0, 10));
+    assert_eq!((cluster.nodes[0].request_count(), cluster.asked()), (0, 10));
 }

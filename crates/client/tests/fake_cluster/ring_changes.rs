@@ -15,7 +15,7 @@ use crate::support::{Cluster, RingCall, RingReply, RingResponse, hurried};
 const PLANNED: u64 = 7;
 
 fn applies(change: u64) -> impl Fn(&RingCall) -> RingReply {
-    move |_| RingReply::Say(RingResponse::Apply(ApplyResponse { change, steps: 2 }))
+    move |_| RingReply::Respond(RingResponse::Apply(ApplyResponse { change, steps: 2 }))
 }
 
 async fn apply(client: &Client) -> Result<ApplyResponse, Error> {
@@ -30,7 +30,11 @@ fn changes(cluster: &Cluster) -> Vec<usize> {
 
 fn under_way(what: &str, cancelled: bool) -> RingReply {
     let change = RingChange { change: 8, what: what.to_owned(), cancelled, ..RingChange::default() };
-    RingReply::Say(RingResponse::Progress(ProgressResponse { version: 9, change: Some(change), ..Default::default() }))
+    RingReply::Respond(RingResponse::Progress(ProgressResponse {
+        version: 9,
+        change: Some(change),
+        ..Default::default()
+    }))
 }
 
 /// The first node reacts to a change with `reply`. The second one reports `progress`.
@@ -93,7 +97,7 @@ async fn a_silent_node_is_waited_for_and_then_not_replaced() {
     let cluster = Cluster::start(2).await;
     let client = cluster.client().await;
     let settled = ProgressResponse { version: PLANNED, epoch: 3, ..ProgressResponse::default() };
-    first_does(&cluster, RingReply::Never, RingReply::Say(RingResponse::Progress(settled)));
+    first_does(&cluster, RingReply::Never, RingReply::Respond(RingResponse::Progress(settled)));
     let error = hurried(apply(&client)).await.unwrap_err();
     assert!(error.message.contains("did not answer in time") && error.may_have_happened(), "{error}");
     assert!(error.message.contains("there may still be one"), "{error}");
@@ -120,7 +124,7 @@ async fn taking_a_change_back_is_not_sent_twice_either() {
     assert!(error.message.contains("Change 8 is being taken back"), "{error}");
     assert_eq!(changes(&cluster), [1, 0]);
     cluster.nodes[0].die().await;
-    let done = RingReply::Say(RingResponse::Cancel(CancelResponse { change: 8, steps: 1 }));
+    let done = RingReply::Respond(RingResponse::Cancel(CancelResponse { change: 8, steps: 1 }));
     cluster.nodes[1].does_to_the_ring(move |_| done.clone());
     assert_eq!(client.ring_changes().cancel(cancel).await.unwrap().steps, 1);
     assert_eq!(cluster.nodes[1].ring_calls().last(), Some(&RingCall::Cancel(cancel)));
@@ -133,7 +137,7 @@ async fn what_changes_nothing_is_asked_of_the_next_node_when_one_is_lost_or_cut_
     cluster.nodes[0].does_to_the_ring(|_| RingReply::Cut);
     cluster.nodes[1].does_to_the_ring(|_| RingReply::Refuse(Status::unavailable("no majority")));
     cluster.nodes[2].does_to_the_ring(|call| {
-        RingReply::Say(match call {
+        RingReply::Respond(match call {
             RingCall::Plan(_) => RingResponse::Plan(PlanResponse { version: PLANNED, ..PlanResponse::default() }),
             RingCall::Progress => RingResponse::Progress(ProgressResponse { epoch: 3, ..ProgressResponse::default() }),
             RingCall::Receipt(asked) => {
@@ -164,7 +168,7 @@ async fn a_view_is_confirmed_by_whoever_can_or_is_the_newest_that_somebody_knows
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let knows = |version: u64, confirmed: bool| {
-        RingReply::Say(RingResponse::View(Box::new(ViewResponse { version, confirmed, ..ViewResponse::default() })))
+        RingReply::Respond(RingResponse::View(Box::new(ViewResponse { version, confirmed, ..ViewResponse::default() })))
     };
     for (node, version) in cluster.nodes.iter().zip([7, 9, 8]) {
         node.does_to_the_ring(move |_| knows(version, false));

@@ -28,7 +28,10 @@ async fn spread_gets_go_to_all_replicas_and_to_no_other_node() {
     for _ in 0..100 {
         get(&client, "k").await.unwrap();
     }
-    assert_eq!(Vec::from_iter(cluster.walk("k").iter().map(|node| node.asked() > 0)), [true, true, true, false, false]);
+    assert_eq!(
+        Vec::from_iter(cluster.walk("k").iter().map(|node| node.request_count() > 0)),
+        [true, true, true, false, false]
+    );
 }
 
 #[tokio::test]
@@ -42,7 +45,7 @@ async fn a_new_client_does_not_begin_with_a_node_that_is_said_to_be_down() {
     }
     let client = cluster.client().await;
     get(&client, "k").await.unwrap();
-    let asked = |address: &String| cluster.nodes.iter().find(|node| node.address == *address).unwrap().asked();
+    let asked = |address: &String| cluster.nodes.iter().find(|node| node.address == *address).unwrap().request_count();
     assert_eq!((asked(&first), asked(&second)), (0, 1));
 }
 
@@ -72,7 +75,7 @@ async fn with_server_routing_every_request_goes_to_the_endpoint() {
         put(&client, &format!("key-{number}")).await.unwrap();
         get(&client, &format!("key-{number}")).await.unwrap();
     }
-    assert_eq!((cluster.nodes[3].asked(), cluster.asked()), (40, 40));
+    assert_eq!((cluster.nodes[3].request_count(), cluster.asked()), (40, 40));
 }
 
 #[tokio::test]
@@ -85,7 +88,7 @@ async fn with_server_routing_the_next_endpoint_takes_over_for_one_that_is_lost()
     cluster.nodes[2].die().await;
     put(&client, "k").await.unwrap();
     get(&client, "k").await.unwrap();
-    assert_eq!((cluster.nodes[0].asked(), cluster.nodes[1].asked()), (2, 0));
+    assert_eq!((cluster.nodes[0].request_count(), cluster.nodes[1].request_count()), (2, 0));
 }
 
 #[tokio::test]
@@ -106,19 +109,19 @@ async fn a_replica_that_dies_under_a_client_is_replaced_and_gets_its_requests_ag
     let client = cluster.client().await;
     let key = cluster.key_of(2);
     get(&client, &key).await.unwrap();
-    assert_eq!(cluster.nodes[2].asked(), 1);
+    assert_eq!(cluster.nodes[2].request_count(), 1);
 
     cluster.nodes[2].die().await;
     get(&client, &key).await.unwrap();
     put(&client, &key).await.unwrap();
-    assert_eq!(cluster.walk(&key)[1].asked(), 2);
+    assert_eq!(cluster.walk(&key)[1].request_count(), 2);
 
     cluster.nodes[2].come_back();
-    asked_until("the replica is asked", || get(&client, &key), || cluster.nodes[2].asked() > 1).await;
-    let replica = cluster.nodes[2].asked();
+    asked_until("the replica is asked", || get(&client, &key), || cluster.nodes[2].request_count() > 1).await;
+    let replica = cluster.nodes[2].request_count();
     let others = cluster.asked();
     put(&client, &key).await.unwrap();
-    assert_eq!((cluster.nodes[2].asked(), cluster.asked()), (replica + 1, others + 1));
+    assert_eq!((cluster.nodes[2].request_count(), cluster.asked()), (replica + 1, others + 1));
 }
 
 #[tokio::test]
@@ -132,7 +135,7 @@ async fn nodes_that_stand_in_are_asked_when_all_replicas_are_down() {
     }
     put(&client, &key).await.unwrap();
     get(&client, &key).await.unwrap();
-    assert_eq!((walk[3].asked(), walk[4].asked()), (2, 0));
+    assert_eq!((walk[3].request_count(), walk[4].request_count()), (2, 0));
 }
 
 #[tokio::test]
@@ -146,5 +149,5 @@ async fn the_endpoint_is_asked_when_no_advertised_address_can_be_reached() {
     let client = Client::connect(config).await.unwrap();
     put(&client, "k").await.unwrap();
     get(&client, "k").await.unwrap();
-    assert_eq!(cluster.nodes[0].asked(), 2);
+    assert_eq!(cluster.nodes[0].request_count(), 2);
 }

@@ -13,7 +13,7 @@ async fn a_thousand_requests_at_once_on_one_session_all_get_their_own_answer() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     // The higher the last digit of the key, the sooner its answer. So the answers arrive in another order.
-    cluster.nodes[0].does(|request| {
+    cluster.nodes[0].set_script(|request| {
         let response = normal(request);
         let last = crate::support::key(request).last().copied().unwrap_or_default();
         Reply::Late(Duration::from_millis(u64::from(b'9'.saturating_sub(last)) * 3), response)
@@ -36,7 +36,7 @@ async fn a_thousand_requests_at_once_on_one_session_all_get_their_own_answer() {
         ended.unwrap();
     }
     let node = &cluster.nodes[0];
-    assert_eq!((node.asked(), node.sessions(), client.in_flight()), (1000, 1, 0));
+    assert_eq!((node.request_count(), node.sessions(), client.in_flight()), (1000, 1, 0));
     assert_eq!(node.keys().into_iter().collect::<BTreeSet<_>>().len(), 1000);
 }
 
@@ -55,7 +55,7 @@ async fn a_thousand_requests_that_find_no_connection_make_one_attempt_and_hear_o
         asking.spawn(async move { put(&client, &key).await.unwrap() });
     }
     asking.join_all().await;
-    assert_eq!(cluster.nodes[1].asked(), 1000);
+    assert_eq!(cluster.nodes[1].request_count(), 1000);
     assert_eq!(cluster.nodes[1].sessions(), 1);
     // Not one connection per request, but the first one, a few probes, and those that read the ring.
     let made = (accepted(0) - before.0, accepted(1) - before.1);
@@ -67,9 +67,9 @@ async fn answers_to_nobody_and_second_answers_are_ignored() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let node = &cluster.nodes[0];
-    node.does(|request| Reply::Astray(normal(request)));
+    node.set_script(|request| Reply::Astray(normal(request)));
     assert_eq!(get(&client, "a").await.unwrap().values, ["a"]);
-    node.does(|request| Reply::Twice(normal(request)));
+    node.set_script(|request| Reply::Twice(normal(request)));
     for key in ["b", "c", "d"] {
         assert_eq!(get(&client, key).await.unwrap().values, [key]);
         put(&client, key).await.unwrap();
@@ -82,13 +82,13 @@ async fn a_caller_that_drops_its_future_leaves_nothing_behind_and_its_late_answe
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let node = &cluster.nodes[0];
-    node.does(|request| Reply::Late(Duration::from_millis(50), normal(request)));
+    node.set_script(|request| Reply::Late(Duration::from_millis(50), normal(request)));
     let mut asking = JoinSet::new();
     for number in 0..100 {
         let client = client.clone();
         asking.spawn(async move { get(&client, &format!("key-{number}")).await });
     }
-    until("all were sent", || node.asked() == 100).await;
+    until("all were sent", || node.request_count() == 100).await;
     asking.shutdown().await;
     assert_eq!(client.in_flight(), 0);
     for number in 0..100 {
@@ -116,14 +116,14 @@ async fn reads_under_way_survive_rubbish_on_the_wire() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let key = cluster.key_of(0);
-    cluster.nodes[0].does(|_| Reply::Never);
+    cluster.nodes[0].set_script(|_| Reply::Never);
     let mut asking = JoinSet::new();
     for _ in 0..50 {
         let client = client.clone();
         let key = key.clone();
         asking.spawn(async move { get(&client, &key).await.unwrap().values });
     }
-    until("all were sent", || cluster.nodes[0].asked() == 50).await;
+    until("all were sent", || cluster.nodes[0].request_count() == 50).await;
     cluster.nodes[0].state.babble();
     for values in asking.join_all().await {
         assert_eq!(values, [key.as_bytes()]);
@@ -152,9 +152,9 @@ async fn a_node_that_refused_a_while_ago_is_asked_again() {
     config.routing = Routing::Server;
     let client = Client::connect(config).await.unwrap();
     let node = &cluster.nodes[0];
-    node.does_once(Reply::Say(fail(ErrorCode::Overloaded)));
+    node.does_once(Reply::Respond(fail(ErrorCode::Overloaded)));
     put(&client, "k").await.unwrap();
-    assert_eq!((node.asked(), cluster.nodes[1].asked()), (1, 1));
-    asked_until("the first is asked", || put(&client, "k"), || node.asked() > 1).await;
+    assert_eq!((node.request_count(), cluster.nodes[1].request_count()), (1, 1));
+    asked_until("the first is asked", || put(&client, "k"), || node.request_count() > 1).await;
     assert_eq!(node.sessions(), 1);
 }

@@ -39,7 +39,7 @@ async fn a_value_over_the_message_limit_is_refused_alone_and_the_session_goes_on
     let client = cluster.client().await;
     let node = &cluster.nodes[0];
     get(&client, "k").await.unwrap();
-    node.does(|request| Reply::Late(Duration::from_millis(300), normal(request)));
+    node.set_script(|request| Reply::Late(Duration::from_millis(300), normal(request)));
     let mut asking = JoinSet::new();
     for number in 0..100 {
         let client = client.clone();
@@ -53,7 +53,7 @@ async fn a_value_over_the_message_limit_is_refused_alone_and_the_session_goes_on
     for ended in asking.join_all().await {
         ended.unwrap();
     }
-    assert_eq!((node.sessions(), node.asked()), (1, 101));
+    assert_eq!((node.sessions(), node.request_count()), (1, 101));
 }
 
 #[tokio::test]
@@ -81,7 +81,7 @@ async fn requests_that_travel_together_stay_under_the_smallest_limit_that_a_node
     for ended in asking.join_all().await {
         ended.unwrap();
     }
-    assert_eq!((cluster.nodes[0].sessions(), cluster.nodes[0].asked_alone()), (1, 0));
+    assert_eq!((cluster.nodes[0].sessions(), cluster.nodes[0].single_request_count()), (1, 0));
 }
 
 #[tokio::test]
@@ -110,7 +110,7 @@ async fn many_large_siblings_come_back_in_one_answer() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let values: Vec<Bytes> = (0..20u8).map(|sibling| Bytes::from(vec![sibling; 1 << 20])).collect();
-    cluster.nodes[0].says(Response::Get(GetResponse { values: values.clone(), context: bytes("all") }));
+    cluster.nodes[0].always_respond(Response::Get(GetResponse { values: values.clone(), context: bytes("all") }));
     let found = get(&client, "k").await.unwrap();
     assert!(found.values == values && found.context == "all");
 }
@@ -119,12 +119,12 @@ async fn many_large_siblings_come_back_in_one_answer() {
 async fn a_large_write_goes_elsewhere_only_if_nobody_has_begun_it() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
-    cluster.walk("k")[0].says(fail(ErrorCode::NotReady));
+    cluster.walk("k")[0].always_respond(fail(ErrorCode::NotReady));
     put_value(&client, "k", 1 << 20).await.unwrap();
-    assert_eq!((cluster.walk("k")[0].asked_alone(), cluster.walk("k")[1].asked_alone()), (1, 1));
+    assert_eq!((cluster.walk("k")[0].single_request_count(), cluster.walk("k")[1].single_request_count()), (1, 1));
     cluster.forget();
 
-    for lost in [Reply::Cut, Reply::HangUp, Reply::Babble, Reply::Say(fail(ErrorCode::CoordinatorLost))] {
+    for lost in [Reply::Cut, Reply::HangUp, Reply::Babble, Reply::Respond(fail(ErrorCode::CoordinatorLost))] {
         let cluster = Cluster::start(3).await;
         let client = cluster.client().await;
         cluster.all_do(move |_| lost.clone());

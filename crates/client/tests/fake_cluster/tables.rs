@@ -9,8 +9,8 @@ async fn an_add_or_a_conditional_write_of_unknown_outcome_is_not_sent_again() {
     let replies: [fn() -> Reply; 4] = [
         || Reply::HangUp,
         || Reply::Empty,
-        || Reply::Say(fail(ErrorCode::MayBeWritten)),
-        || Reply::Say(fail(ErrorCode::CoordinatorLost)),
+        || Reply::Respond(fail(ErrorCode::MayBeWritten)),
+        || Reply::Respond(fail(ErrorCode::CoordinatorLost)),
     ];
     for reply in replies {
         let cluster = Cluster::start(3).await;

@@ -48,12 +48,12 @@ async fn a_read_leaves_a_silent_node_for_the_next() {
     let cluster = Cluster::start(3).await;
     let client = connected(&cluster).await;
     let walk = cluster.walk("k");
-    walk[0].does(|_| Reply::Never);
+    walk[0].set_script(|_| Reply::Never);
     let clock = Clock::stop();
     let (found, took) = clock.pass(get(&client, "k")).await;
     assert_eq!(found.unwrap().values, ["k"]);
     assert!(took <= SILENCE + SLACK, "{took:?}");
-    assert_eq!((walk[0].asked(), walk[1].asked()), (1, 1));
+    assert_eq!((walk[0].request_count(), walk[1].request_count()), (1, 1));
 }
 
 #[tokio::test]
@@ -72,7 +72,7 @@ async fn a_slow_read_stays_with_a_node_that_answers_others() {
     let clock = Clock::stop();
     let ((found, ()), _) = clock.pass(async { tokio::join!(get(&client, "k"), others) }).await;
     assert_eq!(found.unwrap().values, ["k"]);
-    assert_eq!((replica.asked(), cluster.asked()), (13, 13));
+    assert_eq!((replica.request_count(), cluster.asked()), (13, 13));
 }
 
 #[tokio::test]
@@ -81,7 +81,7 @@ async fn writes_go_round_a_node_that_stands_still_until_it_goes_on() {
     let client = connected(&cluster).await;
     let walk = cluster.walk("k");
     // A paused node still has the request, and handles it when it continues.
-    walk[0].does(|request| Reply::Late(4 * SILENCE, normal(request)));
+    walk[0].set_script(|request| Reply::Late(4 * SILENCE, normal(request)));
     let clock = Clock::stop();
     let later = async {
         clock.pass(tokio::time::sleep(2 * SILENCE)).await;
@@ -95,10 +95,10 @@ async fn writes_go_round_a_node_that_stands_still_until_it_goes_on() {
         early = &mut first => panic!("the write did not wait for its node: {early:?}"),
         () = later => clock.pass(first).await.0.unwrap(),
     };
-    assert_eq!((walk[0].asked(), walk[1].asked()), (1, 50));
-    walk[0].does(|request| Reply::Say(normal(request)));
+    assert_eq!((walk[0].request_count(), walk[1].request_count()), (1, 50));
+    walk[0].set_script(|request| Reply::Respond(normal(request)));
     clock.pass(put(&client, "k")).await.0.unwrap();
-    assert_eq!(walk[0].asked(), 2);
+    assert_eq!(walk[0].request_count(), 2);
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn a_silent_node_holds_up_one_read_at_a_time_once_it_is_known_to_be_silent
     let cluster = Cluster::start(3).await;
     let client = connected(&cluster).await;
     let silent = cluster.walk("k")[0];
-    silent.does(|_| Reply::Never);
+    silent.set_script(|_| Reply::Never);
     let clock = Clock::stop();
     clock.pass(get(&client, "k")).await.0.unwrap();
     tokio::time::advance(SLACK).await;
@@ -115,7 +115,7 @@ async fn a_silent_node_holds_up_one_read_at_a_time_once_it_is_known_to_be_silent
     for found in clock.pass(reads).await.0 {
         found.unwrap();
     }
-    assert!(silent.asked() <= 2, "{} of 50 reads waited for it", silent.asked());
+    assert!(silent.request_count() <= 2, "{} of 50 reads waited for it", silent.request_count());
 }
 
 #[tokio::test]
@@ -145,7 +145,7 @@ async fn a_write_that_is_answered_late_but_in_time_succeeds() {
 async fn who_is_refused_by_all_hears_why_when_time_is_up_and_was_not_a_nuisance() {
     let cluster = Cluster::start(3).await;
     let client = connected(&cluster).await;
-    cluster.all_do(|_| Reply::Say(fail(ErrorCode::Overloaded)));
+    cluster.all_do(|_| Reply::Respond(fail(ErrorCode::Overloaded)));
     let clock = Clock::stop();
     let (ended, took) = clock.pass(put(&client, "k")).await;
     let error = ended.unwrap_err();
@@ -164,7 +164,7 @@ async fn a_short_time_is_shared_among_nodes_too() {
     let mut config = cluster.default_config();
     config.timeout = Duration::from_secs(4);
     let client = connected_with(&cluster, config).await;
-    cluster.walk("k")[0].does(|_| Reply::Never);
+    cluster.walk("k")[0].set_script(|_| Reply::Never);
     let clock = Clock::stop();
     assert_eq!(clock.pass(get(&client, "k")).await.0.unwrap().values, ["k"]);
 }
@@ -180,7 +180,7 @@ async fn no_time_at_all_is_an_error_and_all_the_time_in_the_world_is_no_limit() 
 
     config.timeout = Duration::MAX;
     let client = Client::connect(config).await.unwrap();
-    cluster.all_do(|request| Reply::Say(normal(request)));
+    cluster.all_do(|request| Reply::Respond(normal(request)));
     get(&client, "k").await.unwrap();
     put(&client, "k").await.unwrap();
     client.status().await.unwrap();

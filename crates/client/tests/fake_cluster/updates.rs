@@ -26,10 +26,10 @@ async fn with_siblings(refused: usize, code: ErrorCode) -> Cluster {
     cluster.all_do(move |request| match request {
         Request::Get(_) => {
             let context = Bytes::from(format!("read after {} writes", writes.load(Ordering::Relaxed)));
-            Reply::Say(Response::Get(GetResponse { values: vec![bytes("book"), bytes("pen")], context }))
+            Reply::Respond(Response::Get(GetResponse { values: vec![bytes("book"), bytes("pen")], context }))
         }
-        _ if writes.fetch_add(1, Ordering::Relaxed) < refused => Reply::Say(fail(code)),
-        write => Reply::Say(normal(write)),
+        _ if writes.fetch_add(1, Ordering::Relaxed) < refused => Reply::Respond(fail(code)),
+        write => Reply::Respond(normal(write)),
     });
     cluster
 }
@@ -55,8 +55,8 @@ async fn an_update_writes_the_merged_siblings_with_the_context_of_all_of_them() 
 async fn an_update_of_a_key_that_was_never_written_merges_nothing() {
     let cluster = Cluster::start(1).await;
     cluster.all_do(|request| match request {
-        Request::Get(_) => Reply::Say(Response::Get(GetResponse::default())),
-        write => Reply::Say(normal(write)),
+        Request::Get(_) => Reply::Respond(Response::Get(GetResponse::default())),
+        write => Reply::Respond(normal(write)),
     });
     let merge = |values: Vec<Bytes>| {
         assert!(values.is_empty());

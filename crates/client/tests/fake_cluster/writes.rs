@@ -18,11 +18,11 @@ async fn a_write_whose_session_breaks_after_it_was_sent_is_told_to_be_unclear_an
         let cluster = Cluster::start(3).await;
         let client = cluster.client().await;
         let replica = cluster.walk("k")[0];
-        replica.does(move |_| breaks.clone());
+        replica.set_script(move |_| breaks.clone());
         assert_unclear(&put(&client, "k").await.unwrap_err());
-        assert_eq!((replica.asked(), cluster.asked()), (1, 1));
+        assert_eq!((replica.request_count(), cluster.asked()), (1, 1));
 
-        replica.does(|request| Reply::Say(normal(request)));
+        replica.set_script(|request| Reply::Respond(normal(request)));
         put(&client, "k").await.unwrap();
         assert_eq!(cluster.asked(), 2);
     }
@@ -33,9 +33,9 @@ async fn a_write_whose_session_ends_in_good_order_without_an_answer_was_not_begu
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
     let replica = cluster.walk("k")[0];
-    replica.does(|_| Reply::End);
+    replica.set_script(|_| Reply::End);
     put(&client, "k").await.unwrap();
-    assert_eq!((replica.asked(), cluster.asked()), (1, 2));
+    assert_eq!((replica.request_count(), cluster.asked()), (1, 2));
     // The client has closed the session, too, so the node does not have to wait.
     until("the session is closed", || replica.state.broken_off.load(Ordering::Relaxed) == 1).await;
 }
@@ -55,7 +55,7 @@ async fn a_read_whose_session_breaks_succeeds_elsewhere() {
     for breaks in [Reply::Cut, Reply::HangUp, Reply::Babble] {
         let cluster = Cluster::start(3).await;
         let client = cluster.client().await;
-        cluster.walk("k")[0].does(move |_| breaks.clone());
+        cluster.walk("k")[0].set_script(move |_| breaks.clone());
         assert_eq!(get(&client, "k").await.unwrap().values, ["k"]);
         assert_eq!(cluster.asked(), 2);
     }
@@ -102,7 +102,7 @@ async fn of_the_writes_of_a_broken_session_those_go_elsewhere_that_were_not_sent
         }
     }
     assert!(!done.is_empty() && unclear > 0, "{} done, {unclear} unclear", done.len());
-    assert_eq!(other.asked(), done.len(), "each once");
+    assert_eq!(other.request_count(), done.len(), "each once");
     assert_eq!(other.keys().into_iter().collect::<BTreeSet<_>>(), done);
 }
 
@@ -117,7 +117,7 @@ async fn a_write_that_went_elsewhere_because_its_node_takes_nothing_is_never_sen
     let other = &cluster.nodes[1];
     deaf.state.reads.send_replace(false);
     let puts = start_puts(&client, 500);
-    until("the other is asked", || other.asked() > 0).await;
+    until("the other is asked", || other.request_count() > 0).await;
     deaf.state.reads.send_replace(true);
     for put in puts {
         let _ = put.await.unwrap();
@@ -145,6 +145,6 @@ async fn a_write_of_a_caller_that_left_while_it_was_queued_is_never_sent() {
     until("all have left", || client.in_flight() == 0).await;
     node.state.reads.send_replace(true);
     get(&client, "last").await.unwrap();
-    assert!(node.asked() < 250, "{} of 500 were sent", node.asked());
+    assert!(node.request_count() < 250, "{} of 500 were sent", node.request_count());
     assert_eq!(node.sessions(), 1);
 }

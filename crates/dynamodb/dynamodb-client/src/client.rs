@@ -65,7 +65,7 @@ impl Client {
     /// Makes a call once.
     pub(crate) async fn attempt(&self, operation: Operation, parameters: &Value) -> Result<Value> {
         let response = self.transport.send(operation, parameters).await?;
-        if !self.host.keeps(Rule::EmptyAnswerFails) && response.body.is_empty() {
+        if !self.host.keeps(Rule::EmptyResponseFails) && response.body.is_empty() {
             return Ok(json!({}));
         }
         response::success(response::parse(operation, &response, "the server")?)

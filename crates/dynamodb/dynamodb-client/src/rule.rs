@@ -20,13 +20,13 @@ pub enum Rule {
     /// The way back overwrites no late write.
     LateWritesStop,
     /// A response without its content is a failure.
-    EmptyAnswerFails,
+    EmptyResponseFails,
     /// A shard is read after its parent.
     ParentsFirst,
     /// A trigger stores a gap together with the position behind it.
     GapIsReported,
     /// A handler's response that can't be read is a failure.
-    UnreadAnswerFails,
+    UnreadResponseFails,
     /// The position stays in front of the oldest record that is not settled.
     PositionWaits,
     /// A discarded record is stored before the position passes it.

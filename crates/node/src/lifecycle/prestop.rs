@@ -26,7 +26,7 @@ pub fn ask(http_listen: &str, seconds: u64) -> io::Result<String> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     let mut last_error = io::Error::new(io::ErrorKind::NotFound, "no address");
     for address in http_listen.to_socket_addrs()?.flat_map(addresses_to_try) {
-        match runtime.block_on(ask_at(address, seconds)) {
+        match runtime.block_on(request_drain_at(address, seconds)) {
             Ok(response) => return Ok(response),
             Err(error) => last_error = error,
         }
@@ -44,7 +44,7 @@ fn addresses_to_try(address: SocketAddr) -> Vec<SocketAddr> {
     ips.into_iter().map(|ip| SocketAddr::new(ip, address.port())).collect()
 }
 
-async fn ask_at(address: SocketAddr, seconds: u64) -> io::Result<String> {
+async fn request_drain_at(address: SocketAddr, seconds: u64) -> io::Result<String> {
     let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
     let (status, body) = timeout(Duration::from_secs(seconds) + RESPONSE_MARGIN, post(stream, seconds))
         .await?

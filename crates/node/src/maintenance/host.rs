@@ -150,7 +150,7 @@ impl Host for MaintenanceHost {
         self.node.scans.update(self.node.metrics.requests(), |moved| maintenance.scans_moved(moved, now_us));
     }
 
-    fn answer_admin(&mut self, number: u64, response: AdminResponse, maintenance: &Maintenance) {
+    fn respond_to_admin(&mut self, number: u64, response: AdminResponse, maintenance: &Maintenance) {
         // An administrator that has left has dropped its receiver, so the sends may fail.
         match response {
             AdminResponse::Changed(result) => {

@@ -159,7 +159,7 @@ impl Host for NodeHost<'_> {
         self.node.requests.table.step(id, |request| request.step(event, &mut Self::new(self.node)));
     }
 
-    fn answer(&mut self, caller: ReplyTo, response: ClientResult) {
+    fn respond(&mut self, caller: ReplyTo, response: ClientResult) {
         self.explain(caller, response, Vec::new());
     }
 

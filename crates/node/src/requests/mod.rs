@@ -139,7 +139,7 @@ pub fn count_refusal(node: &LocalNode, refused: Refused) -> Refused {
 
 /// Answers a request with an error, and counts it.
 fn refuse(node: &Arc<LocalNode>, refused: Refused, reply: ReplyTo) {
-    NodeHost::new(node).answer(reply, Err(refused));
+    NodeHost::new(node).respond(reply, Err(refused));
 }
 
 /// Tells all requests that the foreground stream to `peer` has ended.

@@ -263,7 +263,7 @@ fn build_configs(material: Material, settings: &TlsConfig, cluster: &str, node_n
     }
     let certificates = match settings.client_auth {
         ClientAuth::Certificate => server::Certificates::Required,
-        ClientAuth::None | ClientAuth::Token => server::Certificates::Asked,
+        ClientAuth::None | ClientAuth::Token => server::Certificates::Optional,
     };
     Ok(Loaded {
         clients: Arc::new(server::config(&material, certificates)?),

@@ -204,7 +204,7 @@ impl Startup {
         }
         let now = host.now_us();
         let is_founder = host.ring_members().contains(&host.me());
-        let give_up_at_us = match (is_founder, self.has_any_answer(host)) {
+        let give_up_at_us = match (is_founder, self.has_any_response(host)) {
             (false, _) => None,
             (true, true) => Some(now + GOSSIP_US),
             // The node may be the first of a new cluster.
@@ -214,7 +214,7 @@ impl Startup {
     }
 
     /// Whether any other node has answered. Gossip may not know a seed yet that has.
-    fn has_any_answer(&self, host: &impl Host) -> bool {
+    fn has_any_response(&self, host: &impl Host) -> bool {
         let me = host.me();
         let is_any_up = host.with_gossip(|gossip| {
             gossip.members().any(|(info, detector)| info.id != me && detector.state() == PeerState::Up)

@@ -18,7 +18,7 @@ pub enum Certificates {
     /// Every caller has to.
     Required,
     /// The certificate is optional. The node decides for each request what a caller without one may do.
-    Asked,
+    Optional,
 }
 
 /// The configuration for a port.
@@ -29,7 +29,7 @@ pub fn config(material: &Material, certificates: Certificates) -> Result<ServerC
     let verifier = WebPkiClientVerifier::builder_with_provider(material.trust.roots.clone(), provider());
     let verifier: Arc<dyn ClientCertVerifier> = match certificates {
         Certificates::Required => verifier.build(),
-        Certificates::Asked => verifier.allow_unauthenticated().build(),
+        Certificates::Optional => verifier.allow_unauthenticated().build(),
     }
     .map_err(|error| error.to_string())?;
     // A gRPC client may offer both, so HTTP/2 comes first.

@@ -138,12 +138,12 @@ impl Node {
         let port = bound("127.0.0.1:0");
         let address = port.local_addr().unwrap().to_string();
         let state = State {
-            script: Mutex::new(Arc::new(|request: &Request| Reply::Say(normal(request)))),
+            script: Mutex::new(Arc::new(|request: &Request| Reply::Respond(normal(request)))),
             seen: Mutex::default(),
             description: Mutex::new(Ok(DescribeRingResponse::default())),
             nodes: Mutex::default(),
             admin: Mutex::default(),
-            ring: Mutex::new(Arc::new(|_| RingReply::Say(RingResponse::Progress(ProgressResponse::default())))),
+            ring: Mutex::new(Arc::new(|_| RingReply::Respond(RingResponse::Progress(ProgressResponse::default())))),
             ring_calls: Mutex::default(),
             no_session: Mutex::default(),
             reads: watch::channel(true).0,
@@ -230,19 +230,19 @@ impl Node {
     }
 
     /// Reacts to each request with this script from now on.
-    pub fn does(&self, script: impl Fn(&Request) -> Reply + Send + Sync + 'static) {
+    pub fn set_script(&self, script: impl Fn(&Request) -> Reply + Send + Sync + 'static) {
         *self.state.script.lock().unwrap() = Arc::new(script);
     }
 
     /// Answers each request with this response from now on.
-    pub fn says(&self, response: Response) {
-        self.does(move |_| Reply::Say(response.clone()));
+    pub fn always_respond(&self, response: Response) {
+        self.set_script(move |_| Reply::Respond(response.clone()));
     }
 
     /// Reacts to the first request with `reply`, and answers the others normally.
     pub fn does_once(&self, reply: Reply) {
         let first = Mutex::new(Some(reply));
-        self.does(move |request| first.lock().unwrap().take().unwrap_or_else(|| Reply::Say(normal(request))));
+        self.set_script(move |request| first.lock().unwrap().take().unwrap_or_else(|| Reply::Respond(normal(request))));
     }
 
     /// Reacts to each call for ring changes with this script from now on.
@@ -261,12 +261,12 @@ impl Node {
     }
 
     /// The number of requests.
-    pub fn asked(&self) -> usize {
+    pub fn request_count(&self) -> usize {
         self.state.seen.lock().unwrap().len()
     }
 
     /// The number of requests that came as calls of their own, and not in a session.
-    pub fn asked_alone(&self) -> usize {
+    pub fn single_request_count(&self) -> usize {
         self.state.seen.lock().unwrap().iter().filter(|(_, alone)| *alone).count()
     }
 

@@ -38,7 +38,7 @@ pub enum RingResponse {
 #[derive(Debug, Clone)]
 pub enum RingReply {
     /// Answers.
-    Say(RingResponse),
+    Respond(RingResponse),
     /// Answers with an error.
     Refuse(Status),
     /// Does not answer.
@@ -55,7 +55,7 @@ impl Service {
         self.state.ring_calls.lock().unwrap().push(call.clone());
         let script = self.state.ring.lock().unwrap().clone();
         match script(&call) {
-            RingReply::Say(response) => Ok(response),
+            RingReply::Respond(response) => Ok(response),
             RingReply::Refuse(status) => Err(status),
             RingReply::Never => std::future::pending().await,
             RingReply::Cut => {

@@ -12,7 +12,7 @@ use dynamo_wire::v1::{
 #[derive(Debug, Clone)]
 pub enum Reply {
     /// Answers.
-    Say(Response),
+    Respond(Response),
     /// Sends a response without content, as a node of a later version might.
     Empty,
     /// Answers after this time (real time), and answers other requests meanwhile.

@@ -33,7 +33,7 @@ impl Service {
     /// Handles a request that came as a call of its own.
     async fn call(&self, request: session_request::Request) -> Result<session_response::Response, Status> {
         let response = match self.reply_to(&request, true) {
-            Reply::Say(response) | Reply::Astray(response) | Reply::Twice(response) => response,
+            Reply::Respond(response) | Reply::Astray(response) | Reply::Twice(response) => response,
             Reply::Late(delay, response) => {
                 tokio::time::sleep(delay).await;
                 response

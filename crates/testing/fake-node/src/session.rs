@@ -103,7 +103,7 @@ impl Incoming for Requests {
 impl Requests {
     fn send_reply(&self, id: u64, reply: Reply) {
         match reply {
-            Reply::Say(response) => send(&self.responses, id, Some(response)),
+            Reply::Respond(response) => send(&self.responses, id, Some(response)),
             Reply::Empty => send(&self.responses, id, None),
             Reply::Late(delay, response) => {
                 let responses = self.responses.clone();

@@ -198,10 +198,10 @@ impl Kernel {
     }
 
     /// Records a call's response.
-    pub fn api_answer(&mut self, number: usize, result: &Result<Bytes, ApiError>) {
+    pub fn api_response(&mut self, number: usize, result: &Result<Bytes, ApiError>) {
         say!(self, "call {number} is answered: {result:?}");
-        self.api_clients.bank.answer(number, result, self.now);
-        self.api_clients.stream.answer(number, result, self.now);
+        self.api_clients.bank.on_response(number, result, self.now);
+        self.api_clients.stream.on_response(number, result, self.now);
         let calls = &self.api_clients.calls;
         let is_audit = result.is_ok() && calls[number].call.what == CallKind::Audit;
         if is_audit && calls[..number].iter().all(|earlier| earlier.call.what != CallKind::CreateBank) {

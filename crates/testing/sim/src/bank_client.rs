@@ -146,7 +146,7 @@ impl BankClients {
     }
 
     /// Records the result of the call with this number.
-    pub fn answer(&mut self, number: usize, result: &Result<Bytes, ApiError>, now_us: u64) {
+    pub fn on_response(&mut self, number: usize, result: &Result<Bytes, ApiError>, now_us: u64) {
         let Some(&index) = self.calls.get(&number) else { return };
         let transaction = &mut self.history[index];
         match result {

@@ -156,7 +156,7 @@ impl StreamClient {
     }
 
     /// Takes the result of any call about the table. Each description shows whether its stream is enabled.
-    pub fn answer(&mut self, number: usize, result: &Result<Bytes, ApiError>, now_us: u64) {
+    pub fn on_response(&mut self, number: usize, result: &Result<Bytes, ApiError>, now_us: u64) {
         let response =
             result.as_ref().map(|response| serde_json::from_slice::<Json>(response).expect("an answer is JSON"));
         for table in response.iter().flat_map(|response| [&response["Table"], &response["TableDescription"]]) {

@@ -238,7 +238,7 @@ impl Host for Cluster {
         }
     }
 
-    fn answer(&mut self, caller: Caller, response: ClientResult) {
+    fn respond(&mut self, caller: Caller, response: ClientResult) {
         match caller {
             Caller::Client | Caller::Explained => self.responses.push(response),
             Caller::Peer(peer, id) => self.reply(peer, forwarded_reply(id, response)),
@@ -251,7 +251,7 @@ impl Host for Cluster {
 
     fn explain(&mut self, caller: Caller, response: ClientResult, timeline: Vec<TimelineEvent>) {
         self.timeline = timeline;
-        self.answer(caller, response);
+        self.respond(caller, response);
     }
 
     fn send(&mut self, to: NodeId, _: Class, request: ReplicaRequest) -> Result<(), Unsent> {

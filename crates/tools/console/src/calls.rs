@@ -131,7 +131,7 @@ impl Console {
     }
 
     /// The server has checked the token, and the right to write.
-    pub async fn answer(&self, call: Call) -> Result<Value, Failure> {
+    pub async fn respond(&self, call: Call) -> Result<Value, Failure> {
         match call {
             Call::About => self.about(),
             Call::Cluster { epoch } => cluster::overview(&self.client().await?, epoch).await,

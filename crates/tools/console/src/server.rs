@@ -96,16 +96,16 @@ pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl F
     let (calls, queue) = mpsc::channel(CALLS_MAX);
     let server = Arc::new(Server { calls, may_write: source.may_write(), tokens });
     tokio::spawn(axum::serve(listener, Router::new().fallback(respond).with_state(server)).into_future());
-    Ok((url, answer_all(Console::new(source), queue)))
+    Ok((url, respond_to_all(Console::new(source), queue)))
 }
 
 /// The calls run here, because the client's futures for administration can't move between axum's threads. A write goes
 /// on if its page is closed.
-async fn answer_all(console: Console, mut queue: mpsc::Receiver<QueuedCall>) -> Infallible {
+async fn respond_to_all(console: Console, mut queue: mpsc::Receiver<QueuedCall>) -> Infallible {
     let answer = async |QueuedCall { call, mut reply }: QueuedCall| {
         let only_reads = call.only_reads();
         tokio::select! {
-            result = console.answer(call) => { let _ = reply.send(result); }
+            result = console.respond(call) => { let _ = reply.send(result); }
             () = reply.closed(), if only_reads => {}
         }
     };

@@ -3,7 +3,7 @@
 use dynamo_client::Config;
 use dynamo_dynamodb_http::Api;
 use dynamo_local_cluster::{
-    control::{self, Row},
+    control::{self, NodeEntry},
     layout::Layout,
 };
 use dynamo_terminal::failure::Failure;
@@ -62,7 +62,7 @@ impl Source {
     }
 
     /// Only those on this machine, because the folder may have been copied from elsewhere.
-    pub(crate) fn local_nodes(&self) -> Result<Vec<Row>, Failure> {
+    pub(crate) fn local_nodes(&self) -> Result<Vec<NodeEntry>, Failure> {
         let Self::Local(layout) = self else { return Ok(Vec::new()) };
         let dir = layout.to_copy();
         let stopped =

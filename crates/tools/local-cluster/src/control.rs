@@ -49,7 +49,7 @@ pub enum Request {
 
 /// A node in `cluster.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Row {
+pub struct NodeEntry {
     /// Its name.
     pub id: String,
     /// Its zone.
@@ -72,10 +72,10 @@ pub struct Row {
 ///
 /// # Errors
 /// No cluster runs there.
-pub fn running(layout: &Layout) -> io::Result<Vec<Row>> {
+pub fn running(layout: &Layout) -> io::Result<Vec<NodeEntry>> {
     #[derive(Deserialize)]
     struct ClusterFile {
-        nodes: Vec<Row>,
+        nodes: Vec<NodeEntry>,
     }
     let file: ClusterFile = serde_json::from_str(&fs::read_to_string(layout.cluster_file())?)?;
     Ok(file.nodes)
@@ -86,11 +86,11 @@ pub fn running(layout: &Layout) -> io::Result<Vec<Row>> {
 #[serde(rename_all = "lowercase")]
 pub enum Reply {
     /// It is done. Returns the node.
-    Done(Row),
+    Done(NodeEntry),
     /// The node exists, and is not known to be a member of the ring yet.
-    Joining(Row),
+    Joining(NodeEntry),
     /// The node exists, and is being filled after its disk was replaced.
-    Refilling(Row),
+    Refilling(NodeEntry),
     /// The node has left. Its files are in this directory.
     Left(String),
     /// The request is wrong. The same request fails again.
@@ -168,8 +168,8 @@ async fn serve(stream: UnixStream, requests: mpsc::Sender<PendingRequest>) {
 ///
 /// # Errors
 /// No cluster runs there, the request was refused, or the node has left.
-pub async fn ask(layout: &Layout, request: &Request) -> Result<Row, Failure> {
-    match ask_any(layout, request).await? {
+pub async fn ask(layout: &Layout, request: &Request) -> Result<NodeEntry, Failure> {
+    match request_any(layout, request).await? {
         Reply::Done(row) | Reply::Joining(row) | Reply::Refilling(row) => Ok(row),
         Reply::Left(kept) => Err(Failure::usage(format!("the node has left; its files are in {kept}"))),
         Reply::Refused(_) | Reply::Failed(_) => unreachable!("ask_any makes failures of them"),
@@ -180,7 +180,7 @@ pub async fn ask(layout: &Layout, request: &Request) -> Result<Row, Failure> {
 ///
 /// # Errors
 /// No cluster runs there, or the request was refused.
-pub async fn ask_any(layout: &Layout, request: &Request) -> Result<Reply, Failure> {
+pub async fn request_any(layout: &Layout, request: &Request) -> Result<Reply, Failure> {
     let socket = match fs::read_to_string(layout.control_path_file()) {
         Ok(path) => PathBuf::from(path.trim_end()),
         Err(_) => layout.control_socket(),
@@ -210,10 +210,10 @@ pub async fn ask_any(layout: &Layout, request: &Request) -> Result<Reply, Failur
 mod tests {
     use super::*;
 
-    fn row() -> Row {
+    fn row() -> NodeEntry {
         let id = "node-2".into();
         let zone = "zone-b".into();
-        Row {
+        NodeEntry {
             id,
             zone,
             pid: 7,
@@ -253,7 +253,7 @@ mod tests {
             assert_eq!(ask(&layout, &Request::Restart("node-2".into())).await.unwrap(), row());
             let refused = ask(&layout, &Request::Kill("x".into())).await;
             assert!(matches!(refused, Err(Failure::Message(Exit::Usage, message)) if message == "no Kill(\"x\")"));
-            let left = ask_any(&layout, &Request::Remove("node-2".into())).await.unwrap();
+            let left = request_any(&layout, &Request::Remove("node-2".into())).await.unwrap();
             assert_eq!(left, Reply::Left("node-2.left-1".into()));
             assert!(ask(&layout, &Request::Remove("node-2".into())).await.is_err());
             drop(control);

@@ -22,7 +22,7 @@ use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::{
-    control::{PendingRequest, Reply, Row},
+    control::{NodeEntry, PendingRequest, Reply},
     dynamodb::{self, Endpoint},
     layout::{Layout, address},
     node_config::{Flags, node_yaml},
@@ -69,8 +69,8 @@ impl Node {
         async move { process.ready(READY_WITHIN).await.map_err(|why| Failure::unavailable(format!("{id} {why}"))) }
     }
 
-    pub(super) fn row(&self) -> Row {
-        Row {
+    pub(super) fn row(&self) -> NodeEntry {
+        NodeEntry {
             id: self.plan.id.clone(),
             zone: self.plan.zone.clone(),
             pid: self.process.pid(),
@@ -228,7 +228,7 @@ impl Supervisor {
     }
 
     /// The nodes for `cluster.json`.
-    pub fn rows(&self) -> Vec<Row> {
+    pub fn rows(&self) -> Vec<NodeEntry> {
         self.nodes.iter().filter(|node| node.serves).map(Node::row).collect()
     }
 

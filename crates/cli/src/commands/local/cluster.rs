@@ -115,7 +115,7 @@ impl Cluster<'_> {
         self.print_examples(&nodes);
     }
 
-    fn print_examples(&self, nodes: &[control::Row]) {
+    fn print_examples(&self, nodes: &[control::NodeEntry]) {
         let endpoint = if self.layout.caller().is_some() {
             format!(" --profile {}", hints::shell_quote(self.layout.given().join("profile.json")))
         } else if self.first_port == args::LOCAL_PORT {

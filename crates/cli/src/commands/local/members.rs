@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dynamo_client::{Client, Config};
 use dynamo_local_cluster::{
-    control::{self, Row},
+    control::{self, NodeEntry},
     layout::Layout,
 };
 
@@ -24,7 +24,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(300);
 pub async fn connect(layout: &Layout, changing: &str) -> Result<Client, Failure> {
     let cannot = format!("can't read {}", layout.cluster_file().display());
     let running = control::running(layout).map_err(|error| Failure::file(cannot, &error))?;
-    let (last, mut nodes): (Vec<Row>, Vec<Row>) = running.into_iter().partition(|row| row.id == changing);
+    let (last, mut nodes): (Vec<NodeEntry>, Vec<NodeEntry>) = running.into_iter().partition(|row| row.id == changing);
     nodes.extend(last);
     let endpoints = nodes.into_iter().map(|row| row.endpoint).collect();
     Ok(Client::connect(Config { tls: layout.caller(), ..Config::new(endpoints) }).await?)

@@ -303,6 +303,6 @@ impl Command {
 
 fn targets(layout: &Layout) -> Vec<Target> {
     let target =
-        |row: control::Row| Some(Target { api: row.dynamodb?.split_once("://")?.1.to_owned(), http: row.http });
+        |row: control::NodeEntry| Some(Target { api: row.dynamodb?.split_once("://")?.1.to_owned(), http: row.http });
     control::running(layout).unwrap_or_default().into_iter().filter_map(target).collect()
 }

@@ -47,7 +47,7 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let layout = Layout::existing(&self.dir.dir)?;
         let id = self.id;
-        let found = control::ask_any(&layout, &Request::Find(id.clone())).await?;
+        let found = control::request_any(&layout, &Request::Find(id.clone())).await?;
         if let Reply::Left(dir) = found {
             return output::line(format!("{id} has left before; its files are in {dir}"));
         }
@@ -67,7 +67,7 @@ impl Command {
         if is_member || client.ring_changes().progress().await?.collecting_waits_for.contains(&id) {
             check_proof(&client, &id, &layout).await?;
         }
-        match control::ask_any(&layout, &Request::Remove(id.clone())).await? {
+        match control::request_any(&layout, &Request::Remove(id.clone())).await? {
             Reply::Left(dir) => output::line(format!("{id} was stopped; its files are kept in {dir}")),
             other => {
                 Err(Failure::unavailable(format!("`dynamo local` answered {other:?} when {id} was to be removed")))

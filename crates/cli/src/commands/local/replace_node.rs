@@ -46,7 +46,7 @@ impl Command {
         let layout = Layout::existing(&self.dir.dir)?;
         let id = self.id;
         // If an earlier run was interrupted, the node is not complete yet, so there is nothing to check.
-        if let Reply::Done(_) = control::ask_any(&layout, &Request::Find(id.clone())).await? {
+        if let Reply::Done(_) = control::request_any(&layout, &Request::Find(id.clone())).await? {
             check_others(&connect(&layout, &id).await?, &id, &layout).await?;
         }
 

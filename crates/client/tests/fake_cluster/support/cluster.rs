@@ -105,13 +105,13 @@ impl Cluster {
     /// All nodes use this script from now on.
     pub fn all_do(&self, script: impl Fn(&Request) -> Reply + Clone + Send + Sync + 'static) {
         for node in &self.nodes {
-            node.does(script.clone());
+            node.set_script(script.clone());
         }
     }
 
     /// The number of requests that all nodes got.
     pub fn asked(&self) -> usize {
-        self.nodes.iter().map(Node::asked).sum()
+        self.nodes.iter().map(Node::request_count).sum()
     }
 
     /// Forgets all requests so far.

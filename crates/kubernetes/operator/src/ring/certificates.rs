@@ -30,7 +30,7 @@ impl Nodes<'_> {
     }
 
     async fn request_loaded(&self, target: &Target) -> Option<(PodId, Loaded)> {
-        let mut admin = AdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
+        let mut admin = AdminClient::new(self.connection(target)).max_decoding_message_size(RESPONSE_BYTES);
         let response = timeout(CERTIFICATES_TIMEOUT, admin.status(StatusRequest {})).await.ok()?.ok()?.into_inner();
         if self.name.as_ref().is_some_and(|name| *name != response.cluster) {
             return None;

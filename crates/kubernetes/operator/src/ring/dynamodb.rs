@@ -40,8 +40,8 @@ impl Nodes<'_> {
     pub async fn call(&self, operation: &str, parameters: &Value) -> Result<Value, CallError> {
         let target = self.next_target()?;
         let request = DynamoDbCallRequest { operation: operation.to_owned(), json: parameters.to_string() };
-        let mut client = DynamoDbAdminClient::new(self.line(target));
-        match self.answer(target, CALL, client.call(request)).await?.result {
+        let mut client = DynamoDbAdminClient::new(self.connection(target));
+        match self.await_response(target, CALL, client.call(request)).await?.result {
             Some(dynamo_db_call_response::Result::Json(json)) => serde_json::from_str(&json).ok(),
             Some(dynamo_db_call_response::Result::Error(error)) => return Err(CallError::Api(error)),
             None => None,
@@ -55,8 +55,8 @@ impl Nodes<'_> {
     /// No node answers.
     pub async fn regions(&self) -> Result<RegionStatus, CallError> {
         let target = self.next_target()?;
-        let mut client = RegionsClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
-        let response = self.answer(target, QUERY_TIMEOUT, client.describe(RegionMessage::default())).await?;
+        let mut client = RegionsClient::new(self.connection(target)).max_decoding_message_size(RESPONSE_BYTES);
+        let response = self.await_response(target, QUERY_TIMEOUT, client.describe(RegionMessage::default())).await?;
         serde_json::from_slice(&response.body)
             .map_err(|why| CallError::Unanswered(format!("the answer about regions can't be read: {why}")))
     }
@@ -67,9 +67,9 @@ impl Nodes<'_> {
     /// No node answers.
     pub async fn is_archiver_silent(&self, all_tables: bool) -> Result<bool, CallError> {
         let target = self.next_target()?;
-        let mut client = DynamoDbAdminClient::new(self.line(target));
+        let mut client = DynamoDbAdminClient::new(self.connection(target));
         let request = client.describe_archiver(DescribeArchiverRequest { all_tables });
-        Ok(self.answer(target, QUERY_TIMEOUT, request).await?.silent)
+        Ok(self.await_response(target, QUERY_TIMEOUT, request).await?.silent)
     }
 
     fn next_target(&self) -> Result<&Target, CallError> {
@@ -79,8 +79,10 @@ impl Nodes<'_> {
     /// The access keys that each node has loaded.
     pub async fn access_keys(&self) -> BTreeMap<PodId, Result<Vec<AccessKeyRights>, CallError>> {
         let request = async |target: &Target| {
-            let mut client = DynamoDbAdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
-            let response = self.answer(target, QUERY_TIMEOUT, client.list_access_keys(ListAccessKeysRequest {})).await;
+            let mut client =
+                DynamoDbAdminClient::new(self.connection(target)).max_decoding_message_size(RESPONSE_BYTES);
+            let response =
+                self.await_response(target, QUERY_TIMEOUT, client.list_access_keys(ListAccessKeysRequest {})).await;
             (target.pod.clone(), response.map(|response| response.keys))
         };
         join_all(self.targets.iter().map(request)).await.into_iter().collect()
@@ -89,9 +91,10 @@ impl Nodes<'_> {
     /// Makes the nodes refuse the calls of clients for a while.
     pub async fn suspend_api(&self) {
         let request = async |target: &Target| {
-            let mut client = DynamoDbAdminClient::new(self.line(target));
-            let response =
-                self.answer(target, QUERY_TIMEOUT, client.suspend(SuspendRequest { seconds: SUSPENDED_S })).await;
+            let mut client = DynamoDbAdminClient::new(self.connection(target));
+            let response = self
+                .await_response(target, QUERY_TIMEOUT, client.suspend(SuspendRequest { seconds: SUSPENDED_S }))
+                .await;
             if let Err(CallError::Unanswered(why)) = response {
                 tracing::warn!("a node may still take writes that the archiver misses: {why}");
             }
@@ -102,8 +105,8 @@ impl Nodes<'_> {
     /// How many items the nodes that answer have still to copy into a table's new indexes.
     pub async fn left_to_fill(&self, table: &str) -> u64 {
         let request = async |target: &Target| {
-            let mut client = TasksClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
-            self.answer(target, QUERY_TIMEOUT, client.list(ListTasksRequest {})).await
+            let mut client = TasksClient::new(self.connection(target)).max_decoding_message_size(RESPONSE_BYTES);
+            self.await_response(target, QUERY_TIMEOUT, client.list(ListTasksRequest {})).await
         };
         let tasks =
             join_all(self.targets.iter().map(request)).await.into_iter().flatten().flat_map(|response| response.tasks);
@@ -111,7 +114,7 @@ impl Nodes<'_> {
     }
 
     /// Waits for a node's response, and drops its connection if that may be broken.
-    async fn answer<T>(
+    async fn await_response<T>(
         &self,
         target: &Target,
         time_limit: Duration,

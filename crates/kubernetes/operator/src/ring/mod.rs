@@ -158,15 +158,15 @@ impl NodeConnector {
 impl Nodes<'_> {
     /// Connections to the nodes, in the order in which they should be asked.
     pub fn connections(&self) -> Vec<Connection> {
-        self.order().into_iter().map(|target| self.line(target)).collect()
+        self.order().into_iter().map(|target| self.connection(target)).collect()
     }
 
     /// The connection to a pod's node, if it can be asked.
     pub fn connection_to(&self, pod: &PodId) -> Option<Connection> {
-        self.target(pod).ok().map(|target| self.line(target))
+        self.target(pod).ok().map(|target| self.connection(target))
     }
 
-    fn line(&self, target: &Target) -> Connection {
+    fn connection(&self, target: &Target) -> Connection {
         let channel = self.connector.links.to(&self.cluster, target, self.connector.port, &self.security);
         Connection::new(channel, ClusterNameInterceptor::new(self.name.as_deref()))
     }
@@ -317,7 +317,7 @@ impl Nodes<'_> {
     }
 
     fn admin(&self, target: &Target) -> RingAdminClient<Connection> {
-        RingAdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES)
+        RingAdminClient::new(self.connection(target)).max_decoding_message_size(RESPONSE_BYTES)
     }
 
     /// Tells a refusal, which has changed nothing, from a failure after which the change may have begun.

@@ -70,14 +70,14 @@ pub trait Host: NodeContext {
     /// Calls [`Request::step`], unless the request has ended.
     fn step(&mut self, id: RequestId, event: RequestEvent<'_>);
     /// Answers a client. Each request is answered once.
-    fn answer(&mut self, caller: Self::Caller, response: ClientResult);
+    fn respond(&mut self, caller: Self::Caller, response: ClientResult);
     /// Whether the caller wants its request's timeline.
     fn wants_timeline(_: &Self::Caller) -> bool {
         false
     }
     /// Answers such a caller, when its request has ended.
     fn explain(&mut self, caller: Self::Caller, response: ClientResult, _timeline: Vec<TimelineEvent>) {
-        self.answer(caller, response);
+        self.respond(caller, response);
     }
 
     /// Queues a request for a peer. Its reply comes later, or else the end of the stream.

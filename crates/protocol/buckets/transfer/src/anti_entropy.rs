@@ -3,7 +3,7 @@
 //! At every interval the node asks one peer, round-robin, whether the roots of all shared partitions are the same
 //! (`roots.rs`). Partitions that differ are compared, a few at once, beginning with the one that was found equal
 //! longest ago. Both replicas of a pair ask. The one with the lower id compares at once. The other compares only if the
-//! difference is still there a round later, and not while the first one is comparing ([`Schedule::on_asked`]).
+//! difference is still there a round later, and not while the first one is comparing ([`Schedule::on_peer_request`]).
 //!
 //! A peer that is down is left out. After silence or a failed comparison the node backs off exponentially. Bounds: one
 //! entry for each shared partition and peer, one request to each peer, and `parallel` comparisons.
@@ -144,7 +144,7 @@ struct PendingRequest {
 }
 
 impl PendingRequest {
-    fn is_answered_by(&self, reply: &RootsReply) -> bool {
+    fn matches_response(&self, reply: &RootsReply) -> bool {
         match reply {
             RootsReply::Digest { round, .. } => *round == self.round && self.roots.is_none(),
             RootsReply::Each(response) => response.round == self.round && self.roots.is_some(),
@@ -260,7 +260,7 @@ impl Schedule {
     }
 
     /// Answers a peer's request.
-    pub fn answer(&self, peer: NodeId, request: &RootsRequest, root_of: impl Fn(u16) -> Option<u64>) -> RootsReply {
+    pub fn respond(&self, peer: NodeId, request: &RootsRequest, root_of: impl Fn(u16) -> Option<u64>) -> RootsReply {
         match request {
             RootsRequest::Digest { round, epoch, digest } => {
                 let same = *epoch == self.epoch && *digest == digest_of(self.roots(peer, root_of));
@@ -270,7 +270,7 @@ impl Schedule {
                 let shared_root_of = |partition: u16| {
                     if self.pairs.contains_key(&PairId { peer, partition }) { root_of(partition) } else { None }
                 };
-                RootsReply::Each(roots.answer(self.epoch, shared_root_of))
+                RootsReply::Each(roots.respond(self.epoch, shared_root_of))
             }
         }
     }
@@ -285,7 +285,7 @@ impl Schedule {
         effects: &mut ScheduleEffects,
     ) -> Result<(), PeerError> {
         let Some(state) = self.peers.get_mut(&peer) else { return Ok(()) };
-        let Some(pending) = state.pending.take_if(|pending| pending.is_answered_by(&reply)) else { return Ok(()) };
+        let Some(pending) = state.pending.take_if(|pending| pending.matches_response(&reply)) else { return Ok(()) };
         state.backoff = Backoff::default();
         if reply.epoch() != self.epoch {
             // One of the two nodes will soon learn of the newer ring.
@@ -330,7 +330,7 @@ impl Schedule {
     }
 
     /// A comparison that the peer began asks this node about a partition. So this node need not begin one as well.
-    pub fn on_asked(&mut self, partition: u16, peer: NodeId) {
+    pub fn on_peer_request(&mut self, partition: u16, peer: NodeId) {
         if let Some(pair) = self.pairs.get_mut(&PairId { peer, partition }) {
             pair.clear_difference();
         }

@@ -51,9 +51,9 @@ pub struct Settings {
     /// How many records of a handed-off partition are deleted at once.
     pub forget_max: usize,
     /// How often the nodes that take part in a step are asked, in microseconds.
-    pub ask_us: u64,
+    pub request_interval_us: u64,
     /// The same while old replicas are sealed.
-    pub ask_sealed_us: u64,
+    pub sealed_request_interval_us: u64,
     /// The shortest time between two collections of tombstones, in microseconds. 0 means never to collect.
     pub collect_every_us: u64,
 }
@@ -94,8 +94,8 @@ impl Settings {
                 weights: [4, 4, 2, 1, 1, 3],
             },
             forget_max: 64,
-            ask_us: 200_000,
-            ask_sealed_us: 20_000,
+            request_interval_us: 200_000,
+            sealed_request_interval_us: 20_000,
             collect_every_us,
         }
     }

@@ -35,7 +35,7 @@ pub struct RootsResponse {
 impl Roots {
     /// Makes the response of a replica at epoch `epoch`. `root_of` gives the root of each partition that the replica
     /// serves.
-    pub fn answer(&self, epoch: u64, mut root_of: impl FnMut(u16) -> Option<u64>) -> RootsResponse {
+    pub fn respond(&self, epoch: u64, mut root_of: impl FnMut(u16) -> Option<u64>) -> RootsResponse {
         let mut response = RootsResponse { round: self.round, epoch, differing: Vec::new(), refused: Vec::new() };
         if epoch != self.epoch {
             return response;

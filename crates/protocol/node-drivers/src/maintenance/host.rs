@@ -77,7 +77,7 @@ pub trait Host {
     fn pace_hints_and_scans(&mut self, maintenance: &mut Maintenance, now_us: u64);
 
     /// Answers an administrator's request with this number.
-    fn answer_admin(&mut self, number: u64, response: AdminResponse, maintenance: &Maintenance);
+    fn respond_to_admin(&mut self, number: u64, response: AdminResponse, maintenance: &Maintenance);
     /// Reports what has happened, for the status, metrics, logs and traces.
     fn observe(&mut self, observation: Observation<'_>, maintenance: &Maintenance);
 }

@@ -266,13 +266,13 @@ impl<ReplyPermit> Driver<ReplyPermit> {
             Effect::Adopt { version, ring_config } => self.adopt(version, &ring_config, host),
             Effect::Complete(complete) => host.set_complete(complete),
             Effect::Done { request, result } => {
-                host.answer_admin(request, AdminResponse::Changed(result), &self.machine);
+                host.respond_to_admin(request, AdminResponse::Changed(result), &self.machine);
             }
             Effect::BucketsChanged { request, result } => {
-                host.answer_admin(request, AdminResponse::BucketsChanged(result), &self.machine);
+                host.respond_to_admin(request, AdminResponse::BucketsChanged(result), &self.machine);
             }
             Effect::QuorumRead { request, result } => {
-                host.answer_admin(request, AdminResponse::QuorumRead(result), &self.machine);
+                host.respond_to_admin(request, AdminResponse::QuorumRead(result), &self.machine);
             }
         }
     }

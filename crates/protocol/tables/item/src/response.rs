@@ -7,7 +7,7 @@ use crate::{Action, region::RegionStep, transaction::Step};
 use crate::{
     Item, Key, LogPosition, TableId, enum_codec,
     log::{LogState, archive::Resolved},
-    region::Rounded,
+    region::RoundResponse,
     stream::ShardState,
     struct_codec,
     transaction::{Decided, Finding, Locked},
@@ -88,7 +88,7 @@ pub enum Response {
     /// The logs after the write.
     Resolved(Box<Resolved>),
     /// The response to [`RegionStep::Round`].
-    Rounded(Box<Rounded>),
+    RoundResponse(Box<RoundResponse>),
     /// The partition has so many of the first versions, or newer ones.
     Received(u32),
     /// In these partitions a read would have found no item. They are in ascending order. Others may be empty too.
@@ -112,7 +112,7 @@ enum_codec!(Response {
     13 => Forgotten,
     14 => Shard(state),
     15 => Resolved(resolved),
-    16 => Rounded(rounded),
+    16 => RoundResponse(response),
     17 => Received(taken),
     18 => Empty(partitions),
 });

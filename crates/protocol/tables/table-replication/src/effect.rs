@@ -58,7 +58,7 @@ pub enum Event {
     /// As a follower, it has traced the histories, which have left so many leaves unexplained.
     Traced(usize),
     /// As a follower, it has held back a response that had overtaken the leader's writes.
-    AnswerHeld,
+    ResponseHeld,
     /// Before it leads, it has restored so many records that a catch-up had changed.
     Reverted(usize),
     /// As the leader, it has handed the partition over to the replicas of the next ring.

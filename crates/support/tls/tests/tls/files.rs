@@ -17,7 +17,7 @@ fn what_fits_together_is_loaded_with_its_name_and_fingerprints_and_serves_both_s
     assert_eq!((material.fingerprint.len(), material.trust.fingerprints.len()), (64, 1));
     assert!(material.not_before_s < material.not_after_s);
     server::config(&material, server::Certificates::Required).unwrap();
-    server::config(&material, server::Certificates::Asked).unwrap();
+    server::config(&material, server::Certificates::Optional).unwrap();
     client::of_node(&material).unwrap();
     assert!(material.is_same_as(&Material::load(&files).unwrap()));
 }

@@ -99,11 +99,11 @@ async fn a_client_without_a_certificate_gets_in_where_none_is_required_and_names
         let name = name.map(|name| name.to_owned().try_into().unwrap());
         Connector::new(move || Ok(config.clone()), Dial::Host(name))
     };
-    let met = meet(&one, client(None), server::Certificates::Asked).await;
+    let met = meet(&one, client(None), server::Certificates::Optional).await;
     assert_eq!((met.server, met.client), (Ok(vec![]), Ok(())));
     let met = meet(&one, client(None), REQUIRED).await;
     assert!(met.server.unwrap_err().contains("showed no certificate") && met.client.is_err());
-    let met = meet(&one, client(Some("elsewhere")), server::Certificates::Asked).await;
+    let met = meet(&one, client(Some("elsewhere")), server::Certificates::Optional).await;
     assert!(met.client.unwrap_err().contains("another host"));
 }
 
@@ -119,7 +119,7 @@ async fn a_renewal_adds_authorities_for_a_token_and_nothing_for_a_certificate_th
         let caller = Caller::open(files).unwrap();
         let trusts = async |authority| {
             let server = material(authority, "one", false, &old);
-            meet(&server, caller.connector(), server::Certificates::Asked).await.client.is_ok()
+            meet(&server, caller.connector(), server::Certificates::Optional).await.client.is_ok()
         };
         assert!(!trusts(&next).await);
         caller.renew(&(next.pem.clone() + &next.sign(&node("link"), Validity::Now).0));

@@ -190,11 +190,11 @@ impl Node {
             Visit::Request(ClientRequest { client, attempt, .. }) => {
                 cover!("door.request_refused");
                 let response = Err(Refused::new(ErrorCode::Overloaded, "overloaded"));
-                self.answer_client(client, attempt, ClientReply { response, covered: Default::default() }, kernel);
+                self.respond_to_client(client, attempt, ClientReply { response, covered: Default::default() }, kernel);
             }
             Visit::Api { number, .. } => {
                 cover!("door.call_refused");
-                kernel.api_answer(number, &Err(ApiError::throttling("overloaded")));
+                kernel.api_response(number, &Err(ApiError::throttling("overloaded")));
             }
             Visit::Flood(_) => {}
         }

@@ -423,7 +423,7 @@ impl Node {
     }
 
     /// Sends a response to a client.
-    fn answer_client(&mut self, client: u8, attempt: u32, response: ClientReply, kernel: &mut Kernel) {
+    fn respond_to_client(&mut self, client: u8, attempt: u32, response: ClientReply, kernel: &mut Kernel) {
         if client == RESTORE_CLIENT {
             return kernel.backup_after(0, attempt, Some(self.me), BackupEvent::Stored(response));
         }

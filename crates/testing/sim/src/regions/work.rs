@@ -6,7 +6,7 @@ use dynamo_dynamodb_server::{
     portable::{self, ItemFormat},
     regions,
 };
-use dynamo_item::{Action, Request, codec::Codec, log::LogAction, partition_of, region::Rounded};
+use dynamo_item::{Action, Request, codec::Codec, log::LogAction, partition_of, region::RoundResponse};
 use dynamo_table_layer::{
     backend::ResponseExt,
     regions::{
@@ -89,7 +89,7 @@ async fn serve_local(api: &Api, backend: &dyn TaskBackend, call: LocalCall) -> R
     let wanted_us = if let LocalCall::Round { round, .. } = &call { Some(round.closed_timestamp_us) } else { None };
     let response = regions::serve_local(&api.database, backend, call).await?;
     if let Some(wanted_us) = wanted_us
-        && let Some((_, closed_timestamp_us)) = <(Rounded, u64)>::decode(response.clone())
+        && let Some((_, closed_timestamp_us)) = <(RoundResponse, u64)>::decode(response.clone())
         && closed_timestamp_us < wanted_us
     {
         cover!("region.promise_held_by_lock");

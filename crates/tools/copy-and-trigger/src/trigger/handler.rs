@@ -134,7 +134,7 @@ impl Handler {
             }
             Invocation::Answered { response, is_error } => match judge(events, &response, is_error, self.reports_items)
             {
-                Verdict::Failed { why, .. } if why == UNREADABLE && !host.keeps(Rule::UnreadAnswerFails) => {
+                Verdict::Failed { why, .. } if why == UNREADABLE && !host.keeps(Rule::UnreadResponseFails) => {
                     Verdict::Handled
                 }
                 verdict => verdict,

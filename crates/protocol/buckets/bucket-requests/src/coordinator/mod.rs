@@ -44,7 +44,7 @@ use crate::{ClientRequest, Host, NodeContext, Notice, Phase, Refused, errors::re
 pub fn begin<H: Host>(request: ClientRequest, caller: H::Caller, host: &mut H) {
     match admit(host) {
         Ok(()) => host.start(Request::new(request, H::wants_timeline(&caller), caller)),
-        Err(refused) => host.answer(caller, Err(refused)),
+        Err(refused) => host.respond(caller, Err(refused)),
     }
 }
 

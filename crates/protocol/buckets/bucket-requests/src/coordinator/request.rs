@@ -375,7 +375,7 @@ impl<C> Call<C> {
         if let Some(timeline) = &mut self.timeline {
             timeline.record_response(response, host);
         } else if let Some(caller) = self.caller.take() {
-            host.answer(caller, response);
+            host.respond(caller, response);
         }
     }
 

@@ -133,7 +133,7 @@ impl Cluster {
                 let peer_request = RootsRequest::decode(&request.encode().into()).expect("was one");
                 let roots = &self.roots[to];
                 let root_of = |partition: u16| roots.get(usize::from(partition)).copied();
-                let reply = self.nodes[to].answer(id(from), &peer_request, root_of);
+                let reply = self.nodes[to].respond(id(from), &peer_request, root_of);
                 self.later(1_000, Event::Reply { from: to, to: from, reply });
             }
             Event::Reply { from, to, reply } => {
@@ -327,7 +327,7 @@ fn of_two_that_see_the_same_difference_the_one_with_the_lower_id_goes_first() {
     assert_eq!(higher.compared(1, COMPLETE, SECOND), []);
 
     // The other node is comparing by now. Later it has stopped.
-    higher.schedule.on_asked(2, NodeId(1));
+    higher.schedule.on_peer_request(2, NodeId(1));
     assert_eq!(higher.round(2 * SECOND, &[2], &[]), []);
     assert_eq!(higher.round(3 * SECOND, &[2], &[]), higher.compares(&[2]));
 }
@@ -530,7 +530,7 @@ fn a_partition_whose_tree_is_not_there_is_left_out_and_refused() {
     let roots = &alone.roots;
     let root_of = |partition: u16| roots.get(&partition).copied().or((partition == 9).then_some(7));
     let asked = Roots { round: 4, epoch: 5, roots: vec![(0, 7), (1, 7), (2, 8), (9, 7)] };
-    let response = alone.schedule.answer(NodeId(2), &RootsRequest::Each(asked), root_of);
+    let response = alone.schedule.respond(NodeId(2), &RootsRequest::Each(asked), root_of);
     let expected = RootsResponse { round: 4, epoch: 5, differing: vec![2], refused: vec![1, 9] };
     assert_eq!(response, RootsReply::Each(expected), "partition 9 is not shared");
 }
@@ -541,7 +541,7 @@ fn a_digest_is_the_same_only_in_the_same_epoch_and_of_the_same_roots() {
     let is_same = |peer: u128, epoch: u64, roots: &[(u16, u64)]| {
         let request = RootsRequest::Digest { round: 4, epoch, digest: digest_of(roots.iter().copied()) };
         let root_of = |partition: u16| alone.roots.get(&partition).copied();
-        match alone.schedule.answer(NodeId(peer), &request, root_of) {
+        match alone.schedule.respond(NodeId(peer), &request, root_of) {
             RootsReply::Digest { round: 4, epoch: 5, same } => same,
             other => panic!("{other:?}"),
         }

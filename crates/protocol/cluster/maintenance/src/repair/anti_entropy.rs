@@ -81,11 +81,11 @@ impl AntiEntropy {
 
     /// A peer compares a partition with this node.
     pub(crate) fn on_peer_compares(&mut self, partition: u16, from: NodeId) {
-        self.schedule.on_asked(partition, from);
+        self.schedule.on_peer_request(partition, from);
     }
 
     /// Answers a peer's request about the roots.
     pub(crate) fn respond(&mut self, from: NodeId, request: &RootsRequest, trees: &dyn Trees) -> RootsReply {
-        self.schedule.answer(from, request, |partition| Some(with_tree(trees, partition, Tree::root)))
+        self.schedule.respond(from, request, |partition| Some(with_tree(trees, partition, Tree::root)))
     }
 }

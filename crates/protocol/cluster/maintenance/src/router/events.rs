@@ -119,7 +119,7 @@ impl Maintenance {
                     &mut self.outbox,
                 );
                 if let Some(incoming) = admitted {
-                    self.answer_comparison(incoming, context);
+                    self.respond_to_comparison(incoming, context);
                 }
             }
             MaintenanceRequest::Roots(request) => {

@@ -43,7 +43,7 @@ impl Maintenance {
         }
 
         self.collect_tombstones(context);
-        self.answer_waiting(context);
+        self.respond_to_waiting(context);
         let granted = throttle::grant(&mut self.slices, &mut self.jobs, self.handover.is_sealing(), context.now);
         self.carry_out_jobs(granted, context);
         self.assert_invariants();
@@ -326,7 +326,7 @@ impl Maintenance {
         self.carry_out_schedule(due, context);
     }
 
-    fn answer_waiting(&mut self, context: &DriverContext<'_>) {
+    fn respond_to_waiting(&mut self, context: &DriverContext<'_>) {
         let mut pass = Pass::default();
         while let Some(incoming) = self.peer_requests.next_ready(
             &self.view(),
@@ -336,11 +336,11 @@ impl Maintenance {
             context.now,
             &mut self.outbox,
         ) {
-            self.answer_comparison(incoming, context);
+            self.respond_to_comparison(incoming, context);
         }
     }
 
-    pub(super) fn answer_comparison(&mut self, incoming: Incoming, context: &DriverContext<'_>) {
+    pub(super) fn respond_to_comparison(&mut self, incoming: Incoming, context: &DriverContext<'_>) {
         let node = &self.view();
         let complete = self.completeness.has(node, incoming.partition());
         let sealed = self.handover.gives_all(node, incoming.partition(), complete);

@@ -34,7 +34,7 @@ use crate::{
 pub const CLEAR_KEY: &str = "clear";
 
 /// How often members are asked which version they have adopted, in microseconds.
-const ASK_US: u64 = 200_000;
+const REQUEST_INTERVAL_US: u64 = 200_000;
 /// How long the node relies on the members' responses before it asks the register, and how often it asks then, in
 /// microseconds.
 const REGISTER_US: u64 = 2_000_000;
@@ -53,7 +53,7 @@ pub(crate) struct Quarantine {
     reported_versions: BTreeMap<NodeId, u64>,
     /// The newest version, as a majority of the register said since this start.
     newest: Option<u64>,
-    next_ask: u64,
+    next_request: u64,
     next_register: u64,
     to_be_emptied: bool,
 }
@@ -175,8 +175,8 @@ impl Quarantine {
         out: &mut Outbox,
     ) -> Option<RingConfig> {
         let version = node.version;
-        if context.now >= self.next_ask {
-            self.next_ask = context.now.saturating_add(ASK_US);
+        if context.now >= self.next_request {
+            self.next_request = context.now.saturating_add(REQUEST_INTERVAL_US);
             for id in self.other_members(node) {
                 if peers.reachable().contains(&id) && !out.is_open(id, PendingRequest::Report) {
                     out.request(id, PendingRequest::Report, MaintenanceRequest::Report { version });

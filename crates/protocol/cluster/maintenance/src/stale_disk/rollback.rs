@@ -37,7 +37,7 @@ use crate::{
 pub const STARTS_KEY: &str = "starts";
 
 /// How often the node asks members that have not answered, and tells members how much is durable here, in microseconds.
-const ASK_US: u64 = 500_000;
+const REQUEST_INTERVAL_US: u64 = 500_000;
 /// The same while that is urgent.
 const HURRY_US: u64 = 50_000;
 /// After this time the members that answer are enough, in microseconds.
@@ -178,7 +178,7 @@ pub(crate) struct RollbackDetector {
     superseded: Option<Superseded>,
     /// The highest incarnation of this node that a member remembers.
     newest_incarnation: u64,
-    next_ask: u64,
+    next_request: u64,
     /// The durable amount that was last reported.
     reported_durable: u64,
     /// What this node remembers of others, by node and incarnation.
@@ -266,7 +266,7 @@ impl RollbackDetector {
             nonces: Nonces::of(&started, nonces),
             reported_durable: started.durable,
             marks,
-            next_ask: now,
+            next_request: now,
             ..RollbackDetector::default()
         })
     }
@@ -398,14 +398,15 @@ impl RollbackDetector {
 
         // Commits of marks don't count, or two idle nodes would keep each other writing.
         let has_new_writes = own.durable > self.reported_durable + self.flushes;
-        // The last report was `ASK_US` before `next_ask`.
-        let hurries = self.urgent && has_new_writes && context.now + ASK_US >= self.next_ask + HURRY_US;
-        if context.now < self.next_ask && !hurries {
+        // The last report was `REQUEST_INTERVAL_US` before `next_request`.
+        let hurries =
+            self.urgent && has_new_writes && context.now + REQUEST_INTERVAL_US >= self.next_request + HURRY_US;
+        if context.now < self.next_request && !hurries {
             return;
         }
 
         self.flushes = 0;
-        self.next_ask = context.now.saturating_add(ASK_US);
+        self.next_request = context.now.saturating_add(REQUEST_INTERVAL_US);
         let has_grown = own.durable > self.reported_durable;
         self.reported_durable = own.durable;
         for &id in others {

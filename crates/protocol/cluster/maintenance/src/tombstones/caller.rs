@@ -37,7 +37,7 @@ struct Caller {
     replies: BTreeMap<NodeId, RoundReply>,
     /// The run of each member's process that first replied in this round.
     boots: BTreeMap<NodeId, u64>,
-    next_ask: u64,
+    next_request: u64,
     /// When each member last replied.
     replied_at: BTreeMap<NodeId, u64>,
     /// When the present stage, or the epoch switch, began.
@@ -69,7 +69,7 @@ impl Caller {
             switching: false,
             replies: BTreeMap::new(),
             boots: BTreeMap::new(),
-            next_ask: 0,
+            next_request: 0,
             replied_at: BTreeMap::new(),
             since: now,
             partitions: BTreeSet::new(),
@@ -108,7 +108,7 @@ impl Caller {
 
     fn begin(&mut self, stage: Stage, now: u64) {
         self.stage = stage;
-        self.next_ask = 0;
+        self.next_request = 0;
         self.since = now;
         self.replies.clear();
     }
@@ -170,7 +170,7 @@ impl Caller {
 #[derive(Default)]
 pub(crate) struct Rounds {
     collect_every_us: u64,
-    ask_us: u64,
+    request_interval_us: u64,
     caller: Option<Caller>,
     not_before: u64,
     rounds: u64,
@@ -181,8 +181,13 @@ pub(crate) struct Rounds {
 
 impl Rounds {
     pub(crate) fn new(settings: &Settings, now: u64) -> Self {
-        let Settings { collect_every_us, ask_us, .. } = *settings;
-        Self { collect_every_us, ask_us, not_before: now.saturating_add(collect_every_us), ..Self::default() }
+        let Settings { collect_every_us, request_interval_us, .. } = *settings;
+        Self {
+            collect_every_us,
+            request_interval_us,
+            not_before: now.saturating_add(collect_every_us),
+            ..Self::default()
+        }
     }
 
     pub(crate) fn is_calling(&self) -> bool {
@@ -348,10 +353,10 @@ impl Rounds {
         context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
-        if context.now < caller.next_ask {
+        if context.now < caller.next_request {
             return;
         }
-        caller.next_ask = context.now.saturating_add(self.ask_us);
+        caller.next_request = context.now.saturating_add(self.request_interval_us);
         for id in members {
             let is_missing = *id != node.me && !caller.replies.contains_key(id);
             if is_missing && !out.is_open(*id, PendingRequest::Round) && peers.reachable().contains(id) {

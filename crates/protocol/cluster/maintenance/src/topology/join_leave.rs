@@ -21,15 +21,19 @@ use crate::{
 #[derive(Default)]
 pub(crate) struct ChangeDriver {
     tracker: StepTracker,
-    ask_us: u64,
-    ask_sealed_us: u64,
-    next_ask: u64,
+    request_interval_us: u64,
+    sealed_request_interval_us: u64,
+    next_request: u64,
     watched_until: u64,
 }
 
 impl ChangeDriver {
     pub(crate) fn new(settings: &Settings) -> Self {
-        Self { ask_us: settings.ask_us, ask_sealed_us: settings.ask_sealed_us, ..Self::default() }
+        Self {
+            request_interval_us: settings.request_interval_us,
+            sealed_request_interval_us: settings.sealed_request_interval_us,
+            ..Self::default()
+        }
     }
 
     /// A user watches the step. Until that time this node asks the nodes that take part, even if another node drives
@@ -40,7 +44,7 @@ impl ChangeDriver {
 
     /// A new step has begun, so the next poll is due at once.
     pub(crate) fn on_new_step(&mut self) {
-        self.next_ask = 0;
+        self.next_request = 0;
     }
 
     pub(crate) fn on_report(&mut self, from: NodeId, report: Report) {
@@ -81,7 +85,7 @@ impl ChangeDriver {
 
         if decision == Decision::Seal && !handover.is_sealing() {
             // The others have to seal at once, because requests wait from the first seal on.
-            self.next_ask = 0;
+            self.next_request = 0;
         }
         let next = match decision {
             _ if node.proposing => None,
@@ -103,12 +107,12 @@ impl ChangeDriver {
         out: &mut Outbox,
     ) {
         let Some(step) = handover.step() else { return };
-        if now < self.next_ask {
+        if now < self.next_request {
             return;
         }
         let version = step.version;
-        let pause = if handover.is_sealing() { self.ask_sealed_us } else { self.ask_us };
-        self.next_ask = now.saturating_add(pause);
+        let pause = if handover.is_sealing() { self.sealed_request_interval_us } else { self.request_interval_us };
+        self.next_request = now.saturating_add(pause);
         for id in step.involved() {
             if id != node.me && peers.reachable().contains(&id) && !out.is_open(id, PendingRequest::Report) {
                 let request = match decision {

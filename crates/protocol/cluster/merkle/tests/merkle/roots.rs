@@ -10,7 +10,7 @@ fn roots(epoch: u64, list: &[(u16, u64)]) -> Roots {
 #[test]
 fn partitions_that_differ_or_are_not_served_are_named() {
     let asked = roots(5, &[(0, 10), (3, 13), (9, 19), (400, 1)]);
-    let response = asked.answer(5, |partition| match partition {
+    let response = asked.respond(5, |partition| match partition {
         0 => Some(10),
         3 => Some(14),
         400 => Some(0),
@@ -23,7 +23,7 @@ fn partitions_that_differ_or_are_not_served_are_named() {
 #[test]
 fn under_another_epoch_nothing_is_compared() {
     let asked = roots(5, &[(0, 10)]);
-    let response = asked.answer(6, |_| panic!("looked at a root"));
+    let response = asked.respond(6, |_| panic!("looked at a root"));
     assert_eq!((response.epoch, response.differing_of(&asked)), (6, Ok(&[][..])));
 }
 

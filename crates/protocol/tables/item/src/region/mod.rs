@@ -94,7 +94,7 @@ pub struct LinkProgress {
 
 /// The response to a [`Round`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rounded {
+pub struct RoundResponse {
     /// The fence in the round's generation or a higher one, before anything was raised.
     pub found: Fence,
     /// The log afterwards.
@@ -106,7 +106,7 @@ pub struct Rounded {
 /// A write for a table with several regions. Each may be repeated, and may arrive late.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RegionStep {
-    /// [`Response::Rounded`](crate::Response::Rounded).
+    /// [`Response::RoundResponse`](crate::Response::RoundResponse).
     Round(Round),
     /// Takes the first of another region's writes, up to a locked item or a full write:
     /// [`Response::Received`](crate::Response::Received).
@@ -127,7 +127,7 @@ struct_codec!(WriteTimestamp { us, kept_us });
 struct_codec!(Version { key, write_timestamp, value });
 struct_codec!(Round { generation, links, closed_timestamp_us, low_watermark_us, closes });
 struct_codec!(LinkProgress { link, position, is_copied });
-struct_codec!(Rounded { found, state, has_locks });
+struct_codec!(RoundResponse { found, state, has_locks });
 enum_codec!(RegionStep { 1 => Round(round), 2 => Receive { generation, versions }, 3 => Forget(keys) });
 
 impl Round {

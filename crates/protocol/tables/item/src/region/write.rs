@@ -1,7 +1,7 @@
 //! How a leader gives writes their write timestamps, and carries out [`RegionStep`]s. The numbers of rules are those of
 //! docs/internals/REGIONS.md.
 
-use super::{FENCE, Fence, Generation, RegionStep, Round, Rounded, Version, WriteTimestamp};
+use super::{FENCE, Fence, Generation, RegionStep, Round, RoundResponse, Version, WriteTimestamp};
 use crate::{
     Draft, Error, IfDamaged, IndexKey, Item, Key, Reader, Response, TableId,
     clock::AGREE_US,
@@ -70,7 +70,7 @@ pub(crate) fn assign_write_timestamp<D: Draft>(
 /// Carries out a step.
 pub(crate) fn execute<D: Draft>(draft: &mut D, table: TableId, step: &RegionStep) -> Result<Response, D::Failure> {
     match step {
-        RegionStep::Round(round) => Ok(Response::Rounded(Box::new(apply_round(draft, table, round)?))),
+        RegionStep::Round(round) => Ok(Response::RoundResponse(Box::new(apply_round(draft, table, round)?))),
         RegionStep::Receive { generation, versions } => receive(draft, table, *generation, versions),
         RegionStep::Forget(keys) => {
             drop_tombstones(draft, table, keys)?;
@@ -91,7 +91,7 @@ fn drop_tombstones<D: Draft>(draft: &mut D, table: TableId, keys: &[Key]) -> Res
 }
 
 /// Raises the fence, and moves the cursors of the links.
-fn apply_round<D: Draft>(draft: &mut D, table: TableId, round: &Round) -> Result<Rounded, D::Failure> {
+fn apply_round<D: Draft>(draft: &mut D, table: TableId, round: &Round) -> Result<RoundResponse, D::Failure> {
     let stored_fence = load_fence(draft, table)?;
     let before = load_state(draft, table)?;
     let mut state = before.clone();
@@ -102,7 +102,7 @@ fn apply_round<D: Draft>(draft: &mut D, table: TableId, round: &Round) -> Result
         older => begin_generation(&mut state, round, older),
     };
     if !round.applies_to(&found) {
-        return Ok(Rounded { found, state: before, has_locks });
+        return Ok(RoundResponse { found, state: before, has_locks });
     }
 
     for cursor in &mut state.cursors.list {
@@ -125,7 +125,7 @@ fn apply_round<D: Draft>(draft: &mut D, table: TableId, round: &Round) -> Result
     if is_first_round || state.head != before.head {
         draft.store(table.log(), &HEAD, &state.head)?;
     }
-    Ok(Rounded { found, state, has_locks })
+    Ok(RoundResponse { found, state, has_locks })
 }
 
 /// Within a generation a fence only rises, so a late or repeated round does no harm.

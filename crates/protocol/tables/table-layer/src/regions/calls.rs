@@ -54,8 +54,8 @@ pub enum LocalCall {
     },
     /// Stores the response of a relayed call.
     Response(Json<Relay>),
-    /// Gets a [`Rounded`](dynamo_item::region::Rounded), and the closed timestamp that was made. An old lock lowers
-    /// that.
+    /// Gets a [`RoundResponse`](dynamo_item::region::RoundResponse), and the closed timestamp that was made. An old
+    /// lock lowers that.
     Round {
         /// The table.
         table: TableId,

@@ -75,11 +75,11 @@ struct_codec!(Differences { list, read, read_bytes, next });
 pub async fn close(backend: &dyn Backend, table: TableId, generation: Generation) -> Result<Generation> {
     let close_one = |partition: u16| async move {
         let closing = Round { generation, closes: true, ..Round::default() };
-        let (rounded, _) = round(backend, table, partition, closing).await?;
-        if rounded.has_locks {
+        let (response, _) = round(backend, table, partition, closing).await?;
+        if response.has_locks {
             outlast_locks(backend, partition, table).await?;
         }
-        Ok(rounded.found.generation)
+        Ok(response.found.generation)
     };
     let partitions = Vec::from_iter(backend.partitions().iter().map(|partition| partition.0));
     let found: Result<Vec<_>> =

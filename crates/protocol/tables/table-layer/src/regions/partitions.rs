@@ -6,7 +6,7 @@ use dynamo_item::{
     Action, Item, Key, PageSize, Read, Request, Response, TableId,
     log::{Change, Entry},
     partition_of,
-    region::{RegionStep, Round, Rounded, Version},
+    region::{RegionStep, Round, RoundResponse, Version},
 };
 use futures_util::{StreamExt, TryStreamExt, stream};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -38,19 +38,25 @@ pub(super) fn read_request(partition: u16, table: TableId, action: Action) -> Re
 }
 
 /// Makes a round, and deletes the entries that all cursors have passed. Also returns the round's closed timestamp.
-pub async fn round(backend: &dyn Backend, table: TableId, partition: u16, round: Round) -> Result<(Rounded, u64)> {
+pub async fn round(
+    backend: &dyn Backend,
+    table: TableId,
+    partition: u16,
+    round: Round,
+) -> Result<(RoundResponse, u64)> {
     // A lock's write needs the lock's time as its write timestamp. A lock that comes after this read is newer than the
     // closed timestamp.
     let (oldest_us, _) = lock_times_us(backend, partition, table).await?;
     let closed_timestamp_us = round.closed_timestamp_us.min(oldest_us.saturating_sub(1));
     let round = Round { closed_timestamp_us, ..round };
-    let Response::Rounded(rounded) = backend.request(step_request(partition, table, RegionStep::Round(round))).await?
+    let Response::RoundResponse(response) =
+        backend.request(step_request(partition, table, RegionStep::Round(round))).await?
     else {
         return Err(DatabaseError::StrangeResponse);
     };
     // A failure only leaves the entries for the next time.
-    LogAccess::via_leader(backend, partition, table).trim(rounded.state.clone()).await.ok();
-    Ok((*rounded, closed_timestamp_us))
+    LogAccess::via_leader(backend, partition, table).trim(response.state.clone()).await.ok();
+    Ok((*response, closed_timestamp_us))
 }
 
 /// See [`LocalCall::OutlastLocks`](super::calls::LocalCall::OutlastLocks).

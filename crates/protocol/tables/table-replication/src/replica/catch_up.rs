@@ -276,7 +276,7 @@ impl Replica {
             && at > follower.received
         {
             catch_up.early = response.map(|response| EarlyResponse { at, response, _chunk: node.copies.hold() });
-            return node.observe(self.partition, Event::AnswerHeld);
+            return node.observe(self.partition, Event::ResponseHeld);
         }
 
         // The step stays `Copy` only if there is something to copy. Otherwise the end of this function replaces it.

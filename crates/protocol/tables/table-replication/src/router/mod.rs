@@ -133,7 +133,7 @@ impl Tables {
         let detail = result.as_ref().ok().map(|outcome| &outcome.detail);
         match pending.waiter {
             Waiter::Scrub => self.scrubber.on_page(detail),
-            Waiter::Emptiness { run, reply_to } => return self.answer_emptiness(run, reply_to, detail),
+            Waiter::Emptiness { run, reply_to } => return self.respond_to_emptiness(run, reply_to, detail),
             _ => {}
         }
 
@@ -157,7 +157,7 @@ impl Tables {
     }
 
     /// The store has looked where a table is empty. Answers the search with the views of this node's replicas.
-    fn answer_emptiness(&mut self, run: PartitionRun, reply_to: ReplyTo, detail: Option<&Detail>) {
+    fn respond_to_emptiness(&mut self, run: PartitionRun, reply_to: ReplyTo, detail: Option<&Detail>) {
         let empty = match detail {
             Some(Detail::Empty(empty)) => &empty[..],
             _ => &[],

@@ -165,7 +165,7 @@ fn an_answer_that_has_overtaken_a_write_waits_for_it() {
     cluster.request(0, put("y", "new")).unwrap();
     cluster.hold = |message| message.between.1 == 2 && matches!(message.ask(), Some(PartitionRequest::Append { .. }));
     cluster.run(100);
-    assert!(cluster.nodes[2].events.contains(&Event::AnswerHeld));
+    assert!(cluster.nodes[2].events.contains(&Event::ResponseHeld));
     assert_eq!(cluster.nodes[2].items(), before);
     cluster.hold = |_| false;
     cluster.run(100);

@@ -269,7 +269,7 @@ impl Node {
         match output {
             Output::Call(number, outcome) => {
                 self.leave(Guest::Api(number), kernel);
-                kernel.api_answer(number, &outcome.result);
+                kernel.api_response(number, &outcome.result);
             }
             Output::Archiver(number, response) => kernel.api_clients.archiver.on_response(number, response, kernel.now),
             Output::Region(number, response) => {

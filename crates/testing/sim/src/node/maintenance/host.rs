@@ -179,7 +179,7 @@ impl Host for MaintenanceHost<'_> {
         self.node.tables.machine().summary()
     }
 
-    fn answer_admin(&mut self, number: u64, response: AdminResponse, _: &Maintenance) {
+    fn respond_to_admin(&mut self, number: u64, response: AdminResponse, _: &Maintenance) {
         self.node.maintenance.unchecked.push(Unchecked::Answered { number, response });
     }
 

@@ -204,13 +204,13 @@ impl Node {
         for unchecked in std::mem::take(&mut self.maintenance.unchecked) {
             match unchecked {
                 Unchecked::Adopted { before } => self.count_moved_loss(&before),
-                Unchecked::Answered { number, response } => self.answer_admin(number, response, kernel),
+                Unchecked::Answered { number, response } => self.respond_to_admin(number, response, kernel),
             }
         }
         self.notify_loss_checker(kernel);
     }
 
-    fn answer_admin(&self, number: u64, response: AdminResponse, kernel: &mut Kernel) {
+    fn respond_to_admin(&self, number: u64, response: AdminResponse, kernel: &mut Kernel) {
         let is_of_operator = number & OPERATOR_REQUEST != 0;
         match response {
             AdminResponse::BucketsChanged(result) => self.buckets_changed(number, &result, kernel),

@@ -164,7 +164,7 @@ impl Host for SimHost<'_> {
     }
 
     /// Sends a request's result to its client, or to the peer that has forwarded it. Known-bad variants falsify it.
-    fn answer(&mut self, caller: Caller, mut response: ClientResult) {
+    fn respond(&mut self, caller: Caller, mut response: ClientResult) {
         if response.is_err() && self.notes.is_resent {
             cover!("put.failed_after_resend");
         }
@@ -180,7 +180,7 @@ impl Host for SimHost<'_> {
             Caller::Peer { stream, id } => self.reply(stream, forwarded_reply(id, response)),
             Caller::Client { client, attempt } => {
                 let reply = message::ClientReply { response, covered: std::mem::take(&mut self.notes.covered) };
-                self.node.answer_client(client, attempt, reply, self.kernel);
+                self.node.respond_to_client(client, attempt, reply, self.kernel);
             }
         }
     }

@@ -126,7 +126,7 @@ fn count(event: Event) {
         Event::Read(_) => {}
         Event::Traced(0) => cover!("table.traced"),
         Event::Traced(_) => cover!("table.traced_in_part"),
-        Event::AnswerHeld => cover!("table.answer_held"),
+        Event::ResponseHeld => cover!("table.answer_held"),
         Event::Reverted(_) => cover!("table.reverted"),
         Event::HandedOver => cover!("table.handed_over"),
         Event::Forgot => cover!("table.forgot"),

@@ -168,17 +168,17 @@ impl World {
                 self.on_scan_response(job, open_scan, from, response)
             }
             (BackupEvent::Response(from, response), Some(Work::Vacancy(probe))) => {
-                self.probe_answered(job, probe, from, response)
+                self.on_probe_response(job, probe, from, response)
             }
-            (BackupEvent::Items(result), Some(Work::Table(scan))) => self.table_answered(job, scan, result),
+            (BackupEvent::Items(result), Some(Work::Table(scan))) => self.on_table_response(job, scan, result),
             (BackupEvent::Stored(response), Some(Work::Record(key_restore))) => {
-                self.restore_answered(job, key_restore, response)
+                self.on_restore_response(job, key_restore, response)
             }
 
             // The other events happen at a node that serves a request of the scan.
             (what, work) => {
                 job.work = work;
-                self.answer_request(job, at.expect("a question is at a node"), what);
+                self.respond_to_request(job, at.expect("a question is at a node"), what);
             }
         }
     }

@@ -39,7 +39,7 @@ impl World {
         let tamper = Tamper::new(kernel.known_bad);
         if job.plan.buckets.is_empty() {
             let scan = TableScan::new(request, TableId::of_bucket(TABLE), limits, &SimHost::new(node, kernel))?;
-            self.ask_table(job, Box::new(scan));
+            self.send_table_request(job, Box::new(scan));
         } else {
             let scan = BucketScan::new(request, limits, &SimHost::new(node, kernel))?;
             self.step_buckets(job, Box::new(OpenScan { scan, expected: 0, responses: Vec::new(), tamper }));
@@ -95,7 +95,7 @@ impl World {
 
     /// Takes a node one step further with a request. Time passes before and after its read, so its records and its ring
     /// can change in between.
-    pub(super) fn answer_request(&mut self, job: &Job, at: u8, what: BackupEvent) {
+    pub(super) fn respond_to_request(&mut self, job: &Job, at: u8, what: BackupEvent) {
         let (node, kernel) = self.running(at);
         let respond = |response: NodeScanResponse| BackupEvent::Response(at, Some(response.encode()));
         let next = match what {
@@ -137,7 +137,7 @@ impl World {
         job.work = Some(Work::Buckets(open_scan));
     }
 
-    fn ask_table(&mut self, job: &mut Job, scan: Box<TableScan>) {
+    fn send_table_request(&mut self, job: &mut Job, scan: Box<TableScan>) {
         self.next_call(job, TIMEOUT_US, BackupEvent::Timeout);
         let (node, kernel) = self.running(job.coordinator.node);
         if !node.serves_tables() {
@@ -149,10 +149,15 @@ impl World {
         job.work = Some(Work::Table(scan));
     }
 
-    pub(super) fn table_answered(&mut self, job: &mut Job, mut scan: Box<TableScan>, result: Result<Response, Error>) {
+    pub(super) fn on_table_response(
+        &mut self,
+        job: &mut Job,
+        mut scan: Box<TableScan>,
+        result: Result<Response, Error>,
+    ) {
         match scan.on_result(result) {
             Some(result) => self.page_ended(job, result.map_err(|error| error.to_string())),
-            None => self.ask_table(job, scan),
+            None => self.send_table_request(job, scan),
         }
     }
 

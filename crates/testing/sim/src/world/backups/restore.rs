@@ -69,7 +69,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn probe_answered(
+    pub(super) fn on_probe_response(
         &mut self,
         job: &mut Job,
         mut probe: Box<VacancyProbe>,
@@ -101,7 +101,7 @@ impl World {
         self.backups.originals.get(value).unwrap_or(value).clone()
     }
 
-    pub(super) fn restore_answered(
+    pub(super) fn on_restore_response(
         &mut self,
         job: &mut Job,
         mut key_restore: Box<KeyRestore>,

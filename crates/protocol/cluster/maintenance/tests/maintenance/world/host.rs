@@ -141,7 +141,7 @@ impl Host for WorldHost<'_> {
 
     fn pace_hints_and_scans(&mut self, _: &mut Maintenance, _: u64) {}
 
-    fn answer_admin(&mut self, number: u64, response: AdminResponse, _: &Maintenance) {
+    fn respond_to_admin(&mut self, number: u64, response: AdminResponse, _: &Maintenance) {
         let world = &mut *self.world;
         match response {
             AdminResponse::Changed(result) => world.done.push((number, result.map_err(|error| error.to_string()))),

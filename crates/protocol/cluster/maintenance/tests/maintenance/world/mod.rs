@@ -266,8 +266,8 @@ impl World {
             },
             slices: self.slices,
             forget_max: 2,
-            ask_us: 100 * MS,
-            ask_sealed_us: 20 * MS,
+            request_interval_us: 100 * MS,
+            sealed_request_interval_us: 20 * MS,
             collect_every_us: self.collect_every_us,
         }
     }

@@ -321,7 +321,7 @@ pub fn exchange(mine: &mut Store, theirs: &mut Store, settings: Settings) -> Rep
 pub fn compare_roots(mine: &[Store], theirs: &[Store]) -> Result<(Vec<u16>, usize, usize), PeerError> {
     let roots = mine.iter().enumerate().map(|(partition, store)| (partition as u16, store.tree.root())).collect();
     let asked = Roots { round: 1, epoch: 1, roots };
-    let response = asked.answer(1, |partition| theirs.get(usize::from(partition)).map(|store| store.tree.root()));
+    let response = asked.respond(1, |partition| theirs.get(usize::from(partition)).map(|store| store.tree.root()));
     let differing = response.differing_of(&asked)?.to_vec();
     let there = Message::Roots(asked).encode().len();
     Ok((differing, there, Message::RootsResponse(response).encode().len()))

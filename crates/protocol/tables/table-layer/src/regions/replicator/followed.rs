@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use dynamo_item::{
     TableId,
     log::Copying,
-    region::{Generation, LinkProgress, Round, Rounded},
+    region::{Generation, LinkProgress, Round, RoundResponse},
 };
 
 use super::{
@@ -228,9 +228,16 @@ impl Followed {
     }
 
     /// Takes the result of a round. `was_leaving` says that this region was leaving when the round began.
-    pub fn on_rounded(&mut self, partition: u16, round: &Round, was_leaving: bool, rounded: &Rounded, now_ms: u64) {
+    pub fn on_rounded(
+        &mut self,
+        partition: u16,
+        round: &Round,
+        was_leaving: bool,
+        response: &RoundResponse,
+        now_ms: u64,
+    ) {
         let index = usize::from(partition);
-        let Rounded { found, state: log, has_locks } = rounded;
+        let RoundResponse { found, state: log, has_locks } = response;
         let state = &mut self.partitions[index];
         if found.generation != self.generation {
             self.restart = Some("a partition knows events that the catalog has lost");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_item::region::{Round, Rounded};
+use dynamo_item::region::{Round, RoundResponse};
 use futures_util::{StreamExt, stream};
 
 use super::{FollowedId, Replicator, Route, State, followed::RoundPeriods};
@@ -81,14 +81,15 @@ impl Replicator<'_> {
     }
 
     /// Makes a round, and judges the age of the partition's disks by it. Also returns the round's closed timestamp.
-    async fn call_round(&self, id: FollowedId, partition: u16, round: &Round) -> Result<(Rounded, u64), String> {
+    async fn call_round(&self, id: FollowedId, partition: u16, round: &Round) -> Result<(RoundResponse, u64), String> {
         let reported_us = self.with_table(id, |table| table.own_low_watermark_us).ok_or(ENDED)?;
         let call = LocalCall::Round { table: id.table, partition, round: round.clone() };
-        let (rounded, closed_timestamp_us): (Rounded, u64) = self.local(Route::Partition(partition), call).await?;
-        let found_us = rounded.found.forgotten_us;
-        let left_us = if round.applies_to(&rounded.found) { found_us.max(round.low_watermark_us) } else { found_us };
+        let (response, closed_timestamp_us): (RoundResponse, u64) =
+            self.local(Route::Partition(partition), call).await?;
+        let found_us = response.found.forgotten_us;
+        let left_us = if round.applies_to(&response.found) { found_us.max(round.low_watermark_us) } else { found_us };
         self.with_table(id, |table| table.disk_age.on_round(partition, found_us, left_us, reported_us));
-        Ok((rounded, closed_timestamp_us))
+        Ok((response, closed_timestamp_us))
     }
 
     /// Fails if a page that was just read may come from old disks. They can appear between two rounds.
@@ -103,15 +104,15 @@ impl Replicator<'_> {
     async fn make_round(&self, DueRound { id, partition, round, was_leaving, .. }: DueRound) {
         // The other clocks have shown these times before the round, so the round sees each write from before them.
         let clocks_us: BTreeMap<String, u64> = self.state.lock().clocks_us.clone();
-        let Ok((rounded, closed_timestamp_us)) = self.call_round(id, partition, &round).await else { return };
+        let Ok((response, closed_timestamp_us)) = self.call_round(id, partition, &round).await else { return };
         let round = Round { closed_timestamp_us, ..round };
-        self.with_table(id, |table| table.on_rounded(partition, &round, was_leaving, &rounded, self.host.now_ms()));
+        self.with_table(id, |table| table.on_rounded(partition, &round, was_leaving, &response, self.host.now_ms()));
 
         // A transaction may be acknowledged before its locks end, and only their end logs its writes.
-        let last = if rounded.has_locks {
+        let last = if response.has_locks {
             self.local(Route::Partition(partition), LocalCall::OutlastLocks { table: id.table, partition }).await
         } else {
-            Ok(rounded.state.head.last)
+            Ok(response.state.head.last)
         };
         if let Ok(last) = last {
             self.with_table(id, |table| table.on_log_end(partition, last, &clocks_us, self.host.now_ms()));

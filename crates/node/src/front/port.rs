@@ -123,7 +123,7 @@ pub async fn serve_clients(
     let incoming = incoming(listener, "client", connections_max, acceptor, frames, Some(http.clone().http1()));
     server()
         .max_concurrent_streams(limits.session_inflight as u32)
-        .add_routes(http.beside(routes))
+        .add_routes(http.added_to(routes))
         .serve_with_incoming(incoming)
         .await
 }

@@ -136,7 +136,7 @@ impl DataDirectory {
     ///
     /// # Errors
     /// It can't be renamed.
-    pub fn set_store_aside(&self) -> io::Result<PathBuf> {
+    pub fn quarantine_store(&self) -> io::Result<PathBuf> {
         let kept = self.dir.join(format!("{STORE}.forgotten-{}", self.identity.incarnation));
         self.move_store(&kept)?;
         Ok(kept)

@@ -145,7 +145,7 @@ fn apply_verdict(verdict: Verdict, directory: &mut DataDirectory, name: &str) ->
             Ok(Ended::AsAnOldCopy)
         }
         Verdict::Forgotten => {
-            let kept = directory.set_store_aside().context("setting aside the store of a forgotten ring change")?;
+            let kept = directory.quarantine_store().context("setting aside the store of a forgotten ring change")?;
             directory.begin_incarnation(Clock::wall_ms(), HighestKnown::default())?;
             tracing::error!(
                 target: "dynamo_node::server",

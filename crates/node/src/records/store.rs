@@ -9,7 +9,7 @@ use dynamo_admission::{Access, Cost, Intent, Kind as Work};
 use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused};
 use dynamo_dynamodb_server::portable::ItemFormat;
 use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
-use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy, place_of};
+use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy, record_key_of};
 use dynamo_store::RecordKey;
 use dynamo_table_layer::transactions::request_past_locks;
 use dynamo_wire::v1::{
@@ -156,7 +156,7 @@ impl NodeRecords {
         let partitions = self.node.cluster.view().ring().partitions();
         let bucket = if let Target::Bucket(name) = to { Some(self.node.buckets.get(name)?) } else { None };
         let locate = |(index, record): (usize, Record)| {
-            let stored_as = bucket.as_ref().and_then(|bucket| place_of(bucket, &record.key, &node));
+            let stored_as = bucket.as_ref().and_then(|bucket| record_key_of(bucket, &record.key, &node));
             Located { index, partition: partition_of(partitions, &record.key), stored_as, record }
         };
         let mut located: Vec<_> = records.into_iter().enumerate().map(locate).collect();

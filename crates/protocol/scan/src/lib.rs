@@ -36,4 +36,4 @@ pub use replica::{Reading, Served, serve};
 pub use restore::{Restore, RestoreStep, Stored};
 pub use survey::Surveys;
 pub use tables::TableScan;
-pub use vacancy::{Vacancy, place_of};
+pub use vacancy::{Vacancy, record_key_of};

@@ -22,7 +22,7 @@ pub struct Vacancy {
 }
 
 /// Where the replicas store a key. Neighbours in this order suit one [`Vacancy`].
-pub fn place_of(bucket: &BucketSettings, key: &[u8], node: &impl NodeContext) -> Option<RecordKey> {
+pub fn record_key_of(bucket: &BucketSettings, key: &[u8], node: &impl NodeContext) -> Option<RecordKey> {
     let partition = node.ring().partitions().partition_of(Position::of(key));
     RecordKey::new(partition, bucket.stored_name().as_bytes(), key, None).ok()
 }

@@ -146,7 +146,7 @@ pub fn update(
 ) -> Result<Next, ApplyError> {
     let set = decode_stored(current)?;
     let was_deleted = set.is_deleted();
-    let timestamp = set.stamp(wall_ms, update.seen_latest);
+    let timestamp = set.next_timestamp(wall_ms, update.seen_latest);
     let mut own_epoch = current.and_then(|record| record.own_epoch);
     // An update may mint several dots, but only one key epoch is reserved for it.
     let mut taken = None;
@@ -194,7 +194,7 @@ pub fn join_equal(
         }
         let (dot, epoch) = mint(&set, input.context, minter, own_epoch, &mut take_epoch);
         own_epoch = Some(epoch);
-        let timestamp = set.stamp(input.wall_ms, input.context_ts);
+        let timestamp = set.next_timestamp(input.wall_ms, input.context_ts);
         set.write(&replaced, dot, timestamp, value.map_or(Payload::Tombstone, Payload::Value), Mode::Siblings);
     }
     Ok(Next::encode(&set, own_epoch, false).record)

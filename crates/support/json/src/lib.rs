@@ -6,8 +6,8 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+mod chunks;
 mod data;
-mod pieces;
 mod types;
 
 use std::num::NonZero;
@@ -18,8 +18,8 @@ use dynamo_wire::v1::Bucket;
 use serde_json::{Value, json};
 
 pub use self::{
+    chunks::found_in_chunks,
     data::{Data, bytes_to_json, from_base64},
-    pieces::found_in_pieces,
     types::{Changes, Whole, fetched, typed},
 };
 

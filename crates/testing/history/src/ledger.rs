@@ -34,14 +34,14 @@ pub struct Ledger {
 #[derive(Debug)]
 pub struct Write {
     key: u64,
-    stamp: u64,
+    timestamp: u64,
     watermark: u64,
 }
 
 impl Write {
     /// The stamp with which the value begins.
-    pub fn stamp(&self) -> u64 {
-        self.stamp
+    pub fn timestamp(&self) -> u64 {
+        self.timestamp
     }
 }
 
@@ -71,15 +71,15 @@ impl Ledger {
     pub fn begin(&self, key: u64) -> Write {
         let mut entry = self.entries[key as usize].lock();
         // Taken under the lock, so that the entry's stamps are in order.
-        let stamp = self.stamps.fetch_add(1, Ordering::Relaxed) + 1;
-        entry.under_way.push(stamp);
-        Write { key, stamp, watermark: entry.under_way[0] }
+        let timestamp = self.stamps.fetch_add(1, Ordering::Relaxed) + 1;
+        entry.under_way.push(timestamp);
+        Write { key, timestamp, watermark: entry.under_way[0] }
     }
 
     /// Call this when the store has acknowledged the write.
     pub fn acknowledged(&self, write: Write) {
         let mut entry = self.entries[write.key as usize].lock();
-        entry.under_way.retain(|stamp| *stamp != write.stamp);
+        entry.under_way.retain(|timestamp| *timestamp != write.timestamp);
         entry.watermark = entry.watermark.max(write.watermark);
     }
 
@@ -116,12 +116,12 @@ mod tests {
         let ledger = Ledger::new(2);
         assert_eq!(ledger.judge(0, []), Ok(()), "nothing was acknowledged");
         let first = ledger.begin(0);
-        let old = Some(first.stamp());
+        let old = Some(first.timestamp());
         ledger.acknowledged(first);
         assert!(ledger.has(0) && !ledger.has(1));
         assert_eq!(ledger.judge(0, [old]), Ok(()));
         let second = ledger.begin(0);
-        let new = Some(second.stamp());
+        let new = Some(second.timestamp());
         assert_eq!(ledger.judge(0, [old]), Ok(()), "the second has no answer yet");
         ledger.acknowledged(second);
         assert_eq!(ledger.judge(0, [new]), Ok(()));
@@ -137,9 +137,9 @@ mod tests {
         let before = ledger.begin(0);
         let one = ledger.begin(0);
         let other = ledger.begin(0);
-        let old = Some(before.stamp());
-        let first = Some(one.stamp());
-        let second = Some(other.stamp());
+        let old = Some(before.timestamp());
+        let first = Some(one.timestamp());
+        let second = Some(other.timestamp());
         ledger.acknowledged(before);
         ledger.acknowledged(other);
         ledger.acknowledged(one);
@@ -147,7 +147,7 @@ mod tests {
             assert_eq!(ledger.judge(0, [found]), Ok(()), "they all overlapped");
         }
         let last = ledger.begin(0);
-        let newest = Some(last.stamp());
+        let newest = Some(last.timestamp());
         ledger.acknowledged(last);
         assert_eq!(ledger.judge(0, [first, second]), Err(Fault::Older));
         assert_eq!(ledger.judge(0, [newest]), Ok(()));
@@ -157,10 +157,10 @@ mod tests {
     fn a_write_in_doubt_may_become_visible_at_any_time() {
         let ledger = Ledger::new(1);
         let sure = ledger.begin(0);
-        let oldest = Some(sure.stamp());
+        let oldest = Some(sure.timestamp());
         ledger.acknowledged(sure);
         let doubtful = ledger.begin(0);
-        let surprise = Some(doubtful.stamp());
+        let surprise = Some(doubtful.timestamp());
         let later = ledger.begin(0);
         ledger.acknowledged(later);
         assert_eq!(ledger.judge(0, [surprise]), Ok(()), "it came after the last one");

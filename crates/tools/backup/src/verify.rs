@@ -72,7 +72,8 @@ pub struct Verified {
     /// The number of their parts. Each was read once.
     pub parts: u64,
     /// The number of the archive's log segments.
-    pub pieces: u64,
+    #[serde(rename = "pieces")]
+    pub segments: u64,
     /// The bytes that were read from the store.
     pub read_bytes: u64,
     /// Empty if all is intact.

@@ -147,7 +147,7 @@ impl<V: Versions> Editing<V> {
         tokio::time::sleep(self.think).await;
         // The write begins after its read. So everything that the context covers had begun before it.
         let write = self.ledger.begin(key);
-        let value = self.values.stamped(random, key, write.stamp());
+        let value = self.values.stamped(random, key, write.timestamp());
         let versions = self.store.write(key, value, context).await?;
         self.ledger.acknowledged(write);
         counts.count(versions, |counts| &mut counts.writes);

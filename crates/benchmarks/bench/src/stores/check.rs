@@ -47,7 +47,7 @@ pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Res
                 checked.keys += 1;
                 let found =
                     with_retries(|| driver.siblings(client as usize, key)).await.with_context(|| unreadable(key))?;
-                let stamps = found.iter().map(|value| draw::stamp_of(value, key));
+                let stamps = found.iter().map(|value| draw::timestamp_of(value, key));
                 if let Err(fault) = ledger.judge(key, stamps) {
                     checked.lost.push((key, fault));
                 }

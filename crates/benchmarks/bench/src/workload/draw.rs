@@ -73,15 +73,15 @@ impl Values {
     }
 
     /// The value of the write with this stamp.
-    pub fn stamped(&self, random: &mut Random, key: u64, stamp: u64) -> Bytes {
-        [&stamp.to_be_bytes()[..], &key.to_be_bytes(), &self.filling.next(random)].concat().into()
+    pub fn stamped(&self, random: &mut Random, key: u64, timestamp: u64) -> Bytes {
+        [&timestamp.to_be_bytes()[..], &key.to_be_bytes(), &self.filling.next(random)].concat().into()
     }
 }
 
 /// The stamp in a value of this key. None if it is not such a value.
-pub fn stamp_of(value: &[u8], key: u64) -> Option<u64> {
-    let (stamp, rest) = value.split_first_chunk()?;
-    if rest.first_chunk() == Some(&key.to_be_bytes()) { Some(u64::from_be_bytes(*stamp)) } else { None }
+pub fn timestamp_of(value: &[u8], key: u64) -> Option<u64> {
+    let (timestamp, rest) = value.split_first_chunk()?;
+    if rest.first_chunk() == Some(&key.to_be_bytes()) { Some(u64::from_be_bytes(*timestamp)) } else { None }
 }
 
 #[cfg(test)]
@@ -104,9 +104,9 @@ mod tests {
         for size in [VALUE_BYTES_MIN, 100, 1024, VALUE_BYTES_MAX] {
             let values = Values::new(size);
             let value = values.stamped(&mut random, 17, 4711);
-            assert_eq!((value.len(), stamp_of(&value, 17)), (size, Some(4711)));
-            assert_eq!(stamp_of(&value, 18), None);
-            assert_eq!(stamp_of(&value[..15], 17), None);
+            assert_eq!((value.len(), timestamp_of(&value, 17)), (size, Some(4711)));
+            assert_eq!(timestamp_of(&value, 18), None);
+            assert_eq!(timestamp_of(&value[..15], 17), None);
         }
         let values = Values::new(100);
         assert_ne!(values.stamped(&mut random, 1, 1), values.stamped(&mut random, 1, 1), "cut elsewhere");

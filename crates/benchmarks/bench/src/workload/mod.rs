@@ -85,7 +85,7 @@ impl<D: Driver> SharedLoad<D> {
     /// A write that fails stays under way in the ledger, because it may become visible later.
     async fn write(&self, client: usize, key: u64, random: &mut Random) -> Result<Completion> {
         let write = self.ledger.begin(key);
-        self.driver.put(client, key, self.values.stamped(random, key, write.stamp())).await?;
+        self.driver.put(client, key, self.values.stamped(random, key, write.timestamp())).await?;
         self.ledger.acknowledged(write);
         Ok(Completion::Written)
     }

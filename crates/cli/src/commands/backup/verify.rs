@@ -117,8 +117,8 @@ fn print(verified: &Verified) {
     }
     let backups = counted(verified.backups.len() as u64, "backup");
     let bytes = bytes_for_people(verified.read_bytes);
-    let segments = if verified.pieces > 0 {
-        format!(" and {} of the archive", counted(verified.pieces, "piece"))
+    let segments = if verified.segments > 0 {
+        format!(" and {} of the archive", counted(verified.segments, "piece"))
     } else {
         String::new()
     };

@@ -48,7 +48,7 @@ fn archived() -> (Node, Collector) {
     let node = Node::with_table("N");
     let orders = send(&node, archiver(1, "here"));
     let mut collector = Collector::new(orders.partitions, 0);
-    collector.follow(TableId::of_span(1 << 8), TableId(orders.tables[0].id), 0, true);
+    collector.follow(TableId::of_recovery_window(1 << 8), TableId(orders.tables[0].id), 0, true);
     round(&node, &mut collector);
     (node, collector)
 }
@@ -152,7 +152,7 @@ fn a_rollback_ends_a_window_however_often_the_archiver_asks() {
     put_large(&node, 2);
     for _ in 0..2 {
         let mut collector = Collector::new(PARTITIONS.into(), archived_us);
-        collector.follow(TableId::of_span(1 << 8), table, 0, false);
+        collector.follow(TableId::of_recovery_window(1 << 8), table, 0, false);
         let round = round(&node, &mut collector);
         assert_eq!((endings(&round), round.segment.windows.len()), (vec![WindowEnd::Rollback], 0));
     }
@@ -186,7 +186,7 @@ fn logs_that_are_far_ahead_end_the_history_and_the_next_one_has_right_times() {
     let last = round(&node, &mut collector);
     assert_eq!((endings(&last), last.ahead_us / 60_000_000), (vec![WindowEnd::Clock], 120));
 
-    collector.follow(TableId::of_span(2 << 8), table, 0, true);
+    collector.follow(TableId::of_recovery_window(2 << 8), table, 0, true);
     round(&node, &mut collector);
     node.state().now_ms += 1000;
     put_large(&node, 2);

@@ -90,7 +90,7 @@ impl TasksService {
         let backlogs = [
             ("catch-up", (tables.behind + tables.arriving) as u64, "partitions"),
             ("refill", status.refilling as u64, "partitions"),
-            ("clean-up", status.handed_off.max(tables.untidy) as u64, "partitions"),
+            ("clean-up", status.handed_off.max(tables.needs_cleanup) as u64, "partitions"),
             ("handoff", self.node.store.counters().hints(), "hints"),
         ];
         for (kind, left, unit) in backlogs {

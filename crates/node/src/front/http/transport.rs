@@ -39,7 +39,7 @@ pub(super) type Upload = body::Body<Body>;
 
 impl HttpApi {
     /// Adds the API to the calls of gRPC. It checks its callers itself, so add it after their checks.
-    pub fn beside(self: Arc<Self>, routes: Routes) -> Routes {
+    pub fn added_to(self: Arc<Self>, routes: Routes) -> Routes {
         let serve = move |mut request: Request<Body>| async move {
             let tls_peer = request.extensions_mut().remove().unwrap_or_default();
             // A browser speaks HTTP/2 only with TLS.
@@ -114,7 +114,7 @@ impl HttpApi {
             Content::Values { key, bucket, found } => {
                 let reserved = calls.reserve(found.values.iter().map(Bytes::len).sum()).await;
                 let reservation = reserved.map_err(|overrun| self.refusal(overrun, 0))?;
-                let (length, chunks) = dynamo_json::found_in_pieces(&key, &bucket, found.values, &found.context);
+                let (length, chunks) = dynamo_json::found_in_chunks(&key, &bucket, found.values, &found.context);
                 // The context holds the memory that the get has reserved.
                 Ok(json_response(status, length, expiring::body(chunks, (reservation, found.context), timeout)))
             }

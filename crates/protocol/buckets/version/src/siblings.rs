@@ -130,14 +130,14 @@ impl SiblingSet {
     ///
     /// So timestamps rise along causality. A version that is dropped for its lower timestamp can never be one that
     /// supersedes the winner. Replicas end with the same version in whatever order they hear of them.
-    pub fn stamp(&self, wall_ms: u64, context_latest: Timestamp) -> Timestamp {
+    pub fn next_timestamp(&self, wall_ms: u64, context_latest: Timestamp) -> Timestamp {
         Timestamp::after(wall_ms, self.max_timestamp().max(context_latest))
     }
 
     /// Applies a write by a client that has seen `context`. It supersedes what the context covers, and nothing else.
     ///
-    /// `timestamp` has to come from [`SiblingSet::stamp`]. It must be later than what it supersedes, or last-write-wins
-    /// is no join.
+    /// `timestamp` has to come from [`SiblingSet::next_timestamp`]. It must be later than what it supersedes, or
+    /// last-write-wins is no join.
     ///
     /// # Panics
     /// If the dot was minted before: that would hide a write.

@@ -64,7 +64,7 @@ impl RandomSeek {
     }
 
     /// The key behind which the pass goes on.
-    pub fn place(self) -> Bytes {
+    pub fn into_key(self) -> Bytes {
         self.low
     }
 

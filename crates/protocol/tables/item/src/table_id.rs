@@ -129,7 +129,7 @@ impl TableId {
     }
 
     /// The id of a new recovery window of the [archive](crate::log::archive).
-    pub fn of_span(random: u64) -> TableId {
+    pub fn of_recovery_window(random: u64) -> TableId {
         Self::of_kind(Self::RECOVERY_WINDOW, random >> 8)
     }
 

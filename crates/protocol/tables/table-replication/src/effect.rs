@@ -72,7 +72,7 @@ pub enum Event {
     /// It has answered an attempt of a write from the idempotency record of another one.
     Deduplicated,
     /// It has run a retry, because the write of its idempotency record is not known to have survived.
-    ReceiptIgnored,
+    IdempotencyRecordIgnored,
     /// It has found a damaged record.
     Damaged,
 }

@@ -63,6 +63,6 @@ impl PartitionReader<'_> {
             let Some((found, _)) = self.engine.range(scan, &from, backward)?.entries.pop() else { break };
             seek.on_found(found);
         }
-        Ok(seek.place())
+        Ok(seek.into_key())
     }
 }

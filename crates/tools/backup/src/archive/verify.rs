@@ -41,7 +41,7 @@ impl Archive {
         // New counters, so that they have only the bytes of the segments.
         let counted = Archive { inner: self.inner.with_new_counters(), ..self.clone() };
         counted.verify_segments(&contents, &mut verified.damage).await?;
-        verified.pieces = contents.segments.names.len() as u64;
+        verified.segments = contents.segments.names.len() as u64;
         verified.read_bytes += counted.inner.read_bytes.load(Relaxed);
         Ok(())
     }

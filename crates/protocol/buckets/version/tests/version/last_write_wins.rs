@@ -26,7 +26,7 @@ fn merged(states: [&SiblingSet; 3]) -> SiblingSet {
 #[test]
 fn a_write_supersedes_what_it_read_though_its_clock_is_behind() {
     let first = written(&SiblingSet::new(), 1, Timestamp::after(5_000, Timestamp::default()));
-    let stamp = first.stamp(20, first.max_timestamp());
+    let stamp = first.next_timestamp(20, first.max_timestamp());
     assert_eq!(stamp, Timestamp(first.max_timestamp().0 + 1));
     let second = written(&first, 2, stamp);
     for mut set in [first.clone(), second.clone()] {
@@ -58,14 +58,14 @@ fn a_concurrent_delete_that_is_later_wins_over_a_value() {
 
 #[test]
 fn without_rising_timestamps_replicas_would_end_apart() {
-    // The third version supersedes the second with an earlier timestamp, which `stamp` forbids. Merged in one order,
-    // the first version beats the third. In the other order it had already lost against the second.
+    // The third version supersedes the second with an earlier timestamp, which `next_timestamp` forbids. Merged in one
+    // order, the first version beats the third. In the other order it had already lost against the second.
     let first = written(&SiblingSet::new(), 1, Timestamp(50));
     let second = written(&SiblingSet::new(), 2, Timestamp(90));
     let ends = |third: &SiblingSet| (merged([&first, &second, third]), merged([&second, third, &first]));
     let (one, other) = ends(&written(&second, 3, Timestamp(10)));
     assert_ne!(one, other);
-    let (one, other) = ends(&written(&second, 3, second.stamp(10, second.max_timestamp())));
+    let (one, other) = ends(&written(&second, 3, second.next_timestamp(10, second.max_timestamp())));
     assert_eq!(one, other);
 }
 

@@ -10,7 +10,7 @@ fn dot(key_epoch: u64, counter: u64) -> Dot {
 }
 
 fn put(set: &mut SiblingSet, context: &Causality, dot: Dot, value: &'static str) -> Causality {
-    let timestamp = set.stamp(1, Timestamp::default());
+    let timestamp = set.next_timestamp(1, Timestamp::default());
     set.write(context, dot, timestamp, Payload::Value(Bytes::from_static(value.as_bytes())), Mode::Siblings);
     let mut result = context.clone();
     result.insert(dot);

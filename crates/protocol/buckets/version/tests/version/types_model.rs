@@ -112,7 +112,7 @@ impl World {
         }
         let Replica { set, mut own_epoch, seen_updates } = self.replicas[at].clone();
         // The clocks differ by more than a few updates take.
-        let timestamp = set.stamp((number + 5 * at) as u64, context.set.max_timestamp());
+        let timestamp = set.next_timestamp((number + 5 * at) as u64, context.set.max_timestamp());
         let next_dot = |set: &SiblingSet| {
             let minter = Minter { node: at as u128, incarnation: 1, epoch_watermark: 0 };
             let (dot, epoch) = mint(set, &update.seen, &minter, own_epoch, || 1 + number as u64);

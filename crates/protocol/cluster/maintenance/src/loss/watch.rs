@@ -181,7 +181,7 @@ impl LossWatch {
         !self.trusted.contains(&peer)
     }
 
-    pub(crate) fn doubt(&mut self, peer: NodeId) {
+    pub(crate) fn distrust(&mut self, peer: NodeId) {
         self.trusted.remove(&peer);
     }
 

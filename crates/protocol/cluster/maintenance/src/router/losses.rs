@@ -59,8 +59,8 @@ impl Maintenance {
     }
 
     /// Says that a connection to a peer has ended, so that it may come back on another disk.
-    pub fn doubt(&mut self, peer: NodeId) {
-        self.losses.doubt(peer);
+    pub fn distrust(&mut self, peer: NodeId) {
+        self.losses.distrust(peer);
     }
 
     /// Accepts the possible loss with this name. [`Effect::Done`] tells the result. It succeeds if there is no loss.

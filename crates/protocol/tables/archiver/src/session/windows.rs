@@ -115,7 +115,7 @@ impl<H: Host> Session<'_, H> {
         let history = current.as_ref().map_or(next_number, |history| history.number);
         let losses = current.map_or(losses, |history| history.losses);
 
-        let id = TableId::of_span(self.host.random());
+        let id = TableId::of_recovery_window(self.host.random());
         self.collector.follow(id, TableId(table.id), losses, true);
         self.round_at = self.host.now();
         self.quick_rounds = QUICK_ROUNDS;

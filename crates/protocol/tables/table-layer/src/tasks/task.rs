@@ -173,7 +173,7 @@ impl<S> StepContext<'_, S> {
             let Some((key, _)) = found.pop() else { break };
             random_seek.on_found(key.sort_key);
         }
-        Ok(Some(Key { partition_key: partition_key.clone(), sort_key: random_seek.place() }))
+        Ok(Some(Key { partition_key: partition_key.clone(), sort_key: random_seek.into_key() }))
     }
 
     /// A table's log in the task's partition.

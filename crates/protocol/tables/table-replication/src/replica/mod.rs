@@ -321,7 +321,7 @@ impl Replica {
             summary.bytes_to_compare += follower.catch_up.as_ref().map_or(0, |catch_up| catch_up.bytes_left);
             summary.arriving += usize::from(follower.catch_up.is_some() && !self.group.is_present(node.me()));
         }
-        summary.untidy += usize::from(self.needs_cleanup(node));
+        summary.needs_cleanup += usize::from(self.needs_cleanup(node));
         if self.group.is_present(node.me()) {
             summary.behind += usize::from(!self.caught_up);
             summary.lagging += usize::from(self.is_lagging(node));

@@ -62,7 +62,7 @@ impl Leader {
             Some(Recall { has_failed: false, found, .. }) => {
                 // In doubt the retry writes.
                 if own.is_some() || !found.is_empty() {
-                    node.observe(self.partition, Event::ReceiptIgnored);
+                    node.observe(self.partition, Event::IdempotencyRecordIgnored);
                 }
                 OtherAttempt::None
             }

@@ -43,7 +43,7 @@ impl Tables {
         let is_over = maintenance.superseded().is_some() || maintenance.is_to_be_emptied();
         node.verified = maintenance.is_verified() && maintenance.knows_its_ring() && !is_over;
         for peer in std::mem::take(&mut node.disconnected) {
-            maintenance.doubt(peer);
+            maintenance.distrust(peer);
         }
         node.doubted = maintenance.doubted().collect();
 

@@ -35,7 +35,7 @@ pub struct Summary {
     /// Its own partitions in which it last heard that the disk of a replica is full or failing.
     pub short_of_disks: usize,
     /// Those in which it has handed off items or stale undo records to delete.
-    pub untidy: usize,
+    pub needs_cleanup: usize,
     /// How far this machine's wall clock is ahead of the cluster's time.
     pub clock_skew_ms: i64,
     /// For how long after a write the node has room for its idempotency record.

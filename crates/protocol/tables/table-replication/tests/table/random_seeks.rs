@@ -15,7 +15,7 @@ fn random_seeks_reach_each_tenth_of_keys_with_long_common_parts() {
             let mut range = keys.iter().filter(|key| **key >= from && until.as_ref().is_none_or(|end| *key < end));
             random_seek.on_found(if backward { range.next_back() } else { range.next() }.unwrap().clone());
         }
-        keys.binary_search(&random_seek.place()).unwrap().saturating_sub(1) / 100
+        keys.binary_search(&random_seek.into_key()).unwrap().saturating_sub(1) / 100
     };
     assert_eq!(BTreeSet::from_iter((0..200).map(land)).len(), 10);
 }

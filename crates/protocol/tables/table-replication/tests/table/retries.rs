@@ -112,7 +112,7 @@ fn the_idempotency_record_of_a_write_that_was_taken_back_acknowledges_nothing() 
     cluster.run(5_000);
     lead(cluster, 0);
     assert_eq!(count(cluster, 0, retry(1)), 11);
-    assert!(cluster.nodes[0].events.contains(&Event::ReceiptIgnored));
+    assert!(cluster.nodes[0].events.contains(&Event::IdempotencyRecordIgnored));
     assert_eq!(count(cluster, 0, retry(1)), 11);
 }
 

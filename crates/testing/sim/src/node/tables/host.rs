@@ -133,7 +133,7 @@ fn count(event: Event) {
         Event::RefusedLate => cover!("table.refused_late"),
         Event::ReadAsFollower => cover!("table.read_as_follower"),
         Event::Deduplicated => cover!("table.deduplicated"),
-        Event::ReceiptIgnored => cover!("table.receipt_ignored"),
+        Event::IdempotencyRecordIgnored => cover!("table.receipt_ignored"),
         Event::Damaged => cover!("table.damaged"),
     }
 }

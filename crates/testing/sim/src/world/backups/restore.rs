@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dynamo_bucket_requests::{ClientRequest, ClientResponse, NodeContext, Refused};
 use dynamo_item::codec::Codec;
 use dynamo_ring::NodeId;
-use dynamo_scan::{NodeScanResponse, Restore, RestoreStep, Stored, Vacancy, place_of};
+use dynamo_scan::{NodeScanResponse, Restore, RestoreStep, Stored, Vacancy, record_key_of};
 use dynamo_wire::v1::{ErrorCode, Record};
 
 use super::{BackupEvent, Job, RESTORE_CLIENT, TIMEOUT_US, Work, pages::PEER_TIMEOUT_US};
@@ -53,7 +53,7 @@ impl World {
         let host = SimHost::new(node, kernel);
         let bucket = &shape.bucket_of(key).name;
         // A real node probes for vacancy only in large groups of keys. Here half of the restores probe each key.
-        let place = place_of(&*host.bucket(bucket)?, &record.key, &host);
+        let place = record_key_of(&*host.bucket(bucket)?, &record.key, &host);
         let place = if job.plan.at_ms % 2 == 1 { place } else { None };
         let restore = Restore::new(bucket, record, keep_existing, &host)?;
         let key_restore = Box::new(KeyRestore { restore, about, began_us, seen: Vec::new(), written: None });

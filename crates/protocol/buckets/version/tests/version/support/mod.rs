@@ -177,7 +177,7 @@ impl World {
             *next - 1
         });
         assert_eq!(self.dots.insert(dot, id), None, "a dot was minted twice");
-        let timestamp = state.set.stamp(wall_ms, client.latest);
+        let timestamp = state.set.next_timestamp(wall_ms, client.latest);
         let payload = if delete { Payload::Tombstone } else { Payload::Value(value_of(id)) };
         state.set.write(&client.context, dot, timestamp, payload, self.mode);
         *own_epoch = Some(epoch);

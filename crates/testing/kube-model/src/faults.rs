@@ -2,7 +2,7 @@
 
 use dynamo_operator_planner::{PARKED, PodId, Reclaim};
 
-use crate::{Store, Weather, World, zones};
+use crate::{OperatorFaults, Store, World, zones};
 
 impl<S: Store> World<S> {
     /// Edits the spec at random.
@@ -29,7 +29,7 @@ impl<S: Store> World<S> {
     }
 
     /// Lets a random accident happen.
-    pub fn befall(&mut self) {
+    pub fn random_accident(&mut self) {
         let pods: Vec<PodId> = self.kube.pods.keys().cloned().collect();
         let Some(pod) = self.chance.pick(&pods) else { return };
         let kind = self.chance.below(8);
@@ -116,7 +116,7 @@ impl<S: Store> World<S> {
 
     /// Ends all accidents: machines are back, processes start, and a bad template is corrected.
     pub fn calm(&mut self) {
-        self.weather = Weather::default();
+        self.operator_faults = OperatorFaults::default();
         self.held.clear();
         for host in self.kube.hosts.values_mut() {
             host.out_of_service = false;

@@ -11,7 +11,7 @@ use crate::{ChangeResult, RingReport, Store, World, kube::Kube};
 
 /// An operator's process.
 #[derive(Debug, Clone)]
-pub struct Leader {
+pub struct Operator {
     /// The planner's memory.
     pub memory: Memory,
     /// Kubernetes as the watches last reported it.
@@ -34,12 +34,12 @@ struct Pending {
     checked_at: Option<u64>,
 }
 
-impl Leader {
+impl Operator {
     /// An operator that has just started.
-    pub fn new(spec: Wanted) -> Leader {
+    pub fn new(spec: Wanted) -> Operator {
         let memory = Memory::default();
         let cache = Kube::default();
-        Leader { memory, cache, spec, asleep_until: 0, reading_since: None, pending: None }
+        Operator { memory, cache, spec, asleep_until: 0, reading_since: None, pending: None }
     }
 }
 
@@ -50,7 +50,7 @@ impl<S: Store> World<S> {
     }
 
     fn observed(&self, operator: usize, report: RingReport) -> Observed {
-        let kube = &self.leaders[operator].cache;
+        let kube = &self.operators[operator].cache;
         let set = |(name, set): (&String, &crate::Set)| {
             let view = SetView {
                 uid: set.uid.clone(),
@@ -113,17 +113,17 @@ impl<S: Store> World<S> {
 
     /// Runs one step of one operator.
     pub fn lead(&mut self, operator: usize) {
-        if self.leaders[operator].asleep_until > self.now {
+        if self.operators[operator].asleep_until > self.now {
             return;
         }
-        if self.weather.disturbs_operator(&mut self.chance) {
+        if self.operator_faults.disturbs_operator(&mut self.chance) {
             match self.chance.below(4) {
                 0 => {
                     // It dies, and is back at once or after a while.
                     let for_s = self.chance.below(15);
                     self.dies(operator, for_s);
                 }
-                1 => self.leaders[operator].asleep_until = self.now + self.chance.below(25),
+                1 => self.operators[operator].asleep_until = self.now + self.chance.below(25),
                 _ => {}
             }
             return;
@@ -131,43 +131,43 @@ impl<S: Store> World<S> {
 
         match self.nodes.change_result(operator, self.now) {
             ChangeResult::Waits => return,
-            ChangeResult::Failed => self.leaders[operator].pending = None,
+            ChangeResult::Failed => self.operators[operator].pending = None,
             ChangeResult::Done => {}
         }
         // The view of Kubernetes must not be newer than the nodes' answer, so the cache stands still while the
         // operator waits for that.
-        let is_reading_ring = self.leaders[operator].reading_since.is_some();
-        if !is_reading_ring && (!self.weather.rough || self.chance.percent(70)) {
+        let is_reading_ring = self.operators[operator].reading_since.is_some();
+        if !is_reading_ring && (!self.operator_faults.rough || self.chance.percent(70)) {
             self.refresh(operator);
         }
-        if self.leaders[operator].pending.is_none() && !self.plan(operator) {
+        if self.operators[operator].pending.is_none() && !self.plan(operator) {
             return;
         }
 
-        let writes_max = if self.weather.rough { self.chance.below(4) } else { 100 };
+        let writes_max = if self.operator_faults.rough { self.chance.below(4) } else { 100 };
         for _ in 0..writes_max {
             if !self.carry_out_next(operator) {
                 break;
             }
         }
         let idle = |pending: &Pending| pending.actions.is_empty();
-        if self.leaders[operator].pending.as_ref().is_some_and(idle) {
-            self.leaders[operator].pending = None;
+        if self.operators[operator].pending.as_ref().is_some_and(idle) {
+            self.operators[operator].pending = None;
         }
     }
 
     /// Lets an operator die, and restart after so many seconds.
     pub fn dies(&mut self, operator: usize, for_s: u64) {
-        self.leaders[operator] = Leader::new(self.wanted.clone());
+        self.operators[operator] = Operator::new(self.wanted.clone());
         self.deaths += 1;
         self.nodes.forget(operator);
-        self.leaders[operator].asleep_until = self.now + for_s;
+        self.operators[operator].asleep_until = self.now + for_s;
         self.refresh(operator);
     }
 
     /// Observes, and plans what to do next. Returns false as long as the nodes have not answered.
     fn plan(&mut self, operator: usize) -> bool {
-        let observed_at = match self.leaders[operator].reading_since {
+        let observed_at = match self.operators[operator].reading_since {
             Some(since) => since,
             None => {
                 self.nodes.begin_ring_read(operator, self.now);
@@ -175,14 +175,14 @@ impl<S: Store> World<S> {
             }
         };
         let Some(report) = self.nodes.ring_report(operator, self.now) else {
-            self.leaders[operator].reading_since = Some(observed_at);
+            self.operators[operator].reading_since = Some(observed_at);
             return false;
         };
         let mut observed = self.observed(operator, report);
         if let Some(bad) = self.bad {
-            bad.distort(&self.leaders[operator].spec, &mut observed);
+            bad.distort(&self.operators[operator].spec, &mut observed);
         }
-        let leader = &mut self.leaders[operator];
+        let leader = &mut self.operators[operator];
         leader.reading_since = None;
         leader.memory.observe(&observed);
         let planned = plan(&leader.spec, &observed, &leader.memory);
@@ -195,8 +195,8 @@ impl<S: Store> World<S> {
 
     /// Lets the watches of an operator catch up.
     pub fn refresh(&mut self, operator: usize) {
-        self.leaders[operator].cache = self.kube.clone();
-        self.leaders[operator].spec = self.wanted.clone();
+        self.operators[operator].cache = self.kube.clone();
+        self.operators[operator].spec = self.wanted.clone();
     }
 
     /// Handles a write that is refused for good, or was a moment ago. The rest of the plan goes on, except for
@@ -204,7 +204,7 @@ impl<S: Store> World<S> {
     fn refuse(&mut self, operator: usize, action: &Action) {
         let slot = self.kube.slot.current.clone();
         let now = self.now;
-        let leader = &mut self.leaders[operator];
+        let leader = &mut self.operators[operator];
         if !leader.memory.rests(action, now) {
             leader.memory.refuse(action, slot.as_ref(), ("Refused", "a quota is used up".to_owned()), now);
             self.log.push(format!("{now:>5} {action:?} refused"));
@@ -217,7 +217,7 @@ impl<S: Store> World<S> {
     /// Carries out the next action. Returns false if nothing more happens in this step.
     fn carry_out_next(&mut self, operator: usize) -> bool {
         let now = self.now;
-        let Some(pending) = &mut self.leaders[operator].pending else { return false };
+        let Some(pending) = &mut self.operators[operator].pending else { return false };
         let Some(action) = pending.actions.front().cloned() else { return false };
         if now > pending.observed_at + VALID_S {
             return self.abandon_plan(operator);
@@ -232,7 +232,7 @@ impl<S: Store> World<S> {
                         return self.abandon_plan(operator);
                     }
                     pending.checked_at = Some(now);
-                    return !self.weather.rough;
+                    return !self.operator_faults.rough;
                 }
                 Some(checked) if now > checked + VALID_S => return self.abandon_plan(operator),
                 Some(_) => pending.checked_at = None,
@@ -240,13 +240,13 @@ impl<S: Store> World<S> {
         }
 
         pending.actions.pop_front();
-        if (self.refuses)(&action) || self.leaders[operator].memory.rests(&action, now) {
+        if (self.refuses)(&action) || self.operators[operator].memory.rests(&action, now) {
             self.refuse(operator, &action);
             return true;
         }
 
         // A connection breaks either before the write or after it. The operator can't tell which.
-        let connection_breaks = self.weather.rough && self.chance.percent(5);
+        let connection_breaks = self.operator_faults.rough && self.chance.percent(5);
         if connection_breaks && self.chance.percent(50) {
             return self.abandon_plan(operator);
         }
@@ -266,7 +266,7 @@ impl<S: Store> World<S> {
 
     /// Drops the remaining actions, so that the operator observes and plans again. Always returns false.
     fn abandon_plan(&mut self, operator: usize) -> bool {
-        self.leaders[operator].pending = None;
+        self.operators[operator].pending = None;
         false
     }
 }

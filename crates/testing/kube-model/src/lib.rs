@@ -33,21 +33,21 @@ use dynamo_operator_planner::{Action, HostView, Maintenance, PodId, Reclaim, Sto
 pub use bad::Bad;
 pub use dynamo_test_support::chance::Chance;
 pub use kube::{Claim, Done, Kube, Pod};
-pub use leader::Leader;
+pub use leader::Operator;
 pub use nodes::Nodes;
 pub use sets::{Set, SetStatus};
 pub use store::{ChangeResult, Harm, RingChange, RingReport, Store};
 
 /// Whether operators die, sleep, see old objects and lose answers.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Weather {
+pub struct OperatorFaults {
     /// Whether they do now.
     pub rough: bool,
     /// When this ends. 0: not by itself.
     pub until: u64,
 }
 
-impl Weather {
+impl OperatorFaults {
     fn disturbs_operator(self, chance: &mut Chance) -> bool {
         self.rough && chance.percent(5)
     }
@@ -62,7 +62,7 @@ pub struct World<S> {
     /// The random numbers.
     pub chance: Chance,
     /// How rough conditions are for the operators.
-    pub weather: Weather,
+    pub operator_faults: OperatorFaults,
     /// The spec.
     pub wanted: Wanted,
     /// Kubernetes' objects.
@@ -70,11 +70,11 @@ pub struct World<S> {
     /// The store's nodes.
     pub nodes: S,
     /// The operators.
-    pub leaders: Vec<Leader>,
+    pub operators: Vec<Operator>,
     /// The number of writes that were carried out.
     pub writes: u64,
     /// The writes of the last second, and whether each was accepted.
-    pub carried: Vec<(Action, bool)>,
+    pub last_writes: Vec<(Action, bool)>,
     /// Which writes the API server refuses, as a quota, an admission webhook or a missing right would.
     pub refuses: fn(&Action) -> bool,
     /// The operators' wrong belief, if they have one.
@@ -125,18 +125,18 @@ impl<S: Store> World<S> {
             }
         }
         let nodes = S::new(wanted.n);
-        let leaders = (0..operators).map(|_| Leader::new(wanted.clone())).collect();
+        let leaders = (0..operators).map(|_| Operator::new(wanted.clone())).collect();
         let mut world = Self {
             seed,
             now: 1,
             chance: Chance(seed),
-            weather: Weather::default(),
+            operator_faults: OperatorFaults::default(),
             wanted,
             kube,
             nodes,
-            leaders,
+            operators: leaders,
             writes: 0,
-            carried: Vec::new(),
+            last_writes: Vec::new(),
             refuses: |_| false,
             bad: None,
             deaths: 0,
@@ -155,12 +155,12 @@ impl<S: Store> World<S> {
     /// Runs one second.
     pub fn step(&mut self) {
         self.now += 1;
-        self.carried.clear();
-        if self.weather.until > 0 && self.now >= self.weather.until {
-            self.weather = Weather::default();
+        self.last_writes.clear();
+        if self.operator_faults.until > 0 && self.now >= self.operator_faults.until {
+            self.operator_faults = OperatorFaults::default();
         }
-        for at in 0..self.leaders.len() {
-            if !self.weather.rough || self.chance.percent(70) {
+        for at in 0..self.operators.len() {
+            if !self.operator_faults.rough || self.chance.percent(70) {
                 self.lead(at);
             }
         }
@@ -191,7 +191,7 @@ impl<S: Store> World<S> {
         }
         let Some(disk) = self.kube.claims.get(pod).map(|claim| claim.uid.clone()) else { return };
         // The kubelet may still mount the previous configuration.
-        let late = self.weather.rough && self.chance.percent(50);
+        let late = self.operator_faults.rough && self.chance.percent(50);
         let configuration = if late { &self.retired_before } else { &self.kube.retired };
         let retired = configuration.get(pod).copied();
         if self.nodes.start(pod, &disk, retired, self.now) {
@@ -219,7 +219,7 @@ impl<S: Store> World<S> {
         }
         let why = self.is_settled().unwrap_err();
         let observed = self.observe(0);
-        let waits = plan(&self.wanted, &observed, &self.leaders[0].memory).waits;
+        let waits = plan(&self.wanted, &observed, &self.operators[0].memory).waits;
         let last = self.log.len().saturating_sub(40);
         let last_lines = self.log[last..].join("\n");
         panic!(

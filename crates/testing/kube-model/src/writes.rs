@@ -35,7 +35,7 @@ impl<S: Store> World<S> {
         if outcome.is_ok() && !matches!(action, Action::CheckSets(_)) {
             self.writes += 1;
         }
-        self.carried.push((action.clone(), outcome.is_ok()));
+        self.last_writes.push((action.clone(), outcome.is_ok()));
         let line = format!("{:>5} {action:?} {outcome:?}", self.now);
         self.log.push(line);
         outcome
@@ -96,7 +96,7 @@ impl<S: Store> World<S> {
 
     /// Whether the spec names zones without this StatefulSet's, now or when some operator last looked.
     fn is_unwanted(&self, set: &str) -> bool {
-        let specs = self.leaders.iter().map(|leader| &leader.spec).chain([&self.wanted]);
+        let specs = self.operators.iter().map(|leader| &leader.spec).chain([&self.wanted]);
         let names = |zones: &Vec<ZoneWanted>| zones.iter().any(|zone| format!("c-{}", zone.name) == *set);
         specs.into_iter().any(|spec| spec.zones.as_ref().is_some_and(|zones| !names(zones)))
     }

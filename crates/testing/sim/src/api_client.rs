@@ -11,9 +11,9 @@ use crate::{
     api_plan::{ApiCall, CallKind},
     archiver::SimArchiver,
     bank_client::BankClients,
-    chance::{Chance, For},
     coverage::cover,
     index_client,
+    rng::{Purpose, Rng},
     stream_client::StreamClient,
     table_client::DEADLINE_US,
     world::{EPOCH_MS, Kernel, say},
@@ -25,7 +25,7 @@ pub const SESSION_SECONDS: u64 = 2;
 const OPEN_WRITES_MAX: usize = 4;
 
 /// A call, and what its client has heard.
-pub struct Called {
+pub struct CallRecord {
     pub call: ApiCall,
     /// Set for a call about an item of `numbers`.
     pub command: Option<Command>,
@@ -42,7 +42,7 @@ pub struct Called {
 
 /// What the clients have done and seen.
 pub struct ApiClients {
-    pub calls: Vec<Called>,
+    pub calls: Vec<CallRecord>,
     /// The items that the nodes' checkers of indexes have had repaired.
     pub repairs: u64,
     pub bank: BankClients,
@@ -50,7 +50,7 @@ pub struct ApiClients {
     pub archiver: SimArchiver,
     /// The number that each item of `numbers` had in its last response.
     seen: BTreeMap<u16, Value>,
-    chance: Chance,
+    rng: Rng,
 }
 
 impl ApiClients {
@@ -62,7 +62,7 @@ impl ApiClients {
             stream: StreamClient::default(),
             archiver: SimArchiver::new(seed),
             seen: BTreeMap::new(),
-            chance: Chance::new(seed, For::Api, 1),
+            rng: Rng::new(seed, Purpose::Api, 1),
         }
     }
 
@@ -70,7 +70,7 @@ impl ApiClients {
         use CallKind::*;
         let now_seconds = (EPOCH_MS + now_us / 1000) / 1000;
         let key = json!({ "S": format!("item-{}", call.item) });
-        let number = self.chance.below(1 << 48) as i64;
+        let number = self.rng.below(1 << 48) as i64;
         let n = |number: i64| json!({ "N": number.to_string() });
         let put = json!({ "Item": { "k": key, "n": n(number) } });
         let update = |expression: &str, value: i64| {
@@ -125,11 +125,11 @@ impl ApiClients {
             DescribeScratch => (Operation::DescribeTable, json!({}), None),
             PutScratch => (Operation::PutItem, json!({ "Item": { "k": key, "n": n(0) } }), None),
             CreateBank | Transfer | Repeat | Note | Balance | Audit => {
-                let (operation, body) = self.bank.compose(self.calls.len(), call, &mut self.chance, now_us);
+                let (operation, body) = self.bank.compose(self.calls.len(), call, &mut self.rng, now_us);
                 (operation, body, None)
             }
             CreateTagged | AddIndex | DeleteIndex | Tag | Retag | Untag | QueryTagged | ScanTagged | DescribeTagged => {
-                let (operation, body) = index_client::compose(call, &mut self.chance);
+                let (operation, body) = index_client::compose(call, &mut self.rng);
                 self.stream.note_write(self.calls.len(), &body);
                 (operation, body, None)
             }
@@ -139,21 +139,21 @@ impl ApiClients {
                 return None;
             }
             CreateStreamed | EnableStream | DisableStream | Follow => {
-                let (operation, body) = self.stream.compose(self.calls.len(), call, &mut self.chance, now_us)?;
+                let (operation, body) = self.stream.compose(self.calls.len(), call, &mut self.rng, now_us)?;
                 (operation, body, None)
             }
         })
     }
 
     fn is_crowded(&self, item: u16, now: u64) -> bool {
-        let is_open = |called: &&Called| called.ended_us > now && called.call.item == item;
+        let is_open = |called: &&CallRecord| called.ended_us > now && called.call.item == item;
         self.calls.iter().filter(is_open).filter(|called| called.command.is_some_and(Command::is_write)).count()
             >= OPEN_WRITES_MAX
     }
 }
 
 /// The number that the item has after a successful call. A table that is being deleted counts as `None`.
-fn value_in(response: &Json, called: &Called) -> Value {
+fn value_in(response: &Json, called: &CallRecord) -> Value {
     let item = if response["Item"].is_null() { &response["Attributes"] } else { &response["Item"] };
     match (called.command, called.call.what) {
         (Some(Command::Set(value) | Command::SetIf { value, .. }), _) => value,
@@ -179,7 +179,7 @@ impl Kernel {
         }
         let number = clients.calls.len();
         let outcome = TableCallOutcome::Unknown;
-        clients.calls.push(Called {
+        clients.calls.push(CallRecord {
             call,
             command,
             outcome,

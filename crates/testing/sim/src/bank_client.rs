@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 
 use crate::{
     api_plan::{ApiCall, BANK, CallKind},
-    chance::Chance,
+    rng::Rng,
 };
 
 /// Short, so that decisions are forgotten during a run.
@@ -57,9 +57,9 @@ fn update(account: u16, index: usize, amount: i64) -> Json {
 
 impl BankClients {
     /// Builds the request of the call with this number, and records its transaction.
-    pub fn compose(&mut self, number: usize, call: ApiCall, chance: &mut Chance, now_us: u64) -> (Operation, Json) {
+    pub fn compose(&mut self, number: usize, call: ApiCall, rng: &mut Rng, now_us: u64) -> (Operation, Json) {
         if call.what == CallKind::Repeat
-            && let Some(transfer) = self.transfer_to_repeat(chance, now_us)
+            && let Some(transfer) = self.transfer_to_repeat(rng, now_us)
         {
             let body = transfer.body.clone();
             let index = transfer.index;
@@ -81,7 +81,7 @@ impl BankClients {
         let mut transaction = Transaction::begin(now_us);
         let request = match call.what {
             CallKind::Transfer => {
-                (Operation::TransactWriteItems, self.transfer(call.item, accounts, &mut transaction, chance))
+                (Operation::TransactWriteItems, self.transfer(call.item, accounts, &mut transaction, rng))
             }
             CallKind::Note => {
                 transaction.writes = vec![call.item];
@@ -104,23 +104,23 @@ impl BankClients {
     }
 
     /// The oldest recent transfer of unknown outcome, or else any recent one.
-    fn transfer_to_repeat(&self, chance: &mut Chance, now_us: u64) -> Option<&Transfer> {
+    fn transfer_to_repeat(&self, rng: &mut Rng, now_us: u64) -> Option<&Transfer> {
         let is_recent = |transfer: &&Transfer| now_us < self.history[transfer.index].began_us + REPEAT_WITHIN_US;
         let newest_first: Vec<&Transfer> = self.transfers.iter().rev().take_while(is_recent).collect();
         if newest_first.is_empty() {
             return None;
         }
-        let random = *chance.pick(&newest_first);
+        let random = *rng.pick(&newest_first);
         let is_open = |transfer: &&Transfer| self.history[transfer.index].outcome == TransactionOutcome::Unknown;
         Some(newest_first.into_iter().rfind(is_open).unwrap_or(random))
     }
 
     /// Builds a transfer to a random account. `transaction` becomes the next one of the history.
-    fn transfer(&mut self, from: u16, accounts: u16, transaction: &mut Transaction, chance: &mut Chance) -> Json {
+    fn transfer(&mut self, from: u16, accounts: u16, transaction: &mut Transaction, rng: &mut Rng) -> Json {
         let index = self.history.len();
         let others: Vec<u16> = (0..accounts).filter(|account| *account != from).collect();
-        let at = chance.index(others.len());
-        let amount = chance.between(1, 100) as i64;
+        let at = rng.index(others.len());
+        let amount = rng.between(1, 100) as i64;
         let to = others[at];
         let mut items =
             vec![json!({ "Update": update(from, index, -amount) }), json!({ "Update": update(to, index, amount) })];
@@ -129,7 +129,7 @@ impl BankClients {
         // Some transfers happen only if a third account is still as a client last saw it.
         let checked = others[(at + 1) % others.len()];
         let length = self.lengths.get(&checked).copied().unwrap_or(0);
-        if length > 0 && chance.permille(400) {
+        if length > 0 && rng.permille(400) {
             let mut check = json!({ "TableName": BANK, "Key": key(checked), "ConditionExpression": "size(l) = :s" });
             check["ExpressionAttributeValues"] = json!({ ":s": { "N": length.to_string() } });
             items.push(json!({ "ConditionCheck": check }));

@@ -15,7 +15,7 @@ use dynamo_engine::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan
 use dynamo_store::{Room, tables::HistoryInMemory};
 use parking_lot::Mutex;
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 
 type Map = BTreeMap<Bytes, Bytes>;
 /// What a batch has replaced, in the order of its changes.
@@ -46,7 +46,7 @@ struct State {
     /// If a sync is under way: the last batch that it covers.
     sync_covers: Option<u64>,
     /// A commit or a sync has failed. All further ones fail until the engine is reopened.
-    broken: bool,
+    report_violation: bool,
     /// Faults that last until the plan ends them. See the setters of [`SimDisk`].
     full: bool,
     at_reserve: bool,
@@ -67,10 +67,10 @@ pub struct Image([Map; SPACES]);
 
 impl SimDisk {
     /// The power fails, and some of the newest unsynced batches are lost. Returns how many.
-    pub fn lose_power(&self, chance: &mut Chance) -> u64 {
+    pub fn lose_power(&self, rng: &mut Rng) -> u64 {
         let mut state = self.state.lock();
         let unsynced = state.unsynced.len() as u64;
-        let kept = chance.between(0, unsynced);
+        let kept = rng.between(0, unsynced);
         for _ in kept..unsynced {
             state.undo_last_batch();
         }
@@ -181,13 +181,13 @@ impl SimDisk {
     }
 
     /// Flips one bit of a value in a space, and returns the key. Only a read can notice this.
-    pub fn flip_bit(&self, space: Space, chance: &mut Chance) -> Option<Bytes> {
+    pub fn flip_bit(&self, space: Space, rng: &mut Rng) -> Option<Bytes> {
         let mut state = self.state.lock();
         let map = &mut state.spaces[index(space)];
-        let at = chance.index(map.len());
+        let at = rng.index(map.len());
         let (key, value) = map.iter_mut().nth(at).filter(|(_, value)| !value.is_empty())?;
         let mut bytes = value.to_vec();
-        let bit = chance.index(bytes.len() * 8);
+        let bit = rng.index(bytes.len() * 8);
         bytes[bit / 8] ^= 1 << (bit % 8);
         *value = Bytes::from(bytes);
         Some(key.clone())
@@ -220,11 +220,11 @@ impl State {
     }
 
     fn make_durable(&mut self, covers: u64) -> Result<(), EngineError> {
-        if self.broken {
+        if self.report_violation {
             return Err(EngineError::Broken);
         }
         if self.failing {
-            self.broken = true;
+            self.report_violation = true;
             return Err(EngineError::Io(std::io::Error::other("the sync failed")));
         }
         while self.synced < covers {
@@ -235,7 +235,7 @@ impl State {
     }
 
     fn reopened(&mut self) {
-        self.broken = false;
+        self.report_violation = false;
         self.sync_covers = None;
     }
 }
@@ -286,11 +286,11 @@ impl Reading for Snapshot {
 impl Engine for SimDisk {
     fn commit(&self, batch: Batch) -> Result<(), EngineError> {
         let mut state = self.state.lock();
-        if state.broken {
+        if state.report_violation {
             return Err(EngineError::Broken);
         }
         if state.full {
-            state.broken = true;
+            state.report_violation = true;
             return Err(EngineError::NoSpace);
         }
         let mut undo = Vec::with_capacity(batch.len());
@@ -341,7 +341,7 @@ pub fn new_disk() -> Arc<SimDisk> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chance::For;
+    use crate::rng::Purpose;
 
     fn put(disk: &SimDisk, key: &'static str, value: &'static str) -> Result<(), EngineError> {
         let mut batch = Batch::new();
@@ -362,7 +362,7 @@ mod tests {
             put(&disk, "b", "1").unwrap();
             disk.end_sync().unwrap();
             put(&disk, "a", "2").unwrap();
-            let lost = disk.lose_power(&mut Chance::new(seed, For::Disk, 0));
+            let lost = disk.lose_power(&mut Rng::new(seed, Purpose::Disk, 0));
             let expected = [(Some("2"), Some("1")), (Some("1"), Some("1")), (Some("1"), None)][lost as usize];
             assert_eq!(
                 (value(&disk, "a"), value(&disk, "b")),

@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use crate::{
     api_plan::{ApiCall, CallKind},
-    chance::Chance,
+    rng::Rng,
 };
 
 /// The attributes that are keys of an index. The index `by_g` shows all attributes, and `by_h` only the keys.
@@ -27,12 +27,12 @@ fn index(name: &str, projection: &str) -> Json {
 }
 
 /// Builds the request of a call, without the table's name.
-pub fn compose(call: ApiCall, chance: &mut Chance) -> (Operation, Json) {
+pub fn compose(call: ApiCall, rng: &mut Rng) -> (Operation, Json) {
     let key = json!({ "S": format!("item-{}", call.item) });
     // Each call draws all three values, whether or not it uses them.
-    let one = json!({ "S": format!("value-{}", chance.below(VALUES)) });
-    let other = json!({ "S": format!("value-{}", chance.below(VALUES)) });
-    let number = json!({ "N": chance.below(1 << 48).to_string() });
+    let one = json!({ "S": format!("value-{}", rng.below(VALUES)) });
+    let other = json!({ "S": format!("value-{}", rng.below(VALUES)) });
+    let number = json!({ "N": rng.below(1 << 48).to_string() });
     match call.what {
         CallKind::CreateTagged => {
             let mut table = json!({ "AttributeDefinitions": [attribute("k")], "KeySchema": keys("k") });
@@ -56,7 +56,7 @@ pub fn compose(call: ApiCall, chance: &mut Chance) -> (Operation, Json) {
         CallKind::Tag => (Operation::PutItem, json!({ "Item": { "k": key, "g": one, "h": other, "n": number } })),
         CallKind::Retag => {
             let expression =
-                *chance.pick(&["SET g = :v", "SET h = :v", "SET n = :v", "SET h = :v REMOVE g", "SET g = :v REMOVE h"]);
+                *rng.pick(&["SET g = :v", "SET h = :v", "SET n = :v", "SET h = :v REMOVE g", "SET g = :v REMOVE h"]);
             let values = json!({ ":v": one });
             let update =
                 json!({ "Key": { "k": key }, "UpdateExpression": expression, "ExpressionAttributeValues": values });

@@ -13,9 +13,9 @@ use dynamo_peer_link::Class;
 use dynamo_wire::v1::ReplicaReply;
 
 use crate::{
-    chance::{Chance, For},
     message::PeerRequest,
     plan::Plan,
+    rng::{Purpose, Rng},
 };
 
 /// How long it takes to send a lost packet again, microseconds.
@@ -26,7 +26,7 @@ struct Path {
     /// How many faults cut it now.
     cuts: u8,
     degradation: Degradation,
-    chance: Chance,
+    rng: Rng,
 }
 
 /// What is wrong with a path, apart from cuts. The fields are those of [`Fault::Bad`](crate::fault::Fault::Bad).
@@ -84,7 +84,7 @@ impl Network {
         let path = |at: usize| Path {
             cuts: 0,
             degradation: Degradation::default(),
-            chance: Chance::new(plan.seed, For::Link, at as u64),
+            rng: Rng::new(plan.seed, Purpose::Link, at as u64),
         };
         Self {
             endpoints,
@@ -136,10 +136,10 @@ impl Network {
         let jitter = self.jitter_us;
         let path = self.path(from, to);
         // The square of an even distribution: most values are near the minimum, and some are three times the mean.
-        let chance = path.chance.below(1 << 16);
+        let chance = path.rng.below(1 << 16);
         let extra = (jitter * 3 * ((chance * chance) >> 16)) >> 16;
         // Sometimes a queue on the path is full.
-        let spike = if path.chance.permille(2) { path.chance.below(30_000) } else { 0 };
+        let spike = if path.rng.permille(2) { path.rng.below(30_000) } else { 0 };
         base + extra + spike + u64::from(path.degradation.slow_us)
     }
 
@@ -152,11 +152,11 @@ impl Network {
     pub fn datagram(&mut self, from: u8, to: u8) -> Delivery {
         let after_us = self.latency(from, to);
         let path = self.path(from, to);
-        if path.cuts > 0 || path.chance.permille(path.degradation.loss) {
+        if path.cuts > 0 || path.rng.permille(path.degradation.loss) {
             return Delivery::Lost;
         }
-        let overtaken = if path.chance.permille(path.degradation.reorder) { path.chance.below(500_000) } else { 0 };
-        let again = path.chance.permille(path.degradation.duplicate).then(|| after_us + path.chance.below(2_000_000));
+        let overtaken = if path.rng.permille(path.degradation.reorder) { path.rng.below(500_000) } else { 0 };
+        let again = path.rng.permille(path.degradation.duplicate).then(|| after_us + path.rng.below(2_000_000));
         Delivery::Arrives { after_us: after_us + overtaken, again_after_us: again }
     }
 
@@ -209,7 +209,7 @@ impl Network {
 
         // As in TCP, a lost packet is sent again, and the timeout doubles each time.
         let mut timeout = RETRANSMIT_US;
-        while path.chance.permille(path.degradation.loss) && timeout < 16 * RETRANSMIT_US {
+        while path.rng.permille(path.degradation.loss) && timeout < 16 * RETRANSMIT_US {
             after += timeout;
             timeout *= 2;
         }

@@ -1,8 +1,8 @@
 //! Scenarios. Each makes a certain kind of plan from a seed.
 
 use crate::{
-    chance::{Chance, For},
     plan::Plan,
+    rng::{Purpose, Rng},
     scenarios,
 };
 
@@ -13,7 +13,7 @@ pub struct Scenario {
     pub name: &'static str,
     /// What it is for.
     pub about: &'static str,
-    pub(crate) plan: fn(seed: u64, shape: &mut Chance) -> Plan,
+    pub(crate) plan: fn(seed: u64, shape: &mut Rng) -> Plan,
 }
 
 impl Scenario {
@@ -39,7 +39,7 @@ impl Scenario {
 
     /// Makes the plan for a seed.
     pub fn plan(&self, seed: u64) -> Plan {
-        let mut plan = (self.plan)(seed, &mut Chance::new(seed, For::Shape, 0));
+        let mut plan = (self.plan)(seed, &mut Rng::new(seed, Purpose::Shape, 0));
         plan.scenario = self.name.to_owned();
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.edits.sort_by_key(|edit| edit.at_ms);

@@ -11,9 +11,9 @@ use serde_json::{Value as Json, json};
 
 use crate::{
     api_plan::{ApiCall, CallKind, TAGGED},
-    chance::Chance,
     coverage::cover,
     index_client,
+    rng::Rng,
 };
 
 /// The reader gives a call up after this time. Its node may have crashed.
@@ -111,18 +111,12 @@ impl StreamClient {
     }
 
     /// `None` if the reader makes no call now.
-    pub fn compose(
-        &mut self,
-        number: usize,
-        call: ApiCall,
-        chance: &mut Chance,
-        now_us: u64,
-    ) -> Option<(Operation, Json)> {
+    pub fn compose(&mut self, number: usize, call: ApiCall, rng: &mut Rng, now_us: u64) -> Option<(Operation, Json)> {
         let enabled = json!({ "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" });
         match call.what {
             CallKind::CreateStreamed => {
                 let (operation, mut body) =
-                    index_client::compose(ApiCall { what: CallKind::CreateTagged, ..call }, chance);
+                    index_client::compose(ApiCall { what: CallKind::CreateTagged, ..call }, rng);
                 body["StreamSpecification"] = enabled;
                 Some((operation, body))
             }
@@ -131,12 +125,12 @@ impl StreamClient {
                 self.disabled_us.get_or_insert(now_us);
                 Some((Operation::UpdateTable, json!({ "StreamSpecification": { "StreamEnabled": false } })))
             }
-            _ => self.next_read(number, chance, now_us),
+            _ => self.next_read(number, rng, now_us),
         }
     }
 
     /// The reader's next call, unless it has failed, waits for a response, pauses or has ended.
-    fn next_read(&mut self, number: usize, chance: &mut Chance, now_us: u64) -> Option<(Operation, Json)> {
+    fn next_read(&mut self, number: usize, rng: &mut Rng, now_us: u64) -> Option<(Operation, Json)> {
         let is_waiting = self.open.as_ref().is_some_and(|open| now_us < open.began_us + TIMEOUT_US);
         if self.problem.is_some() || is_waiting {
             return None;
@@ -148,7 +142,7 @@ impl StreamClient {
         self.has_ended = step == NextStep::End;
         let NextStep::Call(operation, mut body) = step else { return None };
         if operation == Operation::GetRecords {
-            body["Limit"] = (*chance.pick(&[2, 1000])).into();
+            body["Limit"] = (*rng.pick(&[2, 1000])).into();
         }
         self.open = Some(OpenCall { number, began_us: now_us });
         self.ends.on_call(&body);

@@ -14,9 +14,9 @@ use dynamo_item::{
 };
 
 use crate::{
-    chance::{Chance, For},
     check::atomic,
     coverage::cover,
+    rng::{Purpose, Rng},
     table_plan::{RequestKind, Retries, TableRequest},
     world::{EPOCH_MS, Event, Kernel, Shape, say},
 };
@@ -59,7 +59,7 @@ pub struct TableClients {
     retried: BTreeSet<usize>,
     /// The indexes of the earlier attempts that may count by themselves.
     repeats: Vec<usize>,
-    chance: Chance,
+    rng: Rng,
 }
 
 impl TableClients {
@@ -72,7 +72,7 @@ impl TableClients {
             held: BTreeMap::new(),
             retried: BTreeSet::new(),
             repeats: Vec::new(),
-            chance: Chance::new(seed, For::Tables, 1),
+            rng: Rng::new(seed, Purpose::Tables, 1),
         }
     }
 
@@ -109,7 +109,7 @@ impl TableClients {
     /// The request as the checker sees it, and as the node does.
     fn compose(&mut self, planned: &TableRequest) -> (Command, Action) {
         let key = key_of(planned.item);
-        let number = self.chance.below(1 << 48) as i64;
+        let number = self.rng.below(1 << 48) as i64;
         let seen = self.seen.get(&planned.item);
         let unchanged = seen.map_or(Condition::Absent, |(version, _)| Condition::Version(*version));
         let set_if = |value| Command::SetIf { expected: seen.map(|(_, number)| *number), value };
@@ -191,7 +191,7 @@ impl Kernel {
         let now = self.now;
         let item = planned.item;
         if planned.what == RequestKind::Transfer {
-            return Some((TRANSFER_CALLER, atomic::transfer(partition_of(item, &self.shape), &mut clients.chance)));
+            return Some((TRANSFER_CALLER, atomic::transfer(partition_of(item, &self.shape), &mut clients.rng)));
         }
         let (command, action) = clients.compose(&planned);
         if command.is_write() && clients.is_crowded(&planned, now) {
@@ -217,11 +217,11 @@ impl Kernel {
         let (caller, request) = self.table_attempt(caller as u64, request);
         // The retry of an addition always writes, so it leaves an idempotency record.
         let may_be_late = matches!(command, Command::Add(_)) && self.retries() == Some(Retries::Once);
-        if !may_be_late || !self.table_clients.chance.permille(LATE_PERMILLE) {
+        if !may_be_late || !self.table_clients.rng.permille(LATE_PERMILLE) {
             return Some((caller, request));
         }
         self.table_clients.held.insert(caller, request);
-        let delay_us = DEADLINE_US + self.table_clients.chance.below(10_000_000);
+        let delay_us = DEADLINE_US + self.table_clients.rng.below(10_000_000);
         self.after(delay_us, Event::TableRetry(caller + LATE_CALLER));
         None
     }
@@ -291,11 +291,11 @@ impl Kernel {
             return false;
         }
         let is_open = match result {
-            Ok(_) => is_running && clients.chance.permille(LOST_RESPONSES_PERMILLE),
+            Ok(_) => is_running && clients.rng.permille(LOST_RESPONSES_PERMILLE),
             Err(error) => *error == Error::MayBeWritten || caller >= RETRY_CALLER,
         };
         if is_open {
-            let pause_us = clients.chance.below(1_500_000);
+            let pause_us = clients.rng.below(1_500_000);
             self.after(pause_us, Event::TableRetry(caller));
         } else {
             clients.repeatable.remove(&caller);
@@ -339,7 +339,7 @@ impl Kernel {
             _ => {}
         }
         if planned.must_succeed {
-            self.broken("availability", format!("item-{item}: node-{node} answers {error:?} to {operation}"));
+            self.report_violation("availability", format!("item-{item}: node-{node} answers {error:?} to {operation}"));
         }
     }
 }

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use dynamo_wire::{DataType, v1::UpdateRequest};
 
 use crate::{
-    chance::{Chance, For},
     check::types::Attempt,
     history::WriteId,
     plan::{OpKind, PlannedOp},
+    rng::{Purpose, Rng},
     world::{Kernel, say},
 };
 
@@ -19,16 +19,16 @@ pub const ENTRIES_MAX: usize = 5;
 pub fn changes(op: PlannedOp, write: WriteId, read: Option<&[WriteId]>, kernel: &mut Kernel) -> UpdateRequest {
     let data_type = kernel.shape.bucket_of(op.key).data_type;
     // It does not depend on other operations, so a failing run can shrink.
-    let mut chance = Chance::new(kernel.shape.plan.seed, For::Clients, u64::from(op.at_ms) << 16 | u64::from(op.key));
+    let mut rng = Rng::new(kernel.shape.plan.seed, Purpose::Clients, u64::from(op.at_ms) << 16 | u64::from(op.key));
     let mut attempt =
         Attempt { has_context: read.is_some(), read: read.unwrap_or_default().into(), ..Attempt::default() };
-    let one = Some(*chance.pick(NAMES));
-    let other = Some(*chance.pick(NAMES));
+    let one = Some(*rng.pick(NAMES));
+    let other = Some(*rng.pick(NAMES));
     let is_counter = data_type == Some(DataType::Counter);
-    match (op.what, is_counter, chance.below(10)) {
+    match (op.what, is_counter, rng.below(10)) {
         // Every other counter is never deleted, so its sum is exact.
         (OpKind::Delete, true, _) if op.key % 2 == 1 => attempt.clears = true,
-        (_, true, _) => attempt.increment = chance.between(1, 3) as i64,
+        (_, true, _) => attempt.increment = rng.between(1, 3) as i64,
         (OpKind::Delete, _, ..5) | (OpKind::Put, _, 0) => attempt.clears = true,
         (OpKind::Delete, ..) | (_, _, ..3) => attempt.remove = one,
         (_, _, 3) => {

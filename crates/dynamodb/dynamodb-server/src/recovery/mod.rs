@@ -13,7 +13,7 @@ use bytes::Bytes;
 use dynamo_admission::Access;
 use dynamo_item::Condition;
 use dynamo_table_layer::{
-    archive::mailbox::{self, ArchiverState, Knock},
+    archive::mailbox::{self, ArchiverState, ArchiverWanted},
     streams::about_now_ms,
 };
 use serde::Deserialize;
@@ -34,8 +34,8 @@ use crate::{
 };
 
 /// How long a call waits for an archiver that has had nothing to do so far.
-const KNOCK_MS: u64 = 4000;
-const KNOCK_PAUSE_MS: u64 = 100;
+const ARCHIVER_WAIT_MS: u64 = 4000;
+const ARCHIVER_POLL_MS: u64 = 100;
 
 /// The parameters of all these operations.
 #[derive(Deserialize)]
@@ -120,17 +120,17 @@ async fn is_archiver_alive(backend: &dyn Backend) -> Result<bool> {
 
 /// Refuses a call that no archiver would carry out.
 async fn require_archiver(backend: &dyn Backend) -> Result<()> {
-    for waited_ms in (0..KNOCK_MS).step_by(KNOCK_PAUSE_MS as usize) {
+    for waited_ms in (0..ARCHIVER_WAIT_MS).step_by(ARCHIVER_POLL_MS as usize) {
         if is_archiver_alive(backend).await? {
             return Ok(());
         }
         // An archiver without work does not report until a call knocks.
         if waited_ms == 0 {
-            mailbox::put(backend, &Knock {}, Condition::Always).await?;
+            mailbox::put(backend, &ArchiverWanted {}, Condition::Always).await?;
         }
-        backend.sleep(KNOCK_PAUSE_MS).await;
+        backend.sleep(ARCHIVER_POLL_MS).await;
     }
-    mailbox::delete(backend, &Knock {}).await?;
+    mailbox::delete(backend, &ArchiverWanted {}).await?;
     refuse!(
         "this call needs an archiver, and the cluster has none: nothing was changed; set spec.archive in its \
          DynamoBackupSchedule, or run `dynamo backup archive --to URL`, see \

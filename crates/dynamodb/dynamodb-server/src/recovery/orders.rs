@@ -7,7 +7,7 @@ use dynamo_item::{Condition, LogPosition};
 use dynamo_table_layer::{
     DatabaseError,
     archive::{
-        mailbox::{self, ArchiverState, BackupStage, Knock, MailboxRecord, OrderedBackup, RestorableRange},
+        mailbox::{self, ArchiverState, ArchiverWanted, BackupStage, MailboxRecord, OrderedBackup, RestorableRange},
         orders::{ArchiverRole, Done, OrderedTable, Orders, Report},
         remove_cursors,
         transfer::Transfer,
@@ -89,7 +89,7 @@ async fn claim(database: &Database, backend: &dyn Backend, report: &Report) -> R
     // The new archiver has not read the archive yet, so the stored time stays.
     let until_us = holder.and_then(|holder| holder.until_us);
     store(backend, &ArchiverState { until_us, ..state }, version).await?;
-    mailbox::delete(backend, &Knock {}).await?;
+    mailbox::delete(backend, &ArchiverWanted {}).await?;
     Ok(ArchiverRole::Holder)
 }
 
@@ -112,7 +112,7 @@ pub async fn is_archiver_silent(database: &Database, backend: &dyn Backend, want
 async fn is_needed(database: &Database, backend: &dyn Backend, wants_all: bool) -> Result<bool> {
     let tables = database.catalog.read_all(backend).await?;
     let has_table_to_archive = tables.iter().any(|table| wants_all || table.definition.recovery_days.is_some());
-    Ok(has_table_to_archive || mailbox::get::<Knock>(backend, "").await?.is_some())
+    Ok(has_table_to_archive || mailbox::get::<ArchiverWanted>(backend, "").await?.is_some())
 }
 
 /// Stores a record, unless it has changed since it had this version.

@@ -46,7 +46,7 @@ fn a_statefulset_that_is_missing_lets_nobody_else_go() {
     let pods: BTreeMap<PodId, String> =
         world.kube.pods.iter().map(|(pod, view)| (pod.clone(), view.uid.clone())).collect();
     // The operator is away.
-    world.leaders[0].asleep_until = world.now + 60;
+    world.operators[0].asleep_until = world.now + 60;
     world.kube.delete_set("c-a", true, world.now, &mut world.chance);
     world.run(30);
     assert_eq!((world.kube.budget, allowed(&world)), (Some(5), 1));
@@ -63,7 +63,7 @@ fn the_number_rises_before_there_are_more_pods() {
     world.wanted.replicas = 6;
     watch(&mut world, |world| {
         let raised = |(action, taken): &(Action, bool)| *taken && matches!(action, Action::RaiseSet { .. });
-        if world.carried.iter().any(raised) {
+        if world.last_writes.iter().any(raised) {
             assert!(world.kube.budget >= Some(5));
         }
     });

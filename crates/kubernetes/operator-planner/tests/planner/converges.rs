@@ -37,14 +37,14 @@ fn run(case: &Case) {
     let mut spec = wanted(case.n + case.more, case.n);
     spec.zones = case.named.map(zones);
     let mut world = World::new(case.seed, spec, "abcd", case.operators);
-    world.weather.rough = true;
+    world.operator_faults.rough = true;
     for _ in 0..case.seconds {
         world.step();
         if world.chance.percent(case.edits) {
             world.edit();
         }
         if world.chance.percent(case.misfortunes) {
-            world.befall();
+            world.random_accident();
         }
     }
     world.calm();
@@ -92,7 +92,7 @@ fn two_operators_that_see_old_things_and_die_often_harm_nothing() {
     for seed in 0..8 {
         let mut world = World::new(seed, wanted(6, 3), "abc", 2);
         world.settle(600);
-        world.weather.rough = true;
+        world.operator_faults.rough = true;
         for (replicas, template) in [(9, "two"), (4, "two"), (6, "three"), (3, "four")] {
             world.wanted.replicas = replicas;
             world.wanted.template = template.to_owned();

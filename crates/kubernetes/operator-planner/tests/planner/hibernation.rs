@@ -20,7 +20,7 @@ fn falls_asleep(world: &mut World) {
             return world.run(60);
         }
     }
-    let waits = plan(&world.wanted, &world.observe(0), &world.leaders[0].memory).waits;
+    let waits = plan(&world.wanted, &world.observe(0), &world.operators[0].memory).waits;
     panic!("seed {}: the cluster does not sleep: {waits:?}\n{}", world.seed, world.log.join("\n"));
 }
 
@@ -42,7 +42,7 @@ fn a_cluster_sleeps_without_a_fault_and_wakes_with_its_disks_and_its_ring() {
     falls_asleep(&mut world);
     world.stays_settled();
     let observed = world.observe(0);
-    let plan = plan(&world.wanted, &observed, &world.leaders[0].memory);
+    let plan = plan(&world.wanted, &observed, &world.operators[0].memory);
     assert_eq!(plan.waits, [Why::Hibernated]);
     assert!(conditions(&observed, &plan).iter().all(|condition| condition.reason == HIBERNATED));
     wakes(&mut world);
@@ -71,7 +71,7 @@ fn a_waking_that_was_interrupted_goes_on_with_the_template_that_the_pods_had() {
     world.wanted.template = "two".to_owned();
     let mut observed = world.observe(0);
     observed.sets.get_mut("c-a").unwrap().replicas = 1;
-    let actions = plan(&world.wanted, &observed, &world.leaders[0].memory).actions;
+    let actions = plan(&world.wanted, &observed, &world.operators[0].memory).actions;
     let raised = actions.iter().filter(|action| matches!(action, Action::RaiseSet { to: 1, .. }));
     assert_eq!(raised.count(), 2, "{actions:?}");
 }
@@ -129,12 +129,12 @@ fn a_disk_that_is_deleted_during_sleep_is_replaced() {
 fn hibernation_amid_edits_and_accidents_harms_nothing() {
     for seed in 0..100 {
         let mut world = settled(seed, 3 + seed as u32 % 5);
-        world.weather.rough = true;
+        world.operator_faults.rough = true;
         for _ in 0..600 {
             world.step();
             match world.chance.below(100) {
                 0 => world.edit(),
-                1 => world.befall(),
+                1 => world.random_accident(),
                 2 => world.wanted.maintenance.hibernate ^= true,
                 _ => {}
             }

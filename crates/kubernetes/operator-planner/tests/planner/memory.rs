@@ -6,7 +6,7 @@ use dynamo_test_long::long;
 use crate::world::{World, wanted};
 
 fn waits(world: &World) -> Vec<Why> {
-    plan(&world.wanted, &world.observe(0), &world.leaders[0].memory).waits
+    plan(&world.wanted, &world.observe(0), &world.operators[0].memory).waits
 }
 
 #[long]
@@ -42,7 +42,7 @@ fn a_limit_that_is_too_small_is_told_and_hinders_nothing() {
     world.wanted.memory_short = Some(MemoryShort { limit_bytes: 100 << 20, needed_bytes: 144 << 20 });
     world.settle(600);
     world.stays_settled();
-    let plan = plan(&world.wanted, &world.observe(0), &world.leaders[0].memory);
+    let plan = plan(&world.wanted, &world.observe(0), &world.operators[0].memory);
     let reported: Vec<String> = plan.waits.iter().map(|why| format!("{}: {why}", why.name())).collect();
     assert_eq!(reported.len(), 1, "{reported:?}");
     assert!(

@@ -134,7 +134,7 @@ fn what_goes_on_beside_a_refused_write_harms_nobody() {
     for (seed, refuses) in refusals.into_iter().enumerate() {
         let mut world = World::new(seed as u64, wanted(6, 3), "abc", 2);
         world.settle(600);
-        world.weather.rough = true;
+        world.operator_faults.rough = true;
         for (replicas, template, named) in [(9, "two", "abc"), (4, "three", "abc"), (6, "three", "ab")] {
             world.refuses = refuses;
             world.wanted.replicas = replicas;
@@ -144,7 +144,7 @@ fn what_goes_on_beside_a_refused_write_harms_nobody() {
             for _ in 0..200 {
                 world.step();
                 if world.chance.percent(1) {
-                    world.befall();
+                    world.random_accident();
                 }
             }
             world.refuses = |_| false;

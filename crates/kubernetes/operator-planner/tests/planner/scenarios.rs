@@ -13,7 +13,7 @@ fn settled(replicas: u32) -> World {
 
 fn waits(world: &World) -> Vec<String> {
     let observed = world.observe(0);
-    plan(&world.wanted, &observed, &world.leaders[0].memory).waits.iter().map(Why::name).collect()
+    plan(&world.wanted, &observed, &world.operators[0].memory).waits.iter().map(Why::name).collect()
 }
 
 /// Runs until something waits for this reason.
@@ -398,7 +398,7 @@ fn what_is_paused_is_told_and_not_done() {
     assert!(world.kube.pods.values().all(|pod| pod.template == "one"));
     world.refresh(0);
     let observed = world.observe(0);
-    let planned = plan(&world.wanted, &observed, &world.leaders[0].memory);
+    let planned = plan(&world.wanted, &observed, &world.operators[0].memory);
     assert!(planned.withheld.iter().any(|action| matches!(action, Action::SetTemplate { .. })));
     assert!(planned.waits.contains(&Why::Paused));
     world.wanted.maintenance.paused = false;

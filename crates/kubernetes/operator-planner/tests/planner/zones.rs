@@ -13,7 +13,7 @@ fn close(world: &mut World, zone: &str, closed: bool) {
 }
 
 fn waits(world: &World) -> Vec<Why> {
-    plan(&world.wanted, &world.observe(0), &world.leaders[0].memory).waits
+    plan(&world.wanted, &world.observe(0), &world.operators[0].memory).waits
 }
 
 fn is_closed(zone: &str) -> Why {
@@ -87,7 +87,7 @@ fn a_founder_that_no_machine_took_starts_elsewhere_and_leaves_once_its_zone_is_t
 fn operators_that_see_old_things_and_die_free_a_founder_and_harm_nothing() {
     for seed in 0..8 {
         let mut world = founded_in_a_closed_zone(seed, 2);
-        world.weather.rough = true;
+        world.operator_faults.rough = true;
         world.run(60);
         world.wanted.zones = Some(zones("abc"));
         world.run(200);

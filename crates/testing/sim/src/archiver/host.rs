@@ -26,9 +26,9 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::{ArchiveRequest, ArchiveResponse, Backup, Record, Tick, calls::Calls, record::Round};
 use crate::{
-    chance::Chance,
     coverage::cover,
     known_bad::{BadTable, KnownBad},
+    rng::Rng,
 };
 
 /// A write has these chances twice, before and after it happens: to wait for the next tick, and to fail.
@@ -45,7 +45,7 @@ type Result<T> = std::result::Result<T, StorageError>;
 pub(super) struct State {
     pub record: Record,
     pub calls: Calls,
-    pub chance: Chance,
+    pub rng: Rng,
     pub now_us: u64,
     pub is_stopping: bool,
     /// The futures that wait for any change of this state.
@@ -158,11 +158,11 @@ impl Drop for OpenCall<'_> {
 pub(super) struct SimHost(Arc<Mutex<State>>);
 
 impl SimHost {
-    pub fn new(chance: Chance) -> Self {
+    pub fn new(rng: Rng) -> Self {
         Self(Arc::new(Mutex::new(State {
             record: Record::default(),
             calls: Calls::default(),
-            chance,
+            rng,
             now_us: 0,
             is_stopping: false,
             wakers: Vec::new(),
@@ -217,12 +217,12 @@ impl SimHost {
 
     /// Only a write that waits can meet a crash.
     async fn disturb_write(&self) -> Result<()> {
-        let is_slow = self.state().chance.permille(SLOW_PERMILLE);
+        let is_slow = self.state().rng.permille(SLOW_PERMILLE);
         if is_slow {
             self.next_tick().await;
         }
         let mut state = self.state();
-        if state.may_fail && state.chance.permille(FAILURE_PERMILLE) { Err(StorageError) } else { Ok(()) }
+        if state.may_fail && state.rng.permille(FAILURE_PERMILLE) { Err(StorageError) } else { Ok(()) }
     }
 
     async fn make_base(self, plan: BasePlan) -> Finished<StorageError> {
@@ -278,7 +278,7 @@ impl Host for SimHost {
     }
 
     fn random(&self) -> u64 {
-        self.state().chance.next()
+        self.state().rng.next()
     }
 
     fn is_stopping(&self) -> bool {

@@ -28,8 +28,8 @@ pub use self::{
     record::{Backup, Record},
 };
 use crate::{
-    chance::{Chance, For},
     known_bad::KnownBad,
+    rng::{Purpose, Rng},
 };
 
 const ROUND_EVERY: Duration = Duration::from_millis(150);
@@ -38,7 +38,7 @@ const BASE_EVERY: Duration = Duration::from_secs(1);
 const SEGMENT_BYTES: &[usize] = &[200, 2_000, 16 << 20];
 /// The share of the planned restarts that are orderly stops. The others are crashes.
 const STOP_PERMILLE: u32 = 250;
-/// The archiver's part of [`For::Api`]. No node and no plan draws from it.
+/// The archiver's part of [`Purpose::Api`]. No node and no plan draws from it.
 const CHANCE_PART: u64 = u32::MAX as u64;
 
 /// What the archiver learns at a tick.
@@ -60,7 +60,7 @@ pub struct SimArchiver {
 
 impl SimArchiver {
     pub fn new(seed: u64) -> Self {
-        Self { host: SimHost::new(Chance::new(seed, For::Api, CHANCE_PART)), process: None, jobs: Vec::new() }
+        Self { host: SimHost::new(Rng::new(seed, Purpose::Api, CHANCE_PART)), process: None, jobs: Vec::new() }
     }
 
     pub fn record(&self) -> MappedMutexGuard<'_, Record> {
@@ -69,7 +69,7 @@ impl SimArchiver {
 
     /// Crashes the process, or tells it to stop.
     pub fn restart(&mut self) {
-        let is_orderly = self.host.state().chance.permille(STOP_PERMILLE);
+        let is_orderly = self.host.state().rng.permille(STOP_PERMILLE);
         if is_orderly {
             self.host.state().is_stopping = true;
         } else {
@@ -108,9 +108,9 @@ impl SimArchiver {
             keep: Duration::from_secs(24 * 3600),
             round_every: ROUND_EVERY,
             base_every: BASE_EVERY,
-            segment_bytes: *state.chance.pick(SEGMENT_BYTES),
+            segment_bytes: *state.rng.pick(SEGMENT_BYTES),
         };
-        let archiver = Archiver::new(state.chance.next(), settings);
+        let archiver = Archiver::new(state.rng.next(), settings);
         let host = self.host.clone();
         self.process = Some(Box::pin(async move { archiver.run(&host, None).await }));
     }

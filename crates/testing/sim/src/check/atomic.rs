@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_item::{Action, Key, LogPosition, Mutation, PageSize, Request, Response, TableId};
 use dynamo_store::tables::{Detail, TableOutcome};
 
-use crate::{chance::Chance, table_client::number_in};
+use crate::{rng::Rng, table_client::number_in};
 
 const ACCOUNTS: u8 = 6;
 
@@ -15,9 +15,9 @@ fn request(partition: u16, action: Action) -> Request {
 }
 
 /// A write that moves an amount between two accounts.
-pub fn transfer(partition: u16, chance: &mut Chance) -> Request {
-    let accounts = chance.some_of(ACCOUNTS, 2);
-    let amount = chance.between(1, 1 << 32) as i64;
+pub fn transfer(partition: u16, rng: &mut Rng) -> Request {
+    let accounts = rng.some_of(ACCOUNTS, 2);
+    let amount = rng.between(1, 1 << 32) as i64;
     let key = |account: u8| Key { partition_key: format!("account-{account}").into(), sort_key: Bytes::new() };
     let writes = vec![(key(accounts[0]), Mutation::Add(-amount)), (key(accounts[1]), Mutation::Add(amount))];
     request(partition, Action::WriteMany(writes))

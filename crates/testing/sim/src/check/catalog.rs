@@ -2,10 +2,10 @@
 
 use dynamo_history::tables::TableCallOutcome;
 
-use crate::{api_client::Called, api_plan::CallKind, history::Violation};
+use crate::{api_client::CallRecord, api_plan::CallKind, history::Violation};
 
 /// The checker `catalog`. `last` are the reads at the end of the run.
-pub fn check_catalog(calls: &[Called], last: &[Called]) -> Option<Violation> {
+pub fn check_catalog(calls: &[CallRecord], last: &[CallRecord]) -> Option<Violation> {
     let what = match calls.iter().chain(last).find(|called| called.no_table && must_find_table(calls, called)) {
         Some(called) => format!("{} exists, and {:?} does not find it", called.call.what.table(), called.call),
         None => last.iter().find_map(|read| check_last_read(calls, read))?,
@@ -13,12 +13,12 @@ pub fn check_catalog(calls: &[Called], last: &[Called]) -> Option<Violation> {
     Some(Violation::new("catalog", None, what))
 }
 
-fn successful(calls: &[Called], kind: CallKind) -> impl Iterator<Item = &Called> {
+fn successful(calls: &[CallRecord], kind: CallKind) -> impl Iterator<Item = &CallRecord> {
     calls.iter().filter(move |called| called.call.what == kind && matches!(called.outcome, TableCallOutcome::Done(_)))
 }
 
 /// Whether a call began after its table was created for good.
-fn must_find_table(calls: &[Called], called: &Called) -> bool {
+fn must_find_table(calls: &[CallRecord], called: &CallRecord) -> bool {
     // Only `scratch` is ever deleted. A creation of it counts if it began after all attempts to delete it had ended.
     let deletions = calls.iter().filter(|other| other.call.what == CallKind::DeleteScratch);
     let last_deletion_us = deletions.map(|deletion| deletion.ended_us).max().unwrap_or(0);
@@ -31,12 +31,12 @@ fn must_find_table(calls: &[Called], called: &Called) -> bool {
 }
 
 /// Compares a read of `scratch` at the end of the run with the puts of its item.
-fn check_last_read(calls: &[Called], read: &Called) -> Option<String> {
+fn check_last_read(calls: &[CallRecord], read: &CallRecord) -> Option<String> {
     let item = read.call.item;
     let puts = || successful(calls, CallKind::PutScratch).filter(|put| put.call.item == item);
-    let is_in_last_table = |put: &Called| must_find_table(calls, put);
+    let is_in_last_table = |put: &CallRecord| must_find_table(calls, put);
     let is_in_deleted_table =
-        |put: &Called| successful(calls, CallKind::CreateScratch).any(|creation| put.ended_us < creation.began_us);
+        |put: &CallRecord| successful(calls, CallKind::CreateScratch).any(|creation| put.ended_us < creation.began_us);
 
     match (read.call.what, read.outcome) {
         (CallKind::DescribeScratch, TableCallOutcome::Done(None)) => Some("the deletion of scratch never ends".into()),

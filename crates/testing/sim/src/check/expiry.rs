@@ -5,27 +5,27 @@
 use dynamo_history::tables::TableCallOutcome;
 
 use crate::{
-    api_client::{Called, SESSION_SECONDS},
+    api_client::{CallRecord, SESSION_SECONDS},
     api_plan::CallKind,
     history::Violation,
 };
 
 /// `last` are the reads at the end of the run, long after the last session's time.
-pub fn check_expiry(calls: &[Called], last: &[Called]) -> Option<Violation> {
+pub fn check_expiry(calls: &[CallRecord], last: &[CallRecord]) -> Option<Violation> {
     let what = expired_early(calls).or_else(|| last.iter().find_map(|read| check_last_read(calls, read)))?;
     Some(Violation::new("expiry", None, what))
 }
 
-fn calls_about(calls: &[Called], kind: CallKind, item: u16) -> impl Iterator<Item = &Called> {
+fn calls_about(calls: &[CallRecord], kind: CallKind, item: u16) -> impl Iterator<Item = &CallRecord> {
     calls.iter().filter(move |called| called.call.what == kind && called.call.item == item)
 }
 
-fn has_succeeded(called: &Called) -> bool {
+fn has_succeeded(called: &CallRecord) -> bool {
     matches!(called.outcome, TableCallOutcome::Done(_))
 }
 
 /// Finds a `Prolong` that missed its session, although it ran wholly within the session's lifetime.
-fn expired_early(calls: &[Called]) -> Option<String> {
+fn expired_early(calls: &[CallRecord]) -> Option<String> {
     for prolong in calls {
         if prolong.call.what != CallKind::Prolong || prolong.outcome != TableCallOutcome::ConditionFailed {
             continue;
@@ -43,7 +43,7 @@ fn expired_early(calls: &[Called]) -> Option<String> {
 }
 
 /// In the end a session exists if it was prolonged, and only then.
-fn check_last_read(calls: &[Called], read: &Called) -> Option<String> {
+fn check_last_read(calls: &[CallRecord], read: &CallRecord) -> Option<String> {
     if read.call.what != CallKind::GetSession {
         return None;
     }

@@ -167,13 +167,15 @@ pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
 
     match survived {
         Some(_) if losses.old_copy_served => cover!("loss.old_copy"),
-        Some(survived) => {
-            kernel.broken("losses", format!("node-{node} reports p{survived}, and a majority of it has survived"))
-        }
+        Some(survived) => kernel
+            .report_violation("losses", format!("node-{node} reports p{survived}, and a majority of it has survived")),
         None => {}
     }
     if has_votes {
-        kernel.broken("losses", format!("node-{node} reports the ring, and a majority of its voters has survived"));
+        kernel.report_violation(
+            "losses",
+            format!("node-{node} reports the ring, and a majority of its voters has survived"),
+        );
     }
     kernel.losses.votes_lost |= loss.ring;
 }
@@ -283,6 +285,6 @@ fn check_quarantine(kernel: &mut Kernel, operations: &[Operation], quarantine: &
     if quarantine.contains(&written) {
         cover!("loss.set_aside");
     } else if kernel.shape.plan.cluster.replication > 1 {
-        kernel.broken("losses", format!("item-{}: {last} is lost, and no home has set it aside", last.item));
+        kernel.report_violation("losses", format!("item-{}: {last} is lost, and no home has set it aside", last.item));
     }
 }

@@ -18,7 +18,7 @@ use dynamo_dynamodb_server::Operation::{self, *};
 use serde_json::{Value, json};
 
 use super::stage::Stage;
-use crate::{chance::Chance, coverage::cover};
+use crate::{coverage::cover, rng::Rng};
 
 const STALE_MS: u64 = 3000;
 const ITERATOR_MS: u64 = 10_000;
@@ -80,14 +80,14 @@ fn refusal<T>(name: &str) -> Result<T> {
 }
 
 impl Aws {
-    pub fn new(chance: &mut Chance) -> Self {
+    pub fn new(rng: &mut Rng) -> Self {
         Self {
-            throttled: *chance.pick(&[0, 20, 150]),
-            empty_bodies: *chance.pick(&[0, 0, 20]),
-            empty_pages: *chance.pick(&[0, 5, 70, 70, 150]),
-            child_delay_ms: *chance.pick(&[0, 0, 2_000, 30_000, 75_000]),
+            throttled: *rng.pick(&[0, 20, 150]),
+            empty_bodies: *rng.pick(&[0, 0, 20]),
+            empty_pages: *rng.pick(&[0, 5, 70, 70, 150]),
+            child_delay_ms: *rng.pick(&[0, 0, 2_000, 30_000, 75_000]),
             hides_from_ms: Cell::new(u64::MAX / 2),
-            trims_at_ms: Cell::new(if chance.permille(200) { chance.between(8_000, 25_000) } else { u64::MAX }),
+            trims_at_ms: Cell::new(if rng.permille(200) { rng.between(8_000, 25_000) } else { u64::MAX }),
             state: RefCell::default(),
         }
     }

@@ -18,10 +18,10 @@ use serde_json::{Value, json};
 use super::{Finding, aws::Aws};
 use crate::{
     Plan,
-    chance::{Chance, For},
     consumer_plan::ConsumerPlan,
     known_bad::KnownBad,
     regions::{Work, wire::RegionClient},
+    rng::{Purpose, Rng},
     world::EPOCH_MS,
 };
 
@@ -38,27 +38,27 @@ pub struct Stage {
     pub calm_ms: u64,
     pub aws: Aws,
     region: RegionClient,
-    chance: RefCell<Chance>,
+    rng: RefCell<Rng>,
     broken_rule: Option<Rule>,
     spawned: RefCell<Vec<LocalBoxFuture<'static, ()>>>,
 }
 
 impl Stage {
     pub fn new(region: RegionClient, run_plan: &Plan, plan: ConsumerPlan, known_bad: Option<KnownBad>) -> Self {
-        let mut chance = Chance::new(run_plan.seed, For::Consumers, 0);
+        let mut rng = Rng::new(run_plan.seed, Purpose::Consumers, 0);
         Self {
             plan,
             calm_ms: run_plan.run_ms.into(),
-            aws: Aws::new(&mut chance),
+            aws: Aws::new(&mut rng),
             region,
-            chance: chance.into(),
+            rng: rng.into(),
             broken_rule: if let Some(KnownBad::Consumers(rule)) = known_bad { Some(rule) } else { None },
             spawned: RefCell::default(),
         }
     }
 
-    fn chance(&self) -> RefMut<'_, Chance> {
-        self.chance.borrow_mut()
+    fn chance(&self) -> RefMut<'_, Rng> {
+        self.rng.borrow_mut()
     }
 
     pub fn permille(&self, chances: u32) -> bool {

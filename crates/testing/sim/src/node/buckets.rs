@@ -79,7 +79,7 @@ impl Node {
             return;
         }
         if let Some(what) = kernel.buckets.on_response(request, result.is_ok()) {
-            kernel.broken("buckets", what);
+            kernel.report_violation("buckets", what);
         }
         match result {
             Ok(_) if request & BEGIN != 0 => kernel.retry_request(request & !BEGIN),

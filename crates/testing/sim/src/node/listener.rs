@@ -34,7 +34,7 @@ const SLOW_US: u64 = 5_000;
 const FLOOD_CALL_COST: Cost = Cost(16);
 
 /// A call at the listener.
-pub enum Visit {
+pub enum IncomingCall {
     Request(ClientRequest),
     Api { number: usize, operation: Operation, body: Bytes, arrived_ms: u64 },
     Flood(u64),
@@ -42,7 +42,7 @@ pub enum Visit {
 
 /// Names a call that has begun.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Guest {
+pub enum CallId {
     Client { client: u8, attempt: u32 },
     Api(usize),
     Flood(u64),
@@ -65,7 +65,7 @@ pub enum ListenerEvent {
 pub struct Listener {
     queue: FairQueue<Waiting>,
     /// The permits of the calls that have begun.
-    seats: BTreeMap<Guest, QueuePermit>,
+    seats: BTreeMap<CallId, QueuePermit>,
     /// Counts the ticks while there are any.
     ticks: Option<u64>,
     /// When the next tick comes, unless the node is paused.
@@ -79,7 +79,7 @@ pub struct Listener {
 
 /// A call in the queue.
 struct Waiting {
-    visit: Visit,
+    call: IncomingCall,
     /// Whether it shares the flood's flow. Only such a call may be refused.
     floods: bool,
 }
@@ -117,30 +117,30 @@ impl Listener {
     }
 }
 
-impl Visit {
-    fn guest(&self) -> Guest {
+impl IncomingCall {
+    fn id(&self) -> CallId {
         match *self {
-            Self::Request(ClientRequest { client, attempt, .. }) => Guest::Client { client, attempt },
-            Self::Api { number, .. } => Guest::Api(number),
-            Self::Flood(number) => Guest::Flood(number),
+            Self::Request(ClientRequest { client, attempt, .. }) => CallId::Client { client, attempt },
+            Self::Api { number, .. } => CallId::Api(number),
+            Self::Flood(number) => CallId::Flood(number),
         }
     }
 }
 
 impl Node {
     /// A call arrives. During a flood, some calls of clients share its flow, so the checkers see refused writes.
-    pub fn knock(&mut self, visit: Visit, kernel: &mut Kernel) {
+    pub fn on_call(&mut self, call: IncomingCall, kernel: &mut Kernel) {
         // Each client is a caller of its own. The calls of the API share four callers, and the flood is caller 0.
-        let (intent, client) = match &visit {
-            Visit::Request(ClientRequest { client, request, .. }) => {
+        let (intent, client) = match &call {
+            IncomingCall::Request(ClientRequest { client, request, .. }) => {
                 let kind = if request.written_bytes().is_some() { Kind::Write } else { Kind::Read };
                 (Intent::new("request", kind, request.bucket()).queued(0), usize::from(*client))
             }
-            Visit::Api { number, operation, body, .. } => (operation.intent(body), number % 4),
-            Visit::Flood(_) => (Intent::new("flood", Kind::Range, "").queued(0), 0),
+            IncomingCall::Api { number, operation, body, .. } => (operation.intent(body), number % 4),
+            IncomingCall::Flood(_) => (Intent::new("flood", Kind::Range, "").queued(0), 0),
         };
         if intent.cost == Cost::NONE || kernel.known_bad == Some(KnownBad::NoTurns) {
-            return self.admit_call(visit, None, kernel);
+            return self.admit_call(call, None, kernel);
         }
 
         let floods = client == 0 && kernel.load.is_flooded();
@@ -150,31 +150,31 @@ impl Node {
         let mut claim = Claim::new(&caller, &intent, usize::MAX);
 
         match self.listener.queue.try_begin(now_us, &mut claim) {
-            Some(queue_permit) => self.admit_call(visit, Some(queue_permit), kernel),
+            Some(queue_permit) => self.admit_call(call, Some(queue_permit), kernel),
             None => {
                 cover!("door.waited");
-                if let Visit::Api { number, .. } = visit {
+                if let IncomingCall::Api { number, .. } = call {
                     kernel.api_goes_on(number);
                 }
-                if let Err(waiter) = self.listener.queue.wait(now_us, claim, Waiting { visit, floods }) {
-                    self.refuse_call(waiter.visit, waiter.floods, kernel);
+                if let Err(waiter) = self.listener.queue.wait(now_us, claim, Waiting { call, floods }) {
+                    self.refuse_call(waiter.call, waiter.floods, kernel);
                 }
             }
         }
         self.keep_ticking(kernel);
     }
 
-    /// Begins a call. It holds its permit, if it has one, until [`Node::leave`].
-    fn admit_call(&mut self, visit: Visit, queue_permit: Option<QueuePermit>, kernel: &mut Kernel) {
+    /// Begins a call. It holds its permit, if it has one, until [`Node::end_call`].
+    fn admit_call(&mut self, call: IncomingCall, queue_permit: Option<QueuePermit>, kernel: &mut Kernel) {
         if let Some(seat) = queue_permit {
-            self.listener.seats.insert(visit.guest(), seat);
+            self.listener.seats.insert(call.id(), seat);
         }
-        match visit {
-            Visit::Request(request) => self.on_client(request, kernel),
-            Visit::Api { number, operation, body, arrived_ms } => {
+        match call {
+            IncomingCall::Request(request) => self.on_client(request, kernel),
+            IncomingCall::Api { number, operation, body, arrived_ms } => {
                 self.run_call(number, operation, body, arrived_ms, kernel)
             }
-            Visit::Flood(number) => {
+            IncomingCall::Flood(number) => {
                 let after_us = kernel.work_for_flood(self.me);
                 self.schedule_at_listener(after_us, ListenerEvent::FloodCallEnds(number), kernel);
             }
@@ -182,29 +182,32 @@ impl Node {
     }
 
     /// Refuses a call as overloaded. That is a violation unless `is_allowed` is set.
-    fn refuse_call(&mut self, visit: Visit, is_allowed: bool, kernel: &mut Kernel) {
+    fn refuse_call(&mut self, call: IncomingCall, is_allowed: bool, kernel: &mut Kernel) {
         if !is_allowed {
-            kernel.broken("overload", format!("node-{} refuses {:?}, which floods nothing", self.me, visit.guest()));
+            kernel.report_violation(
+                "overload",
+                format!("node-{} refuses {:?}, which floods nothing", self.me, call.id()),
+            );
         }
-        match visit {
-            Visit::Request(ClientRequest { client, attempt, .. }) => {
+        match call {
+            IncomingCall::Request(ClientRequest { client, attempt, .. }) => {
                 cover!("door.request_refused");
                 let response = Err(Refused::new(ErrorCode::Overloaded, "overloaded"));
                 self.respond_to_client(client, attempt, ClientReply { response, covered: Default::default() }, kernel);
             }
-            Visit::Api { number, .. } => {
+            IncomingCall::Api { number, .. } => {
                 cover!("door.call_refused");
                 kernel.api_response(number, &Err(ApiError::throttling("overloaded")));
             }
-            Visit::Flood(_) => {}
+            IncomingCall::Flood(_) => {}
         }
     }
 
     /// Returns the permit of a call that has ended. The next call begins in an event of its own, because this may run
     /// within the step of a request.
-    pub(super) fn leave(&mut self, guest: Guest, kernel: &mut Kernel) {
-        let Some(queue_permit) = self.listener.seats.remove(&guest) else { return };
-        let cost = if matches!(guest, Guest::Flood(_)) { FLOOD_CALL_COST } else { Cost(1) };
+    pub(super) fn end_call(&mut self, call_id: CallId, kernel: &mut Kernel) {
+        let Some(queue_permit) = self.listener.seats.remove(&call_id) else { return };
+        let cost = if matches!(call_id, CallId::Flood(_)) { FLOOD_CALL_COST } else { Cost(1) };
         self.listener.queue.finish(kernel.clock_us(), queue_permit, cost);
         if self.listener.queue.waiting() > 0 {
             self.schedule_at_listener(0, ListenerEvent::Next, kernel);
@@ -216,7 +219,7 @@ impl Node {
         match event {
             ListenerEvent::Tick => self.listener_tick(kernel),
             ListenerEvent::Next => {}
-            ListenerEvent::FloodCallEnds(number) => self.leave(Guest::Flood(number), kernel),
+            ListenerEvent::FloodCallEnds(number) => self.end_call(CallId::Flood(number), kernel),
             ListenerEvent::Report { from, report, wants_reply } => {
                 self.listener.peer_delays.insert(from, PeerDelay { at_us: now_us, delay_us: report.delay_us });
                 self.listener.queue.on_report(now_us, id_of(from).0, report);
@@ -227,8 +230,8 @@ impl Node {
                 }
             }
         }
-        while let Some((Waiting { visit, .. }, queue_permit)) = self.listener.queue.admit_next() {
-            self.admit_call(visit, Some(queue_permit), kernel);
+        while let Some((Waiting { call, .. }, queue_permit)) = self.listener.queue.admit_next() {
+            self.admit_call(call, Some(queue_permit), kernel);
         }
     }
 
@@ -254,11 +257,11 @@ impl Node {
             self.listener.pause_counts_until_us = now_us + TIMEOUT_US;
         }
         let was_paused = now_us < self.listener.pause_counts_until_us;
-        for Waiting { visit, floods } in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {
+        for Waiting { call, floods } in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {
             if was_paused && !floods {
                 cover!("door.refused_after_pause");
             }
-            self.refuse_call(visit, floods || was_paused, kernel);
+            self.refuse_call(call, floods || was_paused, kernel);
         }
 
         if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.listener.queue.is_pressed(now_us) {

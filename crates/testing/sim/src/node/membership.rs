@@ -191,7 +191,7 @@ impl Host for MembershipHost<'_> {
     }
 
     fn random(&mut self) -> u64 {
-        self.node.chance.next()
+        self.node.rng.next()
     }
 
     fn disk_state(&self) -> DiskState {
@@ -250,7 +250,7 @@ impl Host for MembershipHost<'_> {
             cover!("gossip.buckets_learnt");
         }
         if let Some(what) = self.kernel.buckets.on_served(table) {
-            self.kernel.broken("buckets", what);
+            self.kernel.report_violation("buckets", what);
         }
     }
 

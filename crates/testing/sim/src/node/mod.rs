@@ -49,7 +49,7 @@ use self::{
     api::ApiTask,
     lifecycle::Lifecycle,
     link::Link,
-    listener::{Guest, Listener},
+    listener::{CallId, Listener},
     maintenance::MaintenanceTask,
     requests::Requests,
     store::{Store, StoreEvent},
@@ -58,19 +58,19 @@ use self::{
 pub use self::{
     api::Owner,
     lifecycle::StopOrder,
-    listener::{ListenerEvent, Visit},
+    listener::{IncomingCall, ListenerEvent},
     membership::initial_buckets,
     requests::SimHost,
     tables::TableCaller,
 };
 use crate::{
-    chance::{Chance, For},
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
     known_bad::KnownBad,
     message::{ClientReply, ReplyStream},
     network::Delivery,
+    rng::{Purpose, Rng},
     world::{BackupEvent, Event, Kernel, NodeEvent, RESTORE_CLIENT, Shape, View, id_of, index_of, say},
 };
 
@@ -181,8 +181,8 @@ pub struct Node {
     version_at_start: u64,
     /// The factor by which the disk is slower than usual.
     slow_disk: u64,
-    chance: Chance,
-    disk_chance: Chance,
+    rng: Rng,
+    disk_chance: Rng,
 }
 
 impl Node {
@@ -200,8 +200,8 @@ impl Node {
 
         // Each process draws from random streams of its own.
         let stream = u64::from(me) << 16 | u64::from(process_number & 0xffff);
-        let mut chance = Chance::new(plan.seed, For::Gossip, stream);
-        let temporary_incarnation = chance.next() | 1 << 63;
+        let mut rng = Rng::new(plan.seed, Purpose::Gossip, stream);
+        let temporary_incarnation = rng.next() | 1 << 63;
         let (mut store, opened) = Store::open(disk, plan, me, temporary_incarnation, found, kernel)?;
         let born = begins_incarnation(identity, &opened, &mut store, kernel);
 
@@ -213,7 +213,7 @@ impl Node {
         let peers = (0..shape.nodes()).map(status).collect();
         let links = link::links(&shape);
 
-        let now = (kernel.clock_us(), chance.next());
+        let now = (kernel.clock_us(), rng.next());
         let Identity { incarnation, boot, .. } = *identity;
         let started =
             Started { incarnation, boot, nonce: temporary_incarnation, found: opened.commit, durable: opened.commit };
@@ -260,8 +260,8 @@ impl Node {
             lifecycle: Lifecycle::new(),
             version_at_start: version,
             slow_disk: 1,
-            chance,
-            disk_chance: Chance::new(plan.seed, For::Disk, stream),
+            rng,
+            disk_chance: Rng::new(plan.seed, Purpose::Disk, stream),
             shape,
         };
         node.count_lost_handover(kernel);
@@ -280,7 +280,7 @@ impl Node {
     /// Starts the drivers, greets the founders, and schedules the periodic work.
     fn begin(&mut self, kernel: &mut Kernel) {
         // The offset keeps the nodes of a run from acting in step.
-        let offset = self.chance.below(POLL_US);
+        let offset = self.rng.below(POLL_US);
         self.drive_membership(kernel, |driver, host| driver.start(host));
         self.start_maintenance(offset / 2, kernel);
         self.start_handoff(kernel);
@@ -427,7 +427,7 @@ impl Node {
         if client == RESTORE_CLIENT {
             return kernel.backup_after(0, attempt, Some(self.me), BackupEvent::Stored(response));
         }
-        self.leave(Guest::Client { client, attempt }, kernel);
+        self.end_call(CallId::Client { client, attempt }, kernel);
         let endpoint = self.shape.nodes() + client;
         if let Delivery::Arrives { after_us, .. } = kernel.network.datagram(self.me, endpoint) {
             kernel.after(after_us, Event::Response { client, attempt, response: Box::new(response) });

@@ -16,7 +16,7 @@ use dynamo_table_layer::regions::{
 use parking_lot::Mutex;
 
 use super::{Work, name};
-use crate::chance::{Chance, For};
+use crate::rng::{Purpose, Rng};
 
 /// A caller gives up after this time. The node may have crashed. A relayed call of the API takes longer.
 const TIMEOUT_US: u64 = 3_000_000;
@@ -55,7 +55,7 @@ pub struct Wire {
     /// Lines for the trace.
     pub messages: Vec<String>,
     delay_us: u64,
-    chance: Chance,
+    rng: Rng,
     last_number: u64,
     /// By time, and then in the order of scheduling.
     due: BTreeMap<(u64, u64), Due>,
@@ -69,7 +69,7 @@ impl Wire {
             cuts: BTreeSet::new(),
             messages: Vec::new(),
             delay_us: u64::from(delay_ms) * 1000,
-            chance: Chance::new(seed, For::Link, 1 << 31),
+            rng: Rng::new(seed, Purpose::Link, 1 << 31),
             last_number: 0,
             due: BTreeMap::new(),
             open: BTreeMap::new(),
@@ -84,10 +84,10 @@ impl Wire {
     /// How long a message takes. `None` if it is lost.
     fn travel_us(&mut self, path: Option<(usize, usize)>) -> Option<u64> {
         let Some(path) = path else { return Some(0) };
-        if self.cuts.contains(&path) || self.chance.permille(2) {
+        if self.cuts.contains(&path) || self.rng.permille(2) {
             return None;
         }
-        Some(self.delay_us + self.chance.below(self.delay_us / 2))
+        Some(self.delay_us + self.rng.below(self.delay_us / 2))
     }
 
     /// Opens a call that fails after the timeout, and returns its number.
@@ -140,11 +140,11 @@ impl RegionClient {
             let path = (self.region != region).then_some((self.region, region));
             let timeout_us = if matches!(work, Work::Api(..) | Work::Rejoin(_)) { API_TIMEOUT_US } else { TIMEOUT_US };
             let number = wire.begin(path.map(|(from, to)| (to, from)), timeout_us);
-            let via = node.map(|node| node as u8).ok_or(wire.chance.below(64) as u8);
+            let via = node.map(|node| node as u8).ok_or(wire.rng.below(64) as u8);
             if let Some(us) = wire.travel_us(path) {
                 // Some messages between regions arrive a second time. No open call has the number 0 of that copy.
-                if path.is_some() && wire.chance.permille(50) {
-                    let late_us = us + wire.chance.below(LATE_US);
+                if path.is_some() && wire.rng.permille(50) {
+                    let late_us = us + wire.rng.below(LATE_US);
                     wire.after(late_us, Due::Arrives(Arrival { number: 0, region, via, work: work.clone() }));
                 }
                 wire.after(us, Due::Arrives(Arrival { number, region, via, work }));

@@ -6,14 +6,14 @@ use super::{
     workload::add,
 };
 use crate::{
-    chance::Chance,
     consumer_plan::{ConsumerPlan, Story},
     fault::Fault,
     plan::Plan,
+    rng::Rng,
 };
 
 /// A move from or to AWS, a move after which two nodes die, one after a loss, or one among any faults.
-pub fn copy(seed: u64, shape: &mut Chance) -> Plan {
+pub fn copy(seed: u64, shape: &mut Rng) -> Plan {
     let mut consumer = ConsumerPlan { lost_writes: *shape.pick(&[0, 0, 30]), ..of_story(Story::Copy, shape) };
     let plan = match shape.below(10) {
         0..4 => {
@@ -37,7 +37,7 @@ pub fn copy(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 /// A trigger on a calm cluster, which may lie behind the model of AWS, or on one among faults.
-pub fn trigger(seed: u64, shape: &mut Chance) -> Plan {
+pub fn trigger(seed: u64, shape: &mut Rng) -> Plan {
     let consumer = ConsumerPlan { old_is_aws: shape.permille(400), ..of_story(Story::Trigger, shape) };
     // A calm run is longer, so that it has room for several takeovers.
     let is_calm = consumer.old_is_aws || shape.permille(300);
@@ -47,7 +47,7 @@ pub fn trigger(seed: u64, shape: &mut Chance) -> Plan {
     )
 }
 
-fn of_story(story: Story, shape: &mut Chance) -> ConsumerPlan {
+fn of_story(story: Story, shape: &mut Rng) -> ConsumerPlan {
     let stop_ms = shape.between(10_000, 28_000) as u32;
     ConsumerPlan {
         story,
@@ -61,12 +61,12 @@ fn of_story(story: Story, shape: &mut Chance) -> ConsumerPlan {
 }
 
 /// A cluster with N = 1 and no faults.
-fn calm(seed: u64, shape: &mut Chance) -> Plan {
+fn calm(seed: u64, shape: &mut Rng) -> Plan {
     cluster(seed, shape, &[1], 1, 0)
 }
 
 /// Right after the last write, some partitions lose their majority. Their logs have records that no shard has yet.
-fn two_nodes_die(seed: u64, shape: &mut Chance, stop_ms: u32) -> Plan {
+fn two_nodes_die(seed: u64, shape: &mut Rng, stop_ms: u32) -> Plan {
     let mut plan = cluster(seed, shape, &[3], 5, 0);
     plan.run_ms = stop_ms + shape.between(12_000, 40_000) as u32;
     for node in shape.some_of(5, 2) {

@@ -6,7 +6,7 @@ use super::{
     tables::cluster,
     workload::{Mix, add, faults, fill},
 };
-use crate::{chance::Chance, edit::Edit, fault::Fault, plan::Plan};
+use crate::{edit::Edit, fault::Fault, plan::Plan, rng::Rng};
 
 const FOUNDERS: u8 = 3;
 const SPARES: u8 = 4;
@@ -21,10 +21,10 @@ enum Step {
     RestartAll,
 }
 
-pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
+pub fn long_life(seed: u64, shape: &mut Rng) -> Plan {
     use Step::*;
     let mut plan = cluster(seed, shape, &[FOUNDERS], FOUNDERS, SPARES);
-    let chance = &mut faults(seed);
+    let rng = &mut faults(seed);
     plan.cluster.nodes = FOUNDERS + SPARES;
     plan.keys = 16;
     plan.clear_table_requests();
@@ -35,12 +35,12 @@ pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
 
     // The steps come in a random order.
     for index in (1..steps.len()).rev() {
-        steps.swap(index, chance.index(index + 1));
+        steps.swap(index, rng.index(index + 1));
     }
 
     for step in steps {
-        let member = *chance.pick(&members);
-        let begin_ms = at_ms + chance.below(500);
+        let member = *rng.pick(&members);
+        let begin_ms = at_ms + rng.below(500);
         match step {
             ReplaceFounder | GrowAndShrink => {
                 let joins = spares.next().expect("there is one for each such step");
@@ -53,10 +53,10 @@ pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
                 at_ms += STEP_MS / 2;
                 add(&mut plan, at_ms + STEP_MS - 500, 100, Fault::Crash { node: leaves, power: false });
             }
-            LoseDisk => add(&mut plan, begin_ms, chance.between(20, 1_000), Fault::Wipe { node: member }),
+            LoseDisk => add(&mut plan, begin_ms, rng.between(20, 1_000), Fault::Wipe { node: member }),
             RestartAll => {
                 for node in 0..plan.cluster.nodes {
-                    add(&mut plan, begin_ms, chance.between(200, 2_000), Fault::Crash { node, power: false });
+                    add(&mut plan, begin_ms, rng.between(200, 2_000), Fault::Crash { node, power: false });
                 }
             }
         }
@@ -64,7 +64,7 @@ pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
     }
 
     // A client's request would bring an empty node the ring, so the last disk is lost when the clients stop.
-    add(&mut plan, at_ms - 10, 10, Fault::Wipe { node: *chance.pick(&members) });
+    add(&mut plan, at_ms - 10, 10, Fault::Wipe { node: *rng.pick(&members) });
     plan.run_ms = at_ms as u32;
     fill(&mut plan, Mix { clients: 2, per_second: 2, ..Mix::USUAL });
 
@@ -72,7 +72,7 @@ pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
     match shape.below(5) {
         0 => backups::add_backups(Plan { table: None, ..plan }, seed),
         1 => api::with_tables(plan, seed),
-        2 => api::with_stream(api::with_indexes(plan, seed), chance),
+        2 => api::with_stream(api::with_indexes(plan, seed), rng),
         3 => regions::with_regions(plan, shape),
         _ => api::with_archiver(api::with_transfers(plan, seed), seed),
     }

@@ -6,15 +6,15 @@ use super::{
     workload::{Mix, add, faults, fill},
 };
 use crate::{
-    chance::Chance,
     edit::Edit,
     fault::Fault,
     plan::{BucketPlan, Plan},
+    rng::Rng,
     table_plan::RequestKind,
 };
 
 /// Adds clients of buckets. A quarter of the plans lose their table.
-fn with_buckets(mut plan: Plan, shape: &mut Chance) -> Plan {
+fn with_buckets(mut plan: Plan, shape: &mut Rng) -> Plan {
     plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::STRICT];
     plan.keys = 24;
     // Few writes replace others, because those hide what was lost.
@@ -26,100 +26,95 @@ fn with_buckets(mut plan: Plan, shape: &mut Chance) -> Plan {
 }
 
 /// A node is away, or not. Then several others lose their disks, all but one at most.
-pub fn most_disks(seed: u64, shape: &mut Chance) -> Plan {
+pub fn most_disks(seed: u64, shape: &mut Rng) -> Plan {
     let members = *shape.pick(&[3, 3, 5, 6]);
     let plan = cluster(seed, shape, &[1, 2, 3, 3, 3, 3, 3, 4, 5], members, 1);
-    let chance = &mut faults(seed);
+    let rng = &mut faults(seed);
     let mut plan = with_buckets(plan, shape);
-    let at = chance.between(10_000, 13_000);
+    let at = rng.between(10_000, 13_000);
     let spare = plan.cluster.nodes - 1;
-    slow_down(&mut plan, chance);
-    let roles = chance.some_of(spare, spare.into());
+    slow_down(&mut plan, rng);
+    let roles = rng.some_of(spare, spare.into());
     let survivor = roles[0];
-    let lost = &roles[1..=chance.between(2, u64::from(spare) - 1) as usize];
+    let lost = &roles[1..=rng.between(2, u64::from(spare) - 1) as usize];
     let away = [Fault::Crash { node: survivor, power: false }, cut(vec![survivor], others(&plan, &[survivor]), true)];
-    if chance.permille(800) {
-        let missed = chance.between(1_000, 3_000);
-        add(&mut plan, at - missed, missed + chance.below(6_000), chance.pick(&away).clone());
+    if rng.permille(800) {
+        let missed = rng.between(1_000, 3_000);
+        add(&mut plan, at - missed, missed + rng.below(6_000), rng.pick(&away).clone());
     }
     for node in lost.iter().copied() {
-        let loss = chance.pick(&[Fault::Wipe { node }, Fault::Wipe { node }, Fault::RollBack { node }]).clone();
+        let loss = rng.pick(&[Fault::Wipe { node }, Fault::Wipe { node }, Fault::RollBack { node }]).clone();
 
         // A rollback needs an earlier fault of its kind, which takes the copy.
         if loss != (Fault::Wipe { node }) {
-            add(&mut plan, chance.between(3_000, 5_000), 50, loss.clone());
+            add(&mut plan, rng.between(3_000, 5_000), 50, loss.clone());
         }
-        let later = *chance.pick(&[1, 1, 2_000]);
-        add(&mut plan, at + chance.below(later), chance.between(20, 3_000), loss);
+        let later = *rng.pick(&[1, 1, 2_000]);
+        add(&mut plan, at + rng.below(later), rng.between(20, 3_000), loss);
     }
-    if chance.permille(400) {
-        scatter(&mut plan, chance, 10_000, any_fault);
+    if rng.permille(400) {
+        scatter(&mut plan, rng, 10_000, any_fault);
     }
-    if chance.permille(700) {
-        edit(&mut plan, at + chance.below(9_000), survivor, Edit::AcceptLoss);
+    if rng.permille(700) {
+        edit(&mut plan, at + rng.below(9_000), survivor, Edit::AcceptLoss);
     }
-    let joins = *chance.pick(&[at - 1_500, 22_000, 22_000]);
+    let joins = *rng.pick(&[at - 1_500, 22_000, 22_000]);
     edit(&mut plan, joins, roles[1], Edit::Join { node: spare });
     plan
 }
 
 /// A minority misses a join, or its end. The other members lose their disks, while the new node is away.
-pub fn after_join(seed: u64, shape: &mut Chance) -> Plan {
+pub fn after_join(seed: u64, shape: &mut Rng) -> Plan {
     let members = *shape.pick(&[3, 5, 5]);
     let plan = cluster(seed, shape, &[1, 1, 2, 3, 3], members, 1);
-    let chance = &mut faults(seed);
+    let rng = &mut faults(seed);
     let mut plan = with_buckets(plan, shape);
     let joins = 7_000;
-    let at = chance.between(9_000, 12_000);
+    let at = rng.between(9_000, 12_000);
     let spare = plan.cluster.nodes - 1;
-    let roles = chance.some_of(spare, spare.into());
-    let (survivors, lost) = roles.split_at(1 + chance.below(u64::from(spare - 1) / 2) as usize);
+    let roles = rng.some_of(spare, spare.into());
+    let (survivors, lost) = roles.split_at(1 + rng.below(u64::from(spare - 1) / 2) as usize);
     edit(&mut plan, joins, lost[0], Edit::Join { node: spare });
     for node in survivors.iter().copied() {
-        let from = joins - 500 + chance.below(2_000);
+        let from = joins - 500 + rng.below(2_000);
         add(&mut plan, from, at + 100 - from, Fault::Crash { node, power: false });
     }
     for node in lost.iter().copied() {
-        add(&mut plan, at, chance.between(20, 2_000), Fault::Wipe { node });
+        add(&mut plan, at, rng.between(20, 2_000), Fault::Wipe { node });
     }
     let away = [Fault::Crash { node: spare, power: false }, cut(vec![spare], others(&plan, &[spare]), true)];
-    add(&mut plan, at, chance.between(3_000, 12_000), chance.pick(&away).clone());
-    edit(&mut plan, at + chance.between(3_000, 6_000), survivors[0], Edit::AcceptLoss);
-    if chance.permille(500) {
+    add(&mut plan, at, rng.between(3_000, 12_000), rng.pick(&away).clone());
+    edit(&mut plan, at + rng.between(3_000, 6_000), survivors[0], Edit::AcceptLoss);
+    if rng.permille(500) {
         edit(&mut plan, 25_000, survivors[0], Edit::Join { node: spare });
     }
     plan
 }
 
 /// One replica misses writes. An old copy of a second one starts and reaches only the first. The third comes back last.
-pub fn old_copy(seed: u64, shape: &mut Chance) -> Plan {
+pub fn old_copy(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = cluster(seed, shape, &[3], 3, 0);
-    let chance = &mut faults(seed);
+    let rng = &mut faults(seed);
     plan.cluster.nodes = 3;
     plan.run_ms = 36_000;
     let table = plan.table.take();
     plan = Plan { table, ..with_buckets(plan, shape) };
-    let roles = chance.some_of(3, 3);
+    let roles = rng.some_of(3, 3);
     let behind = roles[0];
     let node = roles[1];
     let ahead = roles[2];
-    let copied = chance.between(5_000, 6_000);
-    let at = chance.between(13_000, 15_000);
-    add(&mut plan, copied - 500, at + 500 - copied + chance.below(500), Fault::Crash { node: behind, power: false });
+    let copied = rng.between(5_000, 6_000);
+    let at = rng.between(13_000, 15_000);
+    add(&mut plan, copied - 500, at + 500 - copied + rng.below(500), Fault::Crash { node: behind, power: false });
     add(&mut plan, copied, 50, Fault::PutBack { node });
-    add(&mut plan, at, chance.between(20, 1_000), Fault::PutBack { node });
+    add(&mut plan, at, rng.between(20, 1_000), Fault::PutBack { node });
     let away = [Fault::Crash { node: ahead, power: false }, cut(vec![ahead], others(&plan, &[ahead]), true)];
-    add(&mut plan, at, chance.between(3_000, 14_000), chance.pick(&away).clone());
-    if chance.permille(300) {
-        add(
-            &mut plan,
-            at + chance.between(7_000, 13_000),
-            chance.between(100, 6_000),
-            Fault::Crash { node, power: false },
-        );
+    add(&mut plan, at, rng.between(3_000, 14_000), rng.pick(&away).clone());
+    if rng.permille(300) {
+        add(&mut plan, at + rng.between(7_000, 13_000), rng.between(100, 6_000), Fault::Crash { node, power: false });
     }
     // Later writes would replace most of what is lost.
-    let written = *chance.pick(&[0, 8]);
+    let written = *rng.pick(&[0, 8]);
     for request in plan.table.iter_mut().flat_map(|table| &mut table.requests) {
         request.via %= 3;
         if u64::from(request.at_ms) + 200 > at && request.item >= written {
@@ -130,9 +125,9 @@ pub fn old_copy(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 /// Each partition keeps a majority at all times.
-pub fn borne(seed: u64, shape: &mut Chance) -> Plan {
+pub fn borne(seed: u64, shape: &mut Rng) -> Plan {
     let members = *shape.pick(&[3, 6]);
-    let chance = &mut faults(seed);
+    let rng = &mut faults(seed);
     let mut plan = cluster(seed, shape, &[3], members, 0);
     plan.cluster.zones = 3;
     plan.run_ms = 45_000;
@@ -140,7 +135,7 @@ pub fn borne(seed: u64, shape: &mut Chance) -> Plan {
     for zone in 0..3 {
         let at = 4_000 + 14_000 * u64::from(zone);
         for node in (zone..plan.cluster.nodes).step_by(3).take(usize::from(members / 3)) {
-            add(&mut plan, at + chance.below(500), chance.between(20, 2_000), Fault::Wipe { node });
+            add(&mut plan, at + rng.below(500), rng.between(20, 2_000), Fault::Wipe { node });
         }
     }
     plan

@@ -4,10 +4,10 @@ use super::{
     api, tables,
     workload::{Mix, add, fill, five_nodes},
 };
-use crate::{chance::Chance, fault::Fault, plan::Plan};
+use crate::{fault::Fault, plan::Plan, rng::Rng};
 
 /// A flood, mostly beside the clients of buckets, and sometimes among crashes and cuts.
-pub fn buckets(seed: u64, shape: &mut Chance) -> Plan {
+pub fn buckets(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = five_nodes(seed, shape, 25_000);
     if shape.permille(750) {
         fill(&mut plan, Mix::USUAL);
@@ -20,17 +20,17 @@ pub fn buckets(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 /// A flood while single nodes of a table fail.
-pub fn failover(seed: u64, shape: &mut Chance) -> Plan {
+pub fn failover(seed: u64, shape: &mut Rng) -> Plan {
     flooded(tables::failover(seed, shape), shape)
 }
 
 /// A flood beside bank transfers.
-pub fn transactions(seed: u64, shape: &mut Chance) -> Plan {
+pub fn transactions(seed: u64, shape: &mut Rng) -> Plan {
     flooded(api::transactions(seed, shape), shape)
 }
 
 /// The flood comes through one listener, or through all.
-fn flooded(mut plan: Plan, shape: &mut Chance) -> Plan {
+fn flooded(mut plan: Plan, shape: &mut Rng) -> Plan {
     let all = Vec::from_iter(0..plan.cluster.nodes);
     let listeners = if shape.permille(750) { all } else { vec![tables::any_node(&plan, shape)] };
     let overload = Fault::Overload { percent: *shape.pick(&[120, 300, 300, 600]), doors: listeners };

@@ -2,14 +2,14 @@
 
 use super::{disks, network, nodes, ring, workload};
 use crate::{
-    chance::Chance,
     plan::{BucketPlan, OpKind, Plan},
+    rng::Rng,
 };
 
-type Source = fn(u64, &mut Chance) -> Plan;
+type Source = fn(u64, &mut Rng) -> Plan;
 
 /// Each bucket of the plan becomes three: one for each type.
-fn typed(sources: &[Source], seed: u64, shape: &mut Chance) -> Plan {
+fn typed(sources: &[Source], seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = shape.pick(sources)(seed, shape);
     let first = shape.below(plan.buckets.len() as u64) as usize;
     plan.buckets.rotate_left(first);
@@ -18,7 +18,7 @@ fn typed(sources: &[Source], seed: u64, shape: &mut Chance) -> Plan {
     Plan { buckets, typed: true, ..plan }
 }
 
-pub fn faults(seed: u64, shape: &mut Chance) -> Plan {
+pub fn faults(seed: u64, shape: &mut Rng) -> Plan {
     let sources = [
         nodes::crashes,
         nodes::restarts,
@@ -34,12 +34,12 @@ pub fn faults(seed: u64, shape: &mut Chance) -> Plan {
     typed(&sources, seed, shape)
 }
 
-pub fn apart(seed: u64, shape: &mut Chance) -> Plan {
+pub fn apart(seed: u64, shape: &mut Rng) -> Plan {
     typed(&[workload::forgetful, workload::deletes_apart, workload::flapping_replicas, network::long_cut], seed, shape)
 }
 
 /// Clients mostly add, and stop before the cut heals. So nothing makes the merged keys smaller.
-pub fn full(seed: u64, shape: &mut Chance) -> Plan {
+pub fn full(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = Plan { run_ms: 60_000, ..typed(&[workload::deletes_apart], seed, shape) };
     for ops in &mut plan.clients {
         ops.retain(|op| op.at_ms < plan.run_ms);
@@ -50,7 +50,7 @@ pub fn full(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
-pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
+pub fn lost_disks(seed: u64, shape: &mut Rng) -> Plan {
     let sources = [
         disks::wiped,
         disks::put_back,
@@ -64,7 +64,7 @@ pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
     typed(&sources, seed, shape)
 }
 
-pub fn ring_changes(seed: u64, shape: &mut Chance) -> Plan {
+pub fn ring_changes(seed: u64, shape: &mut Rng) -> Plan {
     let sources = [ring::changes, ring::strict, ring::dead, ring::left, ring::troubled, ring::wiped, nodes::long_away];
     typed(&sources, seed, shape)
 }

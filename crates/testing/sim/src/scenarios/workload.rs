@@ -1,9 +1,9 @@
 //! The clients' operations, and scenarios about them.
 
 use crate::{
-    chance::{Chance, For},
     fault::{Fault, TimedFault},
     plan::{BucketPlan, ClusterPlan, DurabilityPlan, NetworkPlan, OpKind, Plan, PlannedOp, collect_every_ms},
+    rng::{Purpose, Rng},
 };
 
 /// When clients begin, milliseconds. The nodes know each other by then.
@@ -30,14 +30,14 @@ impl Mix {
 }
 
 /// Five nodes with three buckets, and no faults.
-pub fn five_nodes(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
+pub fn five_nodes(seed: u64, rng: &mut Rng, run_ms: u32) -> Plan {
     Plan {
         scenario: String::new(),
         seed,
         cluster: ClusterPlan {
             nodes: 5,
             spares: 0,
-            zones: *chance.pick(&[1, 3, 5]),
+            zones: *rng.pick(&[1, 3, 5]),
             replication: 3,
             partitions: 16,
             durability: DurabilityPlan::Fsync,
@@ -47,13 +47,13 @@ pub fn five_nodes(seed: u64, chance: &mut Chance, run_ms: u32) -> Plan {
             quorum_read_every_ms: 0,
         },
         network: NetworkPlan {
-            latency_us: chance.between(50, 1_000) as u32,
-            jitter_us: chance.between(20, 2_000) as u32,
+            latency_us: rng.between(50, 1_000) as u32,
+            jitter_us: rng.between(20, 2_000) as u32,
             zone_us: 0,
         },
         buckets: vec![BucketPlan::DEFAULT, BucketPlan::STRICT, BucketPlan::LATEST],
         typed: false,
-        keys: chance.between(6, 40) as u16,
+        keys: rng.between(6, 40) as u16,
         value_bytes: 16,
         run_ms,
         settle_ms: 90_000,
@@ -76,12 +76,12 @@ pub fn fill(plan: &mut Plan, mix: Mix) {
 
 /// The operations of one client, from a random stream of its own.
 fn ops(plan: &Plan, mix: Mix, client: u8) -> Vec<PlannedOp> {
-    let mut chance = Chance::new(plan.seed, For::Clients, client.into());
+    let mut rng = Rng::new(plan.seed, Purpose::Clients, client.into());
     let mean_ms = 1000 / mix.per_second.max(1);
     let mut ops = Vec::new();
-    let mut at_ms = BEGIN_MS + chance.below(u64::from(mean_ms)) as u32;
+    let mut at_ms = BEGIN_MS + rng.below(u64::from(mean_ms)) as u32;
     while at_ms < plan.run_ms {
-        let what = match chance.below(100) as u32 {
+        let what = match rng.below(100) as u32 {
             share if share < mix.get => OpKind::Get,
             share if share < mix.get + mix.put => OpKind::Put,
             share if share < mix.get + mix.put + mix.blind => OpKind::BlindPut,
@@ -89,18 +89,18 @@ fn ops(plan: &Plan, mix: Mix, client: u8) -> Vec<PlannedOp> {
             _ => OpKind::Delete,
         };
         // The lower of two random keys, so that some keys are used more than others.
-        let key = chance.below(plan.keys.into()).min(chance.below(plan.keys.into())) as u16;
-        let anywhere = chance.below(100) < u64::from(mix.anywhere);
-        let via = anywhere.then(|| chance.below(plan.cluster.nodes.into()) as u8);
+        let key = rng.below(plan.keys.into()).min(rng.below(plan.keys.into())) as u16;
+        let anywhere = rng.below(100) < u64::from(mix.anywhere);
+        let via = anywhere.then(|| rng.below(plan.cluster.nodes.into()) as u8);
         ops.push(PlannedOp { at_ms, key, what, via });
-        at_ms += chance.between(1, u64::from(2 * mean_ms)) as u32;
+        at_ms += rng.between(1, u64::from(2 * mean_ms)) as u32;
     }
     ops
 }
 
 /// A stream of random numbers for faults only.
-pub fn faults(seed: u64) -> Chance {
-    Chance::new(seed, For::Faults, 0)
+pub fn faults(seed: u64) -> Rng {
+    Rng::new(seed, Purpose::Faults, 0)
 }
 
 /// Adds a fault.
@@ -109,7 +109,7 @@ pub fn add(plan: &mut Plan, at_ms: u64, for_ms: u64, what: Fault) {
 }
 
 /// Eight clients write three keys, often without a context, so the keys reach their limit of siblings.
-pub fn hot_keys(seed: u64, shape: &mut Chance) -> Plan {
+pub fn hot_keys(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = five_nodes(seed, shape, 40_000);
     plan.keys = 3;
     plan.cluster.siblings_max = 12;
@@ -120,7 +120,7 @@ pub fn hot_keys(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 /// A third of the operations are deletes, which race with writes and with hints.
-pub fn deletes(seed: u64, shape: &mut Chance) -> Plan {
+pub fn deletes(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = five_nodes(seed, shape, 45_000);
     plan.keys = 8;
     fill(&mut plan, Mix { get: 25, put: 10, blind: 10, update: 20, ..Mix::USUAL });
@@ -131,30 +131,25 @@ pub fn deletes(seed: u64, shape: &mut Chance) -> Plan {
 
 /// The cluster is cut in two for a long time. Each side writes, and deletes what it has read, without knowing what the
 /// other side does.
-pub fn deletes_apart(seed: u64, shape: &mut Chance) -> Plan {
+pub fn deletes_apart(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = five_nodes(seed, shape, 150_000);
     plan.keys = 10;
     plan.buckets = vec![BucketPlan { w: Some(1), ..BucketPlan::DEFAULT }, BucketPlan::DEFAULT, BucketPlan::LATEST];
     fill(&mut plan, Mix { per_second: 2, get: 20, put: 10, blind: 15, update: 15, anywhere: 100, ..Mix::USUAL });
-    let mut chance = faults(seed);
-    let few = chance.between(1, 2) as usize;
-    let (from, to) = super::network::split_endpoints(&mut chance, &plan, few);
-    let at = chance.between(5_000, 15_000);
-    let lasts = chance.between(90_000, 120_000);
+    let mut rng = faults(seed);
+    let few = rng.between(1, 2) as usize;
+    let (from, to) = super::network::split_endpoints(&mut rng, &plan, few);
+    let at = rng.between(5_000, 15_000);
+    let lasts = rng.between(90_000, 120_000);
     add(&mut plan, at, lasts, Fault::Cut { from, to, both: true, flap_ms: 0 });
     // A node that may hold hints loses power before it can deliver them, and comes back with them later.
-    let node = chance.below(5) as u8;
-    add(
-        &mut plan,
-        at + chance.between(1_000, lasts),
-        chance.between(1_000, 20_000),
-        Fault::Crash { node, power: true },
-    );
+    let node = rng.below(5) as u8;
+    add(&mut plan, at + rng.between(1_000, lasts), rng.between(1_000, 20_000), Fault::Crash { node, power: true });
     plan
 }
 
 /// Nearly all operations read a key and replace what they have read.
-pub fn sets(seed: u64, shape: &mut Chance) -> Plan {
+pub fn sets(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = five_nodes(seed, shape, 45_000);
     plan.keys = 10;
     plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::STRICT];
@@ -166,43 +161,43 @@ pub fn sets(seed: u64, shape: &mut Chance) -> Plan {
 
 /// One replica after the other is away for a short time. So the same fallbacks mint versions for the same keys again
 /// and again.
-pub fn forgetful(seed: u64, shape: &mut Chance) -> Plan {
+pub fn forgetful(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = five_nodes(seed, shape, 60_000);
     plan.keys = 6;
     plan.buckets = vec![BucketPlan { w: Some(1), ..BucketPlan::DEFAULT }, BucketPlan::DEFAULT];
     fill(&mut plan, Mix { get: 20, put: 15, blind: 35, update: 25, anywhere: 100, ..Mix::USUAL });
-    let mut chance = faults(seed);
+    let mut rng = faults(seed);
     let mut at = 4_000;
     while at + 8_000 < u64::from(plan.run_ms) {
-        let lasts = chance.between(1_500, 3_500);
-        for node in chance.some_of(5, 3) {
+        let lasts = rng.between(1_500, 3_500);
+        for node in rng.some_of(5, 3) {
             add(&mut plan, at, lasts, Fault::Crash { node, power: false });
         }
-        at += lasts + chance.between(4_000, 8_000);
+        at += lasts + rng.between(4_000, 8_000);
     }
     plan
 }
 
 /// With W = 1, a hint may be the only copy. Its replica loses power again while it receives the hint.
-pub fn flapping_replicas(seed: u64, shape: &mut Chance) -> Plan {
+pub fn flapping_replicas(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = five_nodes(seed, shape, 60_000);
     plan.keys = 12;
     plan.buckets = vec![BucketPlan { w: Some(1), ..BucketPlan::DEFAULT }];
     fill(&mut plan, Mix { per_second: 6, get: 15, put: 20, blind: 35, update: 25, anywhere: 100, ..Mix::USUAL });
-    let mut chance = faults(seed);
+    let mut rng = faults(seed);
     for node in 0..5 {
-        let times = chance.between(50, 200) as u32;
+        let times = rng.between(50, 200) as u32;
         add(&mut plan, 2_500, 60_000, Fault::DiskSlow { node, times });
     }
     let mut at = 4_000;
     while at + 8_000 < u64::from(plan.run_ms) {
-        let away = chance.between(1_500, 4_000);
-        let back = chance.between(60, 700);
-        for node in chance.some_of(5, 4) {
+        let away = rng.between(1_500, 4_000);
+        let back = rng.between(60, 700);
+        for node in rng.some_of(5, 4) {
             add(&mut plan, at, away, Fault::Crash { node, power: true });
             add(&mut plan, at + away + back, 1_000, Fault::Crash { node, power: true });
         }
-        at += away + back + chance.between(3_000, 6_000);
+        at += away + back + rng.between(3_000, 6_000);
     }
     plan
 }

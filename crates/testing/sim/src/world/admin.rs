@@ -111,7 +111,7 @@ impl Kernel {
                 let what = format!(
                     "node-{node} says that version {version} is the newest, and {known_before} was known before"
                 );
-                self.broken("register", what);
+                self.report_violation("register", what);
             }
             Ok(_) => cover!("look.confirmed"),
             Err(why) => {
@@ -129,7 +129,7 @@ impl Kernel {
         let reached = members.iter().filter(reaches).count();
         if self.calm_for(CALM_US) && !self.losses.has_lost_votes() && reached > members.len() / 2 {
             let what = format!("node-{node} reaches {reached} of {} members, and finds no majority", members.len());
-            self.broken("register", what);
+            self.report_violation("register", what);
         }
     }
 

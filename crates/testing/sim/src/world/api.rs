@@ -11,7 +11,7 @@ use dynamo_ring::Partition;
 
 use super::{Event, Kernel, World};
 use crate::{
-    api_client::Called,
+    api_client::CallRecord,
     api_plan::{ApiCall, BANK, CallKind, TAGGED},
     check::{check_archive, check_catalog, check_expiry, check_indexes, check_stream},
     coverage::cover,
@@ -263,6 +263,6 @@ impl World {
     }
 }
 
-fn operation(&Called { call, command, outcome, began_us, ended_us, .. }: &Called) -> Option<Operation> {
+fn operation(&CallRecord { call, command, outcome, began_us, ended_us, .. }: &CallRecord) -> Option<Operation> {
     Some(Operation { item: call.item, command: command?, outcome, began_us, ended_us })
 }

@@ -218,10 +218,8 @@ impl World {
         let nodes = self.kernel.shape.nodes();
         let concerned = paths_between(from, to, both);
         let within = |client, server| concerned.contains(&(client, server)) || concerned.contains(&(server, client));
-        self.kernel.watch_streams(
-            |client, server| client < nodes && server < nodes && within(client, server),
-            &mut self.chance,
-        );
+        self.kernel
+            .watch_streams(|client, server| client < nodes && server < nodes && within(client, server), &mut self.rng);
     }
 
     fn mend(&mut self, from: &[u8], to: &[u8], both: bool) {
@@ -249,7 +247,7 @@ impl World {
     fn flip_bits(&mut self, node: u8, count: u32) {
         let host = &mut self.hosts[usize::from(node)];
         for _ in 0..count {
-            if let Some(key) = host.disk.flip_bit(Space::Data, &mut host.chance) {
+            if let Some(key) = host.disk.flip_bit(Space::Data, &mut host.rng) {
                 say!(self.kernel, "a bit flips on node-{node} in {}", key.escape_ascii());
             }
         }

@@ -12,13 +12,13 @@ use super::{
     kernel::{Kernel, Power, say},
 };
 use crate::{
-    chance::{Chance, For},
     coverage::cover,
     disk::{Image, SimDisk, new_disk},
     history::WriteId,
     known_bad::KnownBad,
     node::{Identity, Node, NotStarted, Outlived, StopOrder, initial_buckets},
     plan::DurabilityPlan,
+    rng::{Purpose, Rng},
 };
 
 /// A failed start is tried again after this time, microseconds, as Kubernetes does with a pod.
@@ -63,7 +63,7 @@ pub struct Host {
     pub retired: bool,
     /// It has no pod, so no process starts on it.
     pub absent: bool,
-    pub chance: Chance,
+    pub rng: Rng,
 }
 
 impl Host {
@@ -80,7 +80,7 @@ impl Host {
             held_down: 0,
             retired: false,
             absent: false,
-            chance: Chance::new(seed, For::Node, u64::from(node)),
+            rng: Rng::new(seed, Purpose::Node, u64::from(node)),
         }
     }
 
@@ -209,7 +209,7 @@ impl World {
             // With `one-fsync` an acknowledged copy may be unsynced. The checkers have to know which ones are lost.
             let may_lose_copies = matches!(self.kernel.shape.plan.cluster.durability, DurabilityPlan::OneFsync);
             let before = may_lose_copies.then(|| writes_on(&host.disk, &self.kernel));
-            let lost = host.disk.lose_power(&mut host.chance);
+            let lost = host.disk.lose_power(&mut host.rng);
             if let Some(before) = before {
                 for write in before.difference(&writes_on(&host.disk, &self.kernel)) {
                     self.kernel.history.lost_copies.entry(*write).or_insert(self.kernel.now);
@@ -244,7 +244,7 @@ impl World {
                 self.kernel.break_stream(stream);
             }
         }
-        self.kernel.watch_streams(|_, server| server == node, &mut self.chance);
+        self.kernel.watch_streams(|_, server| server == node, &mut self.rng);
     }
 
     fn streams_where(&self, is_affected: impl Fn(u8, u8) -> bool) -> Vec<u16> {

@@ -156,7 +156,7 @@ impl Kernel {
         if self.losses.lost_majority_of(known.walk(dynamo_ring::Partition(0))) {
             cover!("loss.version_forgotten");
         } else {
-            self.broken("ring", format!("there are two values of version {version} of the register"));
+            self.report_violation("ring", format!("there are two values of version {version} of the register"));
         }
         Rc::new(View::new(version, ring_config.clone()))
     }
@@ -175,17 +175,17 @@ impl Kernel {
         let other = self.views.values().find(|other| other.epoch() == view.epoch() && other.ring() != view.ring());
         if let Some(other) = other {
             let what = format!("versions {} and {version} have two rings of epoch {}", other.version, view.epoch());
-            self.broken("ring", what);
+            self.report_violation("ring", what);
         }
         if let Err(error) = view.ring().check() {
-            self.broken("ring", format!("the ring of epoch {} is none: {error}", view.epoch()));
+            self.report_violation("ring", format!("the ring of epoch {} is none: {error}", view.epoch()));
         }
 
         self.note_view(&view);
         if let Some(lasted) = self.seals.epoch_switched(view.epoch(), self.now) {
             let what =
                 format!("requests waited {} ms for epoch {}, and nothing was wrong", lasted / 1000, view.epoch());
-            self.broken("seals", what);
+            self.report_violation("seals", what);
         }
         self.views.insert(version, view.clone());
         self.changed();
@@ -252,7 +252,7 @@ impl Kernel {
     }
 
     /// Records a violation. The run goes on, and reports the first one.
-    pub fn broken(&mut self, checker: &str, what: String) {
+    pub fn report_violation(&mut self, checker: &str, what: String) {
         say!(self, "!!! {what}");
         self.violation.get_or_insert_with(|| Violation::new(checker, None, what));
     }

@@ -160,7 +160,7 @@ impl World {
         self.end_podless_nodes(&mut kubernetes);
         if let Some((harm, report)) = kubernetes.world.nodes.harm() {
             let checker = if harm == Harm::Disruption { "disruption" } else { "departure" };
-            self.kernel.broken(checker, report.lines().next().unwrap_or_default().to_owned());
+            self.kernel.report_violation(checker, report.lines().next().unwrap_or_default().to_owned());
         }
         self.kubernetes = Some(kubernetes);
         self.kernel.after(SECOND_US, Event::KubernetesTick);
@@ -293,7 +293,7 @@ impl World {
                 let founders = shape.plan.cluster.nodes - shape.plan.cluster.spares;
                 let expected: BTreeSet<PodId> = (0..founders).map(|node| shape.pod(node)).collect();
                 if pods.iter().cloned().collect::<BTreeSet<_>>() != expected {
-                    self.kernel.broken("operator", format!("{pods:?} are to be the first ring's members"));
+                    self.kernel.report_violation("operator", format!("{pods:?} are to be the first ring's members"));
                 }
             }
             AdminRequest::Start { pod, disk, retired } => self.start_pod(kubernetes, &pod, &disk, retired),
@@ -436,7 +436,7 @@ impl World {
     pub(super) fn end_kubernetes_faults(&mut self) {
         if let Some(kubernetes) = &mut self.kubernetes {
             kubernetes.world.calm();
-            for leader in &mut kubernetes.world.leaders {
+            for leader in &mut kubernetes.world.operators {
                 leader.asleep_until = 0;
             }
         }
@@ -508,11 +508,11 @@ fn perform(world: &mut model::World<Nodes>, event: &KubernetesEvent, shape: &Sha
         KubernetesEvent::EditByHand { node } => world.edit_by_hand(&pod(node)),
         KubernetesEvent::OperatorDies { operator, for_s } => world.dies((*operator).into(), (*for_s).into()),
         KubernetesEvent::OperatorSleeps { operator, for_s } => {
-            world.leaders[usize::from(*operator)].asleep_until = now + u64::from(*for_s);
+            world.operators[usize::from(*operator)].asleep_until = now + u64::from(*for_s);
         }
         KubernetesEvent::RoughWeather { for_s } => {
-            world.weather.rough = true;
-            world.weather.until = now + u64::from(*for_s);
+            world.operator_faults.rough = true;
+            world.operator_faults.until = now + u64::from(*for_s);
         }
         KubernetesEvent::DeleteClaim { .. } | KubernetesEvent::LoseMachine { .. } => {}
     }
@@ -521,7 +521,7 @@ fn perform(world: &mut model::World<Nodes>, event: &KubernetesEvent, shape: &Sha
 /// Counts which rare branches were taken in this second.
 fn count_branches(kubernetes: &mut Kubernetes) {
     let world = &kubernetes.world;
-    for (action, made) in &world.carried {
+    for (action, made) in &world.last_writes {
         match action {
             _ if !made => cover!("operator.conflict"),
             Action::ShrinkSet { .. } => cover!("operator.shrunk"),

@@ -1,7 +1,7 @@
 //! Floods the cluster with calls, keeps the queues of its processors, and is the checker `overload`.
 
 use super::{Event, Kernel, World};
-use crate::{fault::Fault, node::Visit};
+use crate::{fault::Fault, node::IncomingCall};
 
 /// A flood's call takes this time on each of so many nodes.
 const WORK_US: u64 = 2_000;
@@ -53,7 +53,10 @@ impl Kernel {
             longest_us = longest_us.max(backlog_us);
         }
         if longest_us > BACKLOG_MAX_US && self.load.began.is_some_and(|began| self.now > began + LEARN_US) {
-            self.broken("overload", format!("work waits for {} ms behind the door of node-{first}", longest_us / 1000));
+            self.report_violation(
+                "overload",
+                format!("work waits for {} ms behind the door of node-{first}", longest_us / 1000),
+            );
         }
         longest_us
     }
@@ -79,7 +82,7 @@ impl World {
         let pause_us = WORK_US * COPIES.min(nodes) as u64 * 100 / (nodes as u64 * u64::from(*percent));
         self.kernel.after(pause_us.max(1), Event::Flood { fault });
         if let Some(node) = self.hosts[usize::from(listener)].awake_node(now) {
-            node.knock(Visit::Flood(number), &mut self.kernel);
+            node.on_call(IncomingCall::Flood(number), &mut self.kernel);
         }
     }
 
@@ -93,7 +96,7 @@ impl World {
         let is_only_fault = plan.faults.iter().all(|fault| matches!(fault.what, Fault::Overload { .. }));
         let least = if plan.operations() == 0 { ALONE_PERCENT } else { SHARED_PERCENT };
         if is_only_fault && listeners.len() as u64 == nodes && kernel.now > began + LEARN_US && percent < least {
-            kernel.broken("overload", format!("a flood has got only {percent} % of the processors"));
+            kernel.report_violation("overload", format!("a flood has got only {percent} % of the processors"));
         }
         kernel.after(CALM_US, Event::FloodIsOver);
     }
@@ -111,7 +114,8 @@ impl World {
                 _ => 0,
             };
             if waiting > 0 || self.kernel.backlog_us(node) > 0 {
-                self.kernel.broken("overload", format!("calls still wait at node-{node}, long after a flood"));
+                self.kernel
+                    .report_violation("overload", format!("calls still wait at node-{node}, long after a flood"));
             }
         }
     }

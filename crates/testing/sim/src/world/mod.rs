@@ -35,12 +35,12 @@ pub use self::{
     view::View,
 };
 use crate::{
-    chance::{Chance, For},
     client::Client,
     known_bad::KnownBad,
     message::ClientRequest,
-    node::{StopOrder, Visit},
+    node::{IncomingCall, StopOrder},
     plan::Plan,
+    rng::{Purpose, Rng},
     trace::Trace,
 };
 
@@ -50,7 +50,7 @@ pub struct World {
     hosts: Vec<Host>,
     clients: Vec<Client>,
     backups: Backups,
-    chance: Chance,
+    rng: Rng,
     /// The numbers of the faults under way.
     active_faults: Vec<u16>,
     /// The flapping cuts that are open now.
@@ -68,7 +68,7 @@ impl World {
         let hosts = (0..shape.nodes()).map(|node| Host::new(node, plan.seed)).collect();
         let client = |index: usize| Client::new(index as u8, plan.clients.get(index).cloned().unwrap_or_default());
         let clients = (0..plan.clients.len()).map(client).collect();
-        let chance = Chance::new(plan.seed, For::Node, u64::from(u32::MAX));
+        let rng = Rng::new(plan.seed, Purpose::Node, u64::from(u32::MAX));
         let kubernetes = Kubernetes::new(&shape, known_bad);
         let kernel = Kernel::new(shape, trace, known_bad);
         Self {
@@ -76,7 +76,7 @@ impl World {
             hosts,
             clients,
             backups: Backups::default(),
-            chance,
+            rng,
             active_faults: Vec::new(),
             flapping_open: Vec::new(),
             moved: Vec::new(),
@@ -192,7 +192,7 @@ impl World {
         let kernel = &mut self.kernel;
         kernel.distance.on_request(&kernel.shape.plan, request.client, request.attempt, kernel.now);
         if let Some(((node, request), kernel)) = self.awake(node, |request| Event::Request { node, request }, request) {
-            node.knock(Visit::Request(*request), kernel);
+            node.on_call(IncomingCall::Request(*request), kernel);
         }
     }
 
@@ -237,7 +237,7 @@ impl World {
             Event::Response { attempt, response, .. } => {
                 let kernel = &mut self.kernel;
                 if let Some(what) = kernel.distance.on_response(&kernel.shape.plan, number, attempt, kernel.now) {
-                    kernel.broken("distance", what);
+                    kernel.report_violation("distance", what);
                 }
                 client.on_response(attempt, *response, kernel);
             }

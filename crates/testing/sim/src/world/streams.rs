@@ -9,10 +9,10 @@ use super::{
     kernel::{Kernel, Power, say},
 };
 use crate::{
-    chance::Chance,
     coverage::cover,
     message::{PeerRequest, ReplyStream},
     network::{Delivery, Stream},
+    rng::Rng,
 };
 
 /// How long connecting may take, microseconds.
@@ -87,9 +87,9 @@ impl Kernel {
     }
 
     /// Schedules the timeout of streams that become silent now. `is_affected` selects them by client and server.
-    pub fn watch_streams(&mut self, is_affected: impl Fn(u8, u8) -> bool, chance: &mut Chance) {
+    pub fn watch_streams(&mut self, is_affected: impl Fn(u8, u8) -> bool, rng: &mut Rng) {
         for (stream, generation) in self.open_streams(|client, server, _| is_affected(client, server)) {
-            let after = chance.between(SILENCE_MIN_US, SILENCE_MAX_US);
+            let after = rng.between(SILENCE_MIN_US, SILENCE_MAX_US);
             self.after(after, Event::StreamSilent { stream, generation });
         }
     }

@@ -25,7 +25,7 @@ fn all_clear(world: &World) -> bool {
 /// No client writes any more. Everything is collected and equal at all replicas, and has the right content.
 fn ends_clean(world: &mut World) {
     world.deletes.open = false;
-    world.weather.lost_percent = 0;
+    world.faults.lost_percent = 0;
     world.cut.clear();
     world.run_until(200 * S, "it settles", |world| world.settled() && all_clear(world) && world.tombstones() == (0, 0));
     world.run_for(25 * S);
@@ -67,7 +67,7 @@ fn a_node_withholds_the_newest_ring_until_its_disk_is_verified() {
     collect_more(&mut world);
     world.deletes.open = false;
     let newest = world.version(1);
-    world.weather.lost_percent = 80;
+    world.faults.lost_percent = 80;
     world.roll_back(2, copy, S / 10);
     world.run_for(S / 10);
     let end = world.now + 60 * S;
@@ -187,7 +187,7 @@ fn no_rollback_resurrects_a_collected_key() {
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = opened(9000 + seed, 5);
-        world.weather = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
+        world.faults = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
         world.add(6);
         for round in 0..4 {
             let number = 1 + u128::from(world.chance.below(5));

@@ -115,7 +115,7 @@ fn a_quorum_read_never_confirms_a_stale_version_under_faults() {
         let mut world = World::new(200 + seed, 5);
         world.clients = false;
         world.run_for(3 * S);
-        world.weather = Weather { lost_percent: 10, slow_us: 60 * MS };
+        world.faults = Weather { lost_percent: 10, slow_us: 60 * MS };
         for round in 0..30 {
             let by = 1 + world.chance.below(5);
             let at = 1 + world.chance.below(5);

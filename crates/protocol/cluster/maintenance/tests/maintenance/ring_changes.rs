@@ -282,7 +282,7 @@ fn a_damaged_record_is_fetched_again_and_strict_reads_are_refused_meanwhile() {
 fn two_administrators_cannot_fork_the_ring() {
     for seed in 0..20 {
         let mut world = World::new(100 + seed, 4);
-        world.weather = Weather { lost_percent: 5, slow_us: 20_000 };
+        world.faults = Weather { lost_percent: 5, slow_us: 20_000 };
         world.run_for(3 * S);
         world.add(5);
         world.add(6);
@@ -311,7 +311,7 @@ fn under_random_faults_no_acknowledged_write_is_lost_and_strict_reads_see_them()
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = World::new(1000 + seed, 4);
-        world.weather = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
+        world.faults = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
         world.run_for(3 * S);
         world.add(5);
         world.add(6);
@@ -355,7 +355,7 @@ fn under_random_faults_no_acknowledged_write_is_lost_and_strict_reads_see_them()
                 }
             }
         }
-        world.weather.lost_percent = 0;
+        world.faults.lost_percent = 0;
         world.run_until(200 * S, &format!("seed {seed} settles"), World::settled);
         world.run_for(2 * S);
         world.check_nothing_lost();

@@ -192,7 +192,7 @@ fn rollbacks_under_faults_reuse_no_dot_and_strict_reads_see_every_write() {
     for seed in 0..12 {
         let mut world = World::new(1000 + seed, 5);
         settle(&mut world);
-        world.weather = Weather { lost_percent: 5, slow_us: 20_000 };
+        world.faults = Weather { lost_percent: 5, slow_us: 20_000 };
         for round in 0..4 {
             let number = 1 + u128::from(world.chance.below(5));
             let copy = world.copy(number);
@@ -216,7 +216,7 @@ fn rollbacks_under_faults_reuse_no_dot_and_strict_reads_see_every_write() {
                 world.propose(1, seed, (1..=6).map(member).collect(), vec![], 2);
             }
         }
-        world.weather = Weather { lost_percent: 0, slow_us: 2_000 };
+        world.faults = Weather { lost_percent: 0, slow_us: 2_000 };
         world.run_until(60 * S, "it is settled", |world| world.settled());
         world.check_nothing_lost();
         assert!(world.acknowledged > 500 && world.read > 500, "{} {}", world.acknowledged, world.read);

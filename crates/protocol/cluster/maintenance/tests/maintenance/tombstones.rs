@@ -16,7 +16,7 @@ fn opened(seed: u64, nodes: u128, keys: u64) -> World {
 /// Clients stop. Everything that is deleted is collected in time.
 fn ends_clean(world: &mut World, what: &str) {
     world.deletes.open = false;
-    world.weather.lost_percent = 0;
+    world.faults.lost_percent = 0;
     world.cut.clear();
     world.run_until(200 * S, &format!("{what}: settles"), |world| world.settled() && world.tombstones().1 == 0);
     world.run_until(200 * S, &format!("{what}: no tombstone is left"), |world| world.tombstones().0 == 0);
@@ -183,7 +183,7 @@ fn under_random_faults_tombstones_go_and_nothing_deleted_returns() {
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = opened(7000 + seed, 5, 60 + 20 * (seed % 5));
-        world.weather = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
+        world.faults = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
         world.deletes.stuck_percent = world.chance.below(6);
         world.run_for(3 * S);
         world.add(6);

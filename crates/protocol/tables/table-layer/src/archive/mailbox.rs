@@ -30,7 +30,7 @@ pub struct ArchiverState {
 
 /// Says that a call waits for an archiver. One that has had nothing to do then reports.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Knock {}
+pub struct ArchiverWanted {}
 
 /// The times to which a table can be restored without a gap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,7 +139,7 @@ impl MailboxRecord for ArchiverState {
     const KIND: &'static str = "archiver";
 }
 
-impl MailboxRecord for Knock {
+impl MailboxRecord for ArchiverWanted {
     const KIND: &'static str = "knock";
 }
 

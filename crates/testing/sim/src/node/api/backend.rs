@@ -14,7 +14,7 @@ use dynamo_ring::PartitionCount;
 use dynamo_table_layer::{Backend, DatabaseError, backend::Feature, streams::StreamLimits, tasks::TaskBackend};
 use parking_lot::Mutex;
 
-use crate::{bank_client::TOKEN_MS, chance::Chance};
+use crate::{bank_client::TOKEN_MS, rng::Rng};
 
 /// Tombstones go many times in a run.
 const TOMBSTONE_MS: u64 = 1000;
@@ -32,7 +32,7 @@ pub(super) struct Mailbox {
     pub sent: Vec<(u64, Request, Option<Ballot>)>,
     /// The timers of the last poll, each with its number and its milliseconds.
     pub timers: Vec<(u64, u64)>,
-    pub chance: Chance,
+    pub rng: Rng,
     pub has_long_shards: bool,
     partitions: PartitionCount,
     open: BTreeMap<u64, Open>,
@@ -48,7 +48,7 @@ enum Open {
 pub(super) struct SimBackend(pub Arc<Mutex<Mailbox>>);
 
 impl SimBackend {
-    pub fn new(partitions: PartitionCount, chance: Chance) -> Self {
+    pub fn new(partitions: PartitionCount, rng: Rng) -> Self {
         let (now_ms, wall_clock, leaderships, losses, awaits_acceptance, full, sent, timers, open, requests) =
             Default::default();
         let mailbox = Mailbox {
@@ -61,7 +61,7 @@ impl SimBackend {
             is_strained: false,
             sent,
             timers,
-            chance,
+            rng,
             has_long_shards: false,
             partitions,
             open,
@@ -162,7 +162,7 @@ impl Backend for SimBackend {
     }
 
     fn random(&self) -> u64 {
-        self.0.lock().chance.next()
+        self.0.lock().rng.next()
     }
 }
 

@@ -28,15 +28,15 @@ use dynamo_table_layer::{
 use parking_lot::Mutex;
 
 use self::{backend::SimBackend, tamper::Tamper};
-use super::{Guest, Node, TableCaller, Visit};
+use super::{CallId, IncomingCall, Node, TableCaller};
 use crate::{
     api_plan::{ApiCall, CallKind},
     archiver::{ArchiveResponse, Tick},
     bank_client::TOKEN_MS,
-    chance::{Chance, For},
     coverage::cover,
     known_bad::{BadTable, KnownBad},
     regions::Work,
+    rng::{Purpose, Rng},
     world::{Kernel, NodeEvent, Shape, say},
 };
 
@@ -89,7 +89,7 @@ impl Wake for OwnerWaker {
 
 impl ApiTask {
     pub fn new(shape: &Shape, stream: u64) -> Self {
-        let backend = SimBackend::new(shape.ring.partitions(), Chance::new(shape.plan.seed, For::Api, stream + 2));
+        let backend = SimBackend::new(shape.ring.partitions(), Rng::new(shape.plan.seed, Purpose::Api, stream + 2));
         backend.0.lock().has_long_shards = shape.plan.consumer.is_some_and(|consumer| consumer.has_long_shards);
         Self {
             api: Arc::default(),
@@ -112,7 +112,7 @@ impl Node {
         let arrived_ms = kernel.clock_us() / 1000;
         match planned.at_ms {
             0 => self.run_call(number, operation, body, arrived_ms, kernel),
-            _ => self.knock(Visit::Api { number, operation, body, arrived_ms }, kernel),
+            _ => self.on_call(IncomingCall::Api { number, operation, body, arrived_ms }, kernel),
         }
     }
 
@@ -210,9 +210,9 @@ impl Node {
 
     fn poll_woken_later(&mut self, kernel: &mut Kernel) {
         for owner in std::mem::take(&mut *self.api.woken.lock()) {
-            let chance = &mut self.api.backend.0.lock().chance;
-            let longest = *chance.pick(DELAYS_US);
-            kernel.node_after(chance.below(longest), self.me, self.boot, NodeEvent::ApiPoll(owner));
+            let rng = &mut self.api.backend.0.lock().rng;
+            let longest = *rng.pick(DELAYS_US);
+            kernel.node_after(rng.below(longest), self.me, self.boot, NodeEvent::ApiPoll(owner));
         }
     }
 
@@ -268,7 +268,7 @@ impl Node {
         self.api.futures.remove(&owner);
         match output {
             Output::Call(number, outcome) => {
-                self.leave(Guest::Api(number), kernel);
+                self.end_call(CallId::Api(number), kernel);
                 kernel.api_response(number, &outcome.result);
             }
             Output::Archiver(number, response) => kernel.api_clients.archiver.on_response(number, response, kernel.now),

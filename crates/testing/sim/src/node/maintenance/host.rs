@@ -58,7 +58,7 @@ impl Host for MaintenanceHost<'_> {
     }
 
     fn random(&mut self) -> u64 {
-        self.node.chance.next()
+        self.node.rng.next()
     }
 
     fn trees(&self) -> impl Trees {

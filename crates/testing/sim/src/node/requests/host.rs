@@ -245,7 +245,7 @@ impl Host for SimHost<'_> {
     }
 
     fn random(&mut self) -> u64 {
-        self.node.chance.next()
+        self.node.rng.next()
     }
 
     fn notify(&mut self, notice: Notice) {

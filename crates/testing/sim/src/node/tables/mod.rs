@@ -205,7 +205,7 @@ impl Node {
         for &partition in &self.shape.banks {
             if let Some(sum) = self.read_disk(atomic::audit(partition)).as_ref().and_then(atomic::imbalance) {
                 let what = format!("node-{} is complete in p{partition}, and its accounts add up to {sum}", self.me);
-                kernel.broken("atomic", what);
+                kernel.report_violation("atomic", what);
             }
         }
     }

@@ -28,9 +28,9 @@ use self::{
 use super::{Event, Kernel, World, say};
 use crate::{
     backup_plan::PlannedBackup,
-    chance::{Chance, For},
     message,
     node::Node,
+    rng::{Purpose, Rng},
 };
 
 /// The client's number in the requests of a restore.
@@ -82,7 +82,7 @@ pub struct Backups {
 
 struct Job {
     plan: PlannedBackup,
-    chance: Chance,
+    rng: Rng,
     call: u32,
     coordinator: Process,
     backup: Backup,
@@ -129,9 +129,9 @@ impl World {
         say!(self.kernel, "backup {} begins: {plan:?}", number + 1);
         let base = if plan.incremental { self.backups.finished.get(&plan.buckets) } else { None };
         let backup = Backup::new(u64::from(number) + 1, base.cloned(), &self.kernel);
-        let chance = Chance::new(self.kernel.shape.plan.seed, For::Backups, plan.at_ms.into());
+        let rng = Rng::new(self.kernel.shape.plan.seed, Purpose::Backups, plan.at_ms.into());
         let mut job =
-            Job { plan, chance, call: 0, coordinator: Process::default(), backup, unrestored: Vec::new(), work: None };
+            Job { plan, rng, call: 0, coordinator: Process::default(), backup, unrestored: Vec::new(), work: None };
         self.next_call(&mut job, 0, BackupEvent::Next);
         self.backups.jobs.insert(job.call, Box::new(job));
     }
@@ -185,7 +185,7 @@ impl World {
 
     /// Picks a coordinator, and begins the next page of the backup or the next key of its restore.
     fn begin_work(&mut self, job: &mut Job) {
-        let node = job.chance.below(self.kernel.shape.nodes().into()) as u8;
+        let node = job.rng.below(self.kernel.shape.nodes().into()) as u8;
         job.coordinator = Process { node, boot: self.kernel.boots[usize::from(node)] };
         let begun = self.runs(job.coordinator)
             && match job.unrestored.last() {

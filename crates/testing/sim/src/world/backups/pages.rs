@@ -175,7 +175,7 @@ impl World {
             if job.plan.restore.is_some() {
                 job.unrestored = super::parts::keys(&job.plan, &self.kernel.shape).collect();
             }
-            pause_us = job.chance.below(RESTORE_AFTER_US);
+            pause_us = job.rng.below(RESTORE_AFTER_US);
         }
         self.next_call(job, pause_us, BackupEvent::Next);
     }

@@ -139,7 +139,8 @@ impl Backup {
         for key in keys(plan, &shape).filter(|key| shape.partition(*key).0 == partition) {
             let values = self.values(shape.key(key).name.as_bytes(), &[]);
             let Some(found) = values.iter().map(|value| kernel.history.write_in(key, value)).collect() else {
-                return kernel.broken("backup", format!("key-{key} has {values:?}, which no client wrote there"));
+                return kernel
+                    .report_violation("backup", format!("key-{key} has {values:?}, which no client wrote there"));
             };
             let excused = self.excused(key, kernel);
             kernel.history.backed_up.push(BackedUp { key, began_us, ended_us, found, excused });

@@ -87,7 +87,7 @@ impl World {
         if done {
             self.nodes.get_mut(&to).unwrap().disk.apply(partition, &key, State { seen: bit, live: bit });
         }
-        let delay = 100 + self.chance.below(self.weather.slow_us);
+        let delay = 100 + self.chance.below(self.faults.slow_us);
         self.at(delay, Event::WriteAnswer { from: to, write, done });
     }
 
@@ -105,7 +105,7 @@ impl World {
         let node = &self.nodes[&to];
         let complete = node.maintenance().is_some_and(|maintenance| maintenance.complete()[usize::from(partition)]);
         let bits = (complete && self.serves(to, epoch, partition)).then(|| node.disk.of(partition, key).seen);
-        let delay = 100 + self.chance.below(self.weather.slow_us);
+        let delay = 100 + self.chance.below(self.faults.slow_us);
         self.at(delay, Event::ReadAnswer { from: to, read, bits });
     }
 

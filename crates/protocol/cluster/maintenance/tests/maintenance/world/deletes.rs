@@ -170,14 +170,14 @@ impl World {
         if self.chance.percent(stuck_percent) {
             self.chance.below(stuck_us)
         } else {
-            100 + self.chance.below(self.weather.slow_us)
+            100 + self.chance.below(self.faults.slow_us)
         }
     }
 
     /// Whether a message arrives at all. A link that is cut delivers nothing.
     fn send(&mut self, sent: Sent) -> bool {
         let open = !self.cut.contains(&(sent.from, sent.to)) && self.nodes[&sent.to].driver.is_some();
-        if !open || self.chance.percent(self.weather.lost_percent) {
+        if !open || self.chance.percent(self.faults.lost_percent) {
             return false;
         }
         let delay = self.delay();
@@ -331,7 +331,7 @@ impl World {
             self.deletes.made[write].by.insert(to);
         }
         if let Some((process, target)) = hint {
-            let delay = 100 + self.chance.below(self.weather.slow_us);
+            let delay = 100 + self.chance.below(self.faults.slow_us);
             self.at(delay, Event::Delivered { node: from, process, hint: (target, partition, key), state });
         }
     }

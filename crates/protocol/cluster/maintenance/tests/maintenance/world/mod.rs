@@ -131,7 +131,7 @@ pub struct World {
     events: BTreeMap<(u64, u64), Event>,
     nodes: BTreeMap<NodeId, Node>,
     pub chance: Chance,
-    pub weather: Weather,
+    pub faults: Weather,
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// What the drivers read of gossip: it knows no peer.
     lone_gossip: Gossip,
@@ -182,7 +182,7 @@ impl World {
             events: BTreeMap::new(),
             nodes: BTreeMap::new(),
             chance: Chance(seed),
-            weather: Weather { lost_percent: 0, slow_us: 2 * MS },
+            faults: Weather { lost_percent: 0, slow_us: 2 * MS },
             cut: BTreeSet::new(),
             lone_gossip: Gossip::new(
                 NodeInfo::default(),
@@ -350,10 +350,10 @@ impl World {
     }
 
     fn link(&mut self, from: NodeId, to: NodeId) -> Option<u64> {
-        if self.cut.contains(&(from, to)) || self.chance.percent(self.weather.lost_percent) {
+        if self.cut.contains(&(from, to)) || self.chance.percent(self.faults.lost_percent) {
             return None;
         }
-        Some(100 + self.chance.below(self.weather.slow_us))
+        Some(100 + self.chance.below(self.faults.slow_us))
     }
 
     fn tell(&mut self, node: NodeId, event: DriverEvent<Asker>) {

@@ -11,12 +11,12 @@ use rand_chacha::{
 
 /// A stream of random numbers.
 #[derive(Clone, Debug)]
-pub struct Chance(ChaCha8Rng);
+pub struct Rng(ChaCha8Rng);
 
 /// What a stream is for.
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
-pub enum For {
+pub enum Purpose {
     Shape = 1,
     Faults,
     Clients,
@@ -30,9 +30,9 @@ pub enum For {
     Consumers,
 }
 
-impl Chance {
+impl Rng {
     /// The stream for one purpose and one `part`, such as the number of a node or a link.
-    pub fn new(seed: u64, purpose: For, part: u64) -> Self {
+    pub fn new(seed: u64, purpose: Purpose, part: u64) -> Self {
         let mut stream = ChaCha8Rng::seed_from_u64(seed);
         stream.set_stream((purpose as u64) << 32 | part);
         Self(stream)
@@ -83,22 +83,22 @@ mod tests {
 
     #[test]
     fn streams_are_their_own_and_the_same_each_time() {
-        let draw = |seed, purpose, part| Chance::new(seed, purpose, part).next();
-        assert_eq!(draw(1, For::Disk, 2), draw(1, For::Disk, 2));
-        assert_ne!(draw(1, For::Disk, 2), draw(1, For::Disk, 3));
-        assert_ne!(draw(1, For::Disk, 2), draw(1, For::Link, 2));
-        assert_ne!(draw(1, For::Disk, 2), draw(2, For::Disk, 2));
+        let draw = |seed, purpose, part| Rng::new(seed, purpose, part).next();
+        assert_eq!(draw(1, Purpose::Disk, 2), draw(1, Purpose::Disk, 2));
+        assert_ne!(draw(1, Purpose::Disk, 2), draw(1, Purpose::Disk, 3));
+        assert_ne!(draw(1, Purpose::Disk, 2), draw(1, Purpose::Link, 2));
+        assert_ne!(draw(1, Purpose::Disk, 2), draw(2, Purpose::Disk, 2));
         // Fixed, because another number here would change the run of every saved seed.
-        assert_eq!(draw(42, For::Clients, 7), PINNED);
+        assert_eq!(draw(42, Purpose::Clients, 7), PINNED);
     }
 
     const PINNED: u64 = 11_343_890_752_083_402_082;
 
     #[test]
     fn some_of_are_distinct() {
-        let mut chance = Chance::new(3, For::Shape, 0);
+        let mut rng = Rng::new(3, Purpose::Shape, 0);
         for _ in 0..100 {
-            let mut some = chance.some_of(5, 3);
+            let mut some = rng.some_of(5, 3);
             some.sort_unstable();
             some.dedup();
             assert!(some.len() == 3 && some.iter().all(|one| *one < 5));

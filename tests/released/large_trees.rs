@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use dynamo_engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
+use dynamo_engine::{Compacted, Engine, FjallEngine, FjallSettings, Pace, SpaceBudget};
 use dynamo_test_cluster::{
     nodes::Nodes,
     released::{
@@ -20,7 +20,7 @@ fn compact_as_large_tree(data_dir: &Path) {
     let engine = FjallEngine::open(settings).unwrap();
     engine.settle().unwrap();
     assert!(engine.needs_drains());
-    assert_eq!(engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap(), Compacted::Fully);
+    assert_eq!(engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap(), Compacted::Fully);
     engine.close();
 }
 

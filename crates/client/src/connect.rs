@@ -49,7 +49,7 @@ impl Connector {
 
     /// A number that changes whenever the credentials are replaced.
     pub(crate) fn credentials_generation(&self) -> u64 {
-        self.caller.as_ref().map_or(0, |caller| caller.number())
+        self.caller.as_ref().map_or(0, |caller| caller.generation())
     }
 
     /// Sets the client's cluster. Nodes of other clusters are refused from now on. Only the first call has an effect.

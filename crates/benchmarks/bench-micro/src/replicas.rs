@@ -6,7 +6,7 @@ use std::{collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 use dynamo_engine::MemoryEngine;
 use dynamo_item::{Error, Request, Response, codec::Codec, log::Logged};
-use dynamo_maintenance::{Kept, Limits, Maintenance};
+use dynamo_maintenance::{Limits, Maintenance, StoredState};
 use dynamo_merkle::Shape;
 use dynamo_peer_link::Unsent;
 use dynamo_ring::{NodeId, PartitionCount, Ring, ring_config::RingConfig};
@@ -112,7 +112,7 @@ impl Replica {
         let identity = Identity { node: id.0, incarnation: 1 };
         let store =
             CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape: SHAPE, leaf_notes: LEAF_NOTES };
-        let (core, _) = Core::open(Arc::new(MemoryEngine::new()), store, OpenFacts::NothingKept).expect("a new store");
+        let (core, _) = Core::open(Arc::new(MemoryEngine::new()), store, OpenFacts::NoFile).expect("a new store");
         let settings = Settings {
             me: id,
             incarnation: 1,
@@ -125,8 +125,8 @@ impl Replica {
             is_deletion: dynamo_dynamodb_server::is_deletion,
         };
         let maintenance_settings = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
-        let maintenance =
-            Maintenance::new(id, 0, config, &Kept::default(), maintenance_settings, (0, 0)).expect("a first ring");
+        let maintenance = Maintenance::new(id, 0, config, &StoredState::default(), maintenance_settings, (0, 0))
+            .expect("a first ring");
         Replica { id, core, driver: Driver::new(Tables::new(settings, Vec::new(), 0)), maintenance }
     }
 }

@@ -155,7 +155,7 @@ fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &ApiEndpoint) ->
 }
 
 /// Fails if a key of the input has not reached the cluster, unless the user has accepted that with `--winner`.
-fn verdict(Imported { counts, ended, .. }: Imported, winner: Option<Winner>) -> Result<(), Failure> {
+fn verdict(Imported { counts, result: ended, .. }: Imported, winner: Option<Winner>) -> Result<(), Failure> {
     ended?;
     if counts.kept > 0 && counts.repeated > 0 && winner.is_none() {
         return Err(Failure::not_found(format!(
@@ -174,7 +174,11 @@ fn verdict(Imported { counts, ended, .. }: Imported, winner: Option<Winner>) -> 
     if counts.failures > 0 { Err(Failure::Silent(Exit::NotFound)) } else { Ok(()) }
 }
 
-fn document(Imported { name, created, counts, resumed_keys, ended }: &Imported, dry_run: bool, seconds: f64) -> Value {
+fn document(
+    Imported { name, created, counts, resumed_keys, result: ended }: &Imported,
+    dry_run: bool,
+    seconds: f64,
+) -> Value {
     let (kind, name) = name.parts();
     json!({
         kind: name,

@@ -18,7 +18,7 @@ use crate::{
     failure::{Exit, Failure},
     hints, output,
     tables::{
-        cells::{self, inert},
+        cells::{self, escape_controls},
         find::ApiEndpoint,
     },
 };
@@ -123,7 +123,8 @@ impl Item {
     /// A key with its values as the commands take them, so a binary one is only its base64.
     fn shown(&self, key: &Value) -> String {
         let attribute = |name: &String| format!("{}:{}", json!(name), plain::print_bare(&key[name]));
-        inert(&format!("{{{}}}", Vec::from_iter(self.table.key_names().iter().map(attribute)).join(","))).into_owned()
+        escape_controls(&format!("{{{}}}", Vec::from_iter(self.table.key_names().iter().map(attribute)).join(",")))
+            .into_owned()
     }
 
     fn report(&self, verb: &str, key: &Value) -> Result<(), Failure> {
@@ -165,6 +166,6 @@ pub async fn or_table(
     let command = endpoint.command(&advice.replace("TABLE", &hints::shell_quote(bucket)));
     Err(Failure::usage(format!(
         "{} is a DynamoDB table, and no bucket: nothing was read or written. Use\n  {command}",
-        inert(bucket)
+        escape_controls(bucket)
     )))
 }

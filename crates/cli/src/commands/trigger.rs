@@ -23,7 +23,7 @@ use crate::{
     moment::time,
     output,
     progress::{Progress, counted},
-    tables::{cells::inert, find::ApiEndpoint},
+    tables::{cells::escape_controls, find::ApiEndpoint},
     timeout,
 };
 
@@ -181,7 +181,7 @@ impl Command {
                     return output::line("The trigger has missed no record.");
                 };
                 store.accept_gap(gap).await.map_err(failure)?;
-                output::line(format!("Accepted: {}.", inert(&gap.why)))
+                output::line(format!("Accepted: {}.", escape_controls(&gap.why)))
             }
             ([state], _) if self.delete && state.is_running(wall_ms()) => {
                 Err(Failure::usage(format!("the trigger {} runs, so nothing was deleted. Stop it first", state.name)))
@@ -314,18 +314,24 @@ impl Command {
             } else if problem.is_empty() {
                 "running"
             } else {
-                notes += &format!("\n{}", inert(&format!("{name}: {problem}")));
+                notes += &format!("\n{}", escape_controls(&format!("{name}: {problem}")));
                 "failing"
             };
             let [delivered, dead] = [state.delivered, state.dead_letters].map(|count| HumanCount(count).to_string());
             let cells =
                 [name, status, &output::duration(state.waiting_ms(wall_ms())), &delivered, &dead, &state.handler];
-            rows.push(cells.map(|cell| inert(cell).into_owned()).to_vec());
+            rows.push(cells.map(|cell| escape_controls(cell).into_owned()).to_vec());
             if let Some(Gap { why, since_ms }) = &state.gap {
-                let accept =
-                    self.endpoint.command(&format!("trigger {} --table {} --accept-gap", inert(name), self.table));
+                let accept = self.endpoint.command(&format!(
+                    "trigger {} --table {} --accept-gap",
+                    escape_controls(name),
+                    self.table
+                ));
                 let missed = format!("{name} has MISSED records, as it saw at {}: {why}", time(*since_ms));
-                notes += &format!("\n{}. Make up for them from the table, and then run\n  {accept}", inert(&missed));
+                notes += &format!(
+                    "\n{}. Make up for them from the table, and then run\n  {accept}",
+                    escape_controls(&missed)
+                );
             }
         }
         let header = ["TRIGGER", "STATE", "OLDEST WAITING", "DELIVERED", "DEAD LETTERS", "HANDLER"];
@@ -339,7 +345,7 @@ async fn print_letters(store: &Store) -> Result<(), Failure> {
         letters = store.letters(letters.last(), LETTERS_PER_PAGE).await.map_err(failure)?;
         for letter in &letters {
             let record = store.open(letter).await.map_err(failure)?.json;
-            output::line(inert(&format!(r#"{{"why":{},"record":{record}}}"#, json!(letter.why))))?;
+            output::line(escape_controls(&format!(r#"{{"why":{},"record":{record}}}"#, json!(letter.why))))?;
         }
         if letters.is_empty() {
             return Ok(());

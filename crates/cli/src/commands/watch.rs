@@ -19,7 +19,7 @@ use dynamo_dynamodb_server::{
     Operation,
     streams::{Bookmark, Start},
 };
-use dynamo_import_export::checkpoint::{Checkpoint, Pace};
+use dynamo_import_export::checkpoint::{Checkpoint, Throttle};
 use dynamo_output::errln;
 use dynamo_process::signals::Stop;
 use dynamo_wire::v1::{ReadStreamRequest, ReadStreamResponse};
@@ -154,7 +154,7 @@ struct Watch<'a> {
     resume: RefCell<ResumeFile>,
     /// It lies behind the last record that was printed, and never behind a gap.
     printed: RefCell<Bookmark>,
-    saving: RefCell<Pace>,
+    saving: RefCell<Throttle>,
     is_announced: Cell<bool>,
 }
 

@@ -2,14 +2,14 @@
 
 use dynamo_dynamodb_client::types::TableDescription;
 use dynamo_import_export::plain;
-pub use dynamo_text::inert;
-use dynamo_text::is_active;
+pub use dynamo_text::escape_controls;
+use dynamo_text::is_terminal_control;
 use serde_json::Value;
 
 /// An item on one line: as plain JSON with the attributes `first` in front, or as DynamoDB JSON.
 pub fn json(item: &Value, table: &TableDescription, first: &[String], is_typed: bool) -> String {
     let text = if is_typed { item.to_string() } else { plain::print(item, first, |name| table.type_of(name) == "B") };
-    inert(&text).into_owned()
+    escape_controls(&text).into_owned()
 }
 
 /// A value in a table for people. A string has quotes only if it could be taken for something else.
@@ -20,7 +20,7 @@ pub fn for_terminal(value: &Value) -> String {
             && !text.starts_with(['"', '{', '['])
             && !text.starts_with("<<")
             && !text.starts_with("base64:")
-            && !text.contains(is_active)
+            && !text.contains(is_terminal_control)
             && !plain::is_number(text.as_bytes())
             && !["true", "false", "null"].contains(text)
     };
@@ -29,8 +29,8 @@ pub fn for_terminal(value: &Value) -> String {
     match (value["S"].as_str().filter(is_clear), value["B"].as_str()) {
         (Some(text), _) => text.to_owned(),
         (_, Some(base64)) => format!("base64:{base64}"),
-        _ if is_set => format!("<<{}>>", inert(&printed[1..printed.len() - 1])),
-        _ => inert(&printed).into_owned(),
+        _ if is_set => format!("<<{}>>", escape_controls(&printed[1..printed.len() - 1])),
+        _ => escape_controls(&printed).into_owned(),
     }
 }
 

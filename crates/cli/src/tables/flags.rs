@@ -49,7 +49,7 @@ impl SeedFlags {
             return Err(Failure::usage(format!("nothing was started: {why}")));
         }
         for note in &definitions.notes {
-            dynamo_output::errln!("note: {}", dynamo_text::inert(note));
+            dynamo_output::errln!("note: {}", dynamo_text::escape_controls(note));
         }
 
         if self.seeds.is_empty() {

@@ -1,6 +1,6 @@
 //! Why a call has failed, or a job that is made of calls, such as a copy.
 
-use dynamo_text::inert;
+use dynamo_text::escape_controls;
 
 const THROTTLED: [&str; 3] = ["ThrottlingException", "ProvisionedThroughputExceededException", "RequestLimitExceeded"];
 const BROKEN: [&str; 3] = ["InternalServerError", "InternalFailure", "ServiceUnavailable"];
@@ -20,7 +20,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The server has answered with an error of the API.
-    #[error("{}", inert(message.trim_end_matches('.')))]
+    #[error("{}", escape_controls(message.trim_end_matches('.')))]
     Api {
         /// Such as `ValidationException`.
         name: String,

@@ -239,7 +239,7 @@ impl ApiError {
     }
 
     /// Whether the same call may succeed later.
-    pub fn may_pass(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         matches!(
             self.kind,
             ErrorKind::Throttling | ErrorKind::Exceeded(_) | ErrorKind::Unavailable | ErrorKind::Internal

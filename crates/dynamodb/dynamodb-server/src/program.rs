@@ -31,7 +31,7 @@ const PROGRAM_BYTES_MAX: usize = 4 << 20;
 /// One write, with all that its leader needs to run it.
 pub(crate) struct Program {
     pub condition: Condition,
-    pub wanted: Wanted,
+    pub wanted: ReturnOptions,
     /// The table's indexes, if the change is an update or units are wanted.
     pub indexes: Vec<Index>,
     pub change: Change,
@@ -55,7 +55,7 @@ pub(crate) enum Change {
 
 /// What the client wants in the response.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct ReturnOptions {
     /// `ReturnValues`.
     pub values: ReturnValues,
     /// Whether a failed condition returns the item.
@@ -105,7 +105,7 @@ enum ProgramResponse {
 pub(crate) type Touch = (u8, u64);
 
 struct_codec!(Program { condition, wanted, indexes, change });
-struct_codec!(Wanted { values, item_on_failure, units });
+struct_codec!(ReturnOptions { values, item_on_failure, units });
 struct_codec!(Written { attributes, units });
 enum_codec!(Change { 1 => Put { value, index_keys }, 2 => Delete, 3 => Update { key, sort_key, update }, 4 => Check });
 enum_codec!(ReturnValues { 1 => None, 2 => AllOld, 3 => UpdatedOld, 4 => AllNew, 5 => UpdatedNew });
@@ -180,7 +180,7 @@ impl Program {
     }
 
     fn run(&self, globals: &[GlobalIndex], item: Option<&Item>, reports_failed_units: bool) -> Result<Evaluated> {
-        let has_response = self.wanted != Wanted::default() || !globals.is_empty();
+        let has_response = self.wanted != ReturnOptions::default() || !globals.is_empty();
         let old = match item {
             None => None,
             Some(item) if !self.is_blind(globals) => Some(Document::open(item.value.clone())?),

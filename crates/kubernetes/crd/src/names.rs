@@ -162,7 +162,7 @@ pub fn host(cluster: &str, namespace: &str, pod: &str) -> String {
 /// digest.
 ///
 /// Disks store this name, so the operator computes it only once, when it founds the cluster.
-pub fn inner(namespace: &str, cluster: &str, uid: &str) -> String {
+pub fn cluster_name(namespace: &str, cluster: &str, uid: &str) -> String {
     let identity: String = uid.chars().take(8).collect();
     let full_name = format!("{namespace}/{cluster}/{identity}");
     if full_name.len() <= INNER_MAX {
@@ -350,12 +350,12 @@ mod tests {
     #[test]
     fn nodes_take_what_any_cluster_is_called_inside() {
         let uid = "0f6ac0de-7f3e-3c6b-9a43-6d1a9d3f2b10";
-        assert_eq!(inner("shop", "carts", uid), "shop/carts/0f6ac0de");
+        assert_eq!(cluster_name("shop", "carts", uid), "shop/carts/0f6ac0de");
         // 26 letters are left to a namespace beside the longest name.
         let longest = "c".repeat(CLUSTER_MAX);
-        assert_eq!(inner(&"n".repeat(26), &longest, uid), format!("{}/{longest}/0f6ac0de", "n".repeat(26)));
+        assert_eq!(cluster_name(&"n".repeat(26), &longest, uid), format!("{}/{longest}/0f6ac0de", "n".repeat(26)));
         let namespaces = ["n".repeat(27), format!("{}a", "n".repeat(62)), format!("{}b", "n".repeat(62))];
-        let names: BTreeSet<_> = namespaces.iter().map(|namespace| inner(namespace, &longest, uid)).collect();
+        let names: BTreeSet<_> = namespaces.iter().map(|namespace| cluster_name(namespace, &longest, uid)).collect();
         assert_eq!(names.len(), 3, "{names:?}");
         for name in names {
             assert_eq!(name.len(), INNER_MAX);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     certificates::Step,
-    decommission_proof::Cleared,
+    decommission_proof::DecommissionProof,
     disruption_slot::DisruptionSlot,
     names::{PodId, Uid, Version},
     observed::{Founders, Mark, SetView},
@@ -105,7 +105,7 @@ pub enum Action {
         /// Precondition.
         version: Version,
         /// One proof for each pod that is removed.
-        cleared: Vec<Cleared>,
+        cleared: Vec<DecommissionProof>,
         /// The disruption slot's number.
         under: u64,
     },
@@ -191,7 +191,7 @@ pub enum Action {
         /// Precondition.
         version: Version,
         /// The proof: why the disk is not needed.
-        cleared: Cleared,
+        cleared: DecommissionProof,
         /// The slot's number.
         under: u64,
     },

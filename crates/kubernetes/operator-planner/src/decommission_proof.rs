@@ -1,6 +1,7 @@
 //! Proofs of decommission: the proof that a pod or a disk is not needed any more.
 //!
-//! *Invariant:* only this module makes a [`Cleared`], and every action that removes a pod or a disk needs one.
+//! *Invariant:* only this module makes a [`DecommissionProof`], and every action that removes a pod or a disk needs
+//! one.
 
 use crate::{
     names::PodId,
@@ -11,12 +12,12 @@ use crate::{
 
 /// The proof that a pod and its disk are not needed any more.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cleared {
+pub struct DecommissionProof {
     pod: PodId,
     mark: Mark,
 }
 
-impl Cleared {
+impl DecommissionProof {
     /// The pod that may be removed.
     pub fn pod(&self) -> &PodId {
         &self.pod
@@ -30,8 +31,8 @@ impl Cleared {
 
     /// The proof of decommission for a disk that is given up while its node stays a member. The module `replacement`
     /// has checked that the other replicas have everything.
-    pub(crate) fn given_up(pod: &PodId) -> Cleared {
-        Cleared { pod: pod.clone(), mark: Mark::Lost }
+    pub(crate) fn given_up(pod: &PodId) -> DecommissionProof {
+        DecommissionProof { pod: pod.clone(), mark: Mark::Lost }
     }
 }
 
@@ -41,7 +42,7 @@ impl Cleared {
 ///
 /// # Errors
 /// What is still missing.
-pub fn clear(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Result<Cleared, Why> {
+pub fn clear(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Result<DecommissionProof, Why> {
     let ring = observed.ring.as_ref().ok_or(Why::NoNodeAnswers)?;
     if !ring.confirmed {
         return Err(Why::RingNotConfirmed);
@@ -53,7 +54,7 @@ pub fn clear(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Result<Cleare
         return Err(Why::StillMember { pod: pod.clone() });
     }
 
-    let cleared = |mark| Ok(Cleared { pod: pod.clone(), mark });
+    let cleared = |mark| Ok(DecommissionProof { pod: pod.clone(), mark });
     if !ring.is_up(pod) {
         return cleared(mark_if_silent(wanted, observed, pod));
     }

@@ -6,7 +6,7 @@
 use crate::{
     action::{Action, Plan},
     certificates::Step,
-    decommission_proof::Cleared,
+    decommission_proof::DecommissionProof,
     disruption_slot::QUARANTINE_S,
     inputs::Inputs,
     names::PodId,
@@ -38,7 +38,10 @@ fn check_action(observed: &Observed, action: &Action) {
         Action::ShrinkSet { set, to, cleared, .. } => {
             let removed: Vec<PodId> =
                 (*to..observed.sets[set].replicas).rev().map(|ordinal| PodId::new(set, ordinal)).collect();
-            assert!(cleared.iter().map(Cleared::pod).eq(&removed), "invariant 2: each pod that is removed has a proof");
+            assert!(
+                cleared.iter().map(DecommissionProof::pod).eq(&removed),
+                "invariant 2: each pod that is removed has a proof"
+            );
             let is_outside = |pod| observed.confirmed_ring().is_some_and(|ring| !ring.concerns(pod));
             assert!(removed.iter().all(is_outside), "invariant 5: no pod is removed that the ring involves");
         }

@@ -48,7 +48,7 @@ mod words;
 pub mod zones;
 
 pub use action::{Action, Edit, PARKED, Plan};
-pub use decommission_proof::Cleared;
+pub use decommission_proof::DecommissionProof;
 pub use hibernation::suspends_api;
 pub use memory::{Fact, Memory};
 pub use names::{PodId, Uid, Version, listed, pluralize};

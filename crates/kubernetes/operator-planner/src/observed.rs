@@ -111,7 +111,7 @@ pub struct SetView {
     /// The size in its claim template, in bytes.
     pub storage_bytes: u64,
     /// Whether the controller has seen this generation. Until then it is not known whether the StatefulSet is rolled.
-    pub seen: bool,
+    pub is_current: bool,
     /// Whether the controller's current revision is the update revision. Pods that restart then get the present
     /// template. Running pods may still be older, if the StatefulSet was created again around them.
     pub rolled: bool,

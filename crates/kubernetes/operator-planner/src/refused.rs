@@ -102,7 +102,7 @@ impl Memory {
     }
 
     /// Whether an action was refused a moment ago and is not to be sent again yet.
-    pub fn rests(&self, action: &Action, now_s: u64) -> bool {
+    pub fn is_backing_off(&self, action: &Action, now_s: u64) -> bool {
         self.refused.get(&action.to_string()).is_some_and(|refusal| refusal.is_backing_off(now_s))
     }
 

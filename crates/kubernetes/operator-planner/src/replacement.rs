@@ -6,7 +6,7 @@
 
 use crate::{
     action::{Action, Plan},
-    decommission_proof::Cleared,
+    decommission_proof::DecommissionProof,
     disruption_slot::{DisruptionSlot, Kind, Work},
     inputs::Inputs,
     memory::Fact,
@@ -148,7 +148,7 @@ pub fn act(inputs: Inputs<'_>, ring: &RingView, slot: &DisruptionSlot, plan: &mu
             pod: pod.clone(),
             uid: claim.uid.clone(),
             version: claim.version.clone(),
-            cleared: Cleared::given_up(pod),
+            cleared: DecommissionProof::given_up(pod),
             under,
         });
     }

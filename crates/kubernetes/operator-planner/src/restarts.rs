@@ -102,7 +102,7 @@ fn without_last_copies<'a>(
 /// Deletes a StatefulSet and keeps its pods, so that it is created again. That waits until its controller has seen it:
 /// one that was just created again would otherwise be deleted over and over.
 fn forget_old_revisions(set: &str, view: &SetView, plan: &mut Plan) {
-    if view.seen && !plan.touches(set) {
+    if view.is_current && !plan.touches(set) {
         plan.act(Action::recreate_set(set, view));
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::{
     action::{Action, Plan},
-    decommission_proof::{Cleared, clear},
+    decommission_proof::{DecommissionProof, clear},
     disruption_slot::{DisruptionSlot, Kind, Work},
     inputs::Inputs,
     names::PodId,
@@ -130,7 +130,14 @@ pub fn act(inputs: Inputs<'_>, shape: &Shape, slot: &DisruptionSlot, plan: &mut 
 }
 
 /// Marks the claims of these pods, which come highest first. Removes the pods once all marks are observed.
-fn shrink(observed: &Observed, set: &str, view: &SetView, cleared: Vec<Cleared>, under: u64, plan: &mut Plan) {
+fn shrink(
+    observed: &Observed,
+    set: &str,
+    view: &SetView,
+    cleared: Vec<DecommissionProof>,
+    under: u64,
+    plan: &mut Plan,
+) {
     let Some(lowest) = cleared.last().map(|cleared| cleared.pod().ordinal) else { return };
     let mut marked = true;
     for cleared in &cleared {
@@ -144,7 +151,7 @@ fn shrink(observed: &Observed, set: &str, view: &SetView, cleared: Vec<Cleared>,
     }
 }
 
-fn mark(claim: &ClaimView, cleared: &Cleared, under: u64, plan: &mut Plan) {
+fn mark(claim: &ClaimView, cleared: &DecommissionProof, under: u64, plan: &mut Plan) {
     plan.act(Action::MarkClaim {
         pod: cleared.pod().clone(),
         version: claim.version.clone(),

@@ -41,7 +41,7 @@ pub fn plan(inputs: Inputs<'_>, shape: &Shape, plan: &mut Plan) -> Vec<Action> {
                 template: wanted.template.clone(),
                 version: view.version.clone(),
             };
-            if !memory.rests(&action, observed.now_s) {
+            if !memory.is_backing_off(&action, observed.now_s) {
                 plan.act(action);
                 continue;
             }

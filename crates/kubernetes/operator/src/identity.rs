@@ -13,7 +13,7 @@ use crate::{dependent, observe::Observation, render::CONTAINER, status::Reported
 /// The nodes' name for the cluster, if the spec declares it.
 pub(crate) fn declared_name(cluster: &DynamoCluster) -> Option<String> {
     let identity = cluster.spec.identity.as_ref()?;
-    Some(names::inner(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), identity))
+    Some(names::cluster_name(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), identity))
 }
 
 /// The problem if the volumes, the spec and the recorded name do not agree.
@@ -29,7 +29,7 @@ pub(crate) fn error(cluster: &DynamoCluster, observation: &Observation) -> Optio
     {
         let identity = on_disk.rsplit('/').next().unwrap_or_default();
         let only_identity_differs =
-            on_disk == names::inner(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), identity);
+            on_disk == names::cluster_name(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), identity);
         let advice = match (only_identity_differs, has_served) {
             (true, false) => format!("{delete}, and apply it with spec.identity: \"{identity}\""),
             (true, true) => "other nodes have founded a new cluster, so see docs/operating/FAILURES.md".to_owned(),

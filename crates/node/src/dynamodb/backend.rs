@@ -129,7 +129,7 @@ impl NodeApi {
         };
         tokio::select! {
             () = work => {}
-            () = self.database().keep_indexes(&background) => {}
+            () = self.database().run_delivery(&background) => {}
             () = self.sample() => {}
             () = self.sample_regions() => {}
             _ = stop.wait_for(|stop| *stop) => {}

@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
 use dynamo_dynamodb_server::KeySpace;
-use dynamo_item::{Action, Mutation, Reader, Request, Response, TableId, partition_of, transaction::Step};
+use dynamo_item::{Action, ConsumerKind, Mutation, Request, Response, TableId, partition_of, transaction::Step};
 use dynamo_wire::v1::{ErrorCode, HotKey, NodeSample};
 use parking_lot::Mutex;
 use slab::Slab;
@@ -121,7 +121,7 @@ impl Sampler {
     }
 
     fn count(&self, dataset: TableId, key: &[u8], usage: Usage) {
-        if !dataset.is_bucket() && !dataset.is_dynamodb() && !dataset.is(Reader::Index) {
+        if !dataset.is_bucket() && !dataset.is_dynamodb() && !dataset.is(ConsumerKind::Index) {
             return;
         }
         let mut batch = self.batches[OWN_BATCH.with(|own| *own)].lock();

@@ -39,7 +39,7 @@ const SPREAD_POLL: Duration = Duration::from_millis(20);
 
 /// What this node knows about possible losses, as of maintenance's last step.
 pub struct NodeLosses {
-    known: Mutex<Known>,
+    known: Mutex<LossState>,
     /// Where items that were given up are saved.
     folder: PathBuf,
     /// The files in it.
@@ -49,7 +49,7 @@ pub struct NodeLosses {
 }
 
 #[derive(Default)]
-struct Known {
+struct LossState {
     /// The possible loss that is not accepted.
     open: Option<OpenLoss>,
     /// See [`Maintenance::accepted_losses`].
@@ -68,7 +68,7 @@ struct OpenLoss {
     report: v1::PossibleLoss,
 }
 
-impl Known {
+impl LossState {
     /// Whether a loss is open, or one was accepted after the number `accepted`.
     fn has_loss_after(&self, accepted: u64) -> bool {
         self.open.is_some() || self.accepted > accepted

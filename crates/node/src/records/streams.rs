@@ -30,7 +30,7 @@ impl NodeRecords {
             .result
         {
             Ok(response) => Ok(ReadStreamResponse { answer: response, ..ReadStreamResponse::default() }),
-            Err(error) if error.may_pass() => Err(api_refusal(error)),
+            Err(error) if error.is_retryable() => Err(api_refusal(error)),
             Err(error) => {
                 let message = error.message().to_owned();
                 Ok(ReadStreamResponse { error: error.name().to_owned(), message, ..ReadStreamResponse::default() })

@@ -212,7 +212,7 @@ impl Host for NodeHost<'_> {
     }
 
     fn read_cached(&mut self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
-        self.node.store.at_hand(read)
+        self.node.store.read_from_memory(read)
     }
 
     fn reserve(&mut self, bytes: usize) -> Option<Lease> {

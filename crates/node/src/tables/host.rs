@@ -128,7 +128,7 @@ impl Host<Caller, ReplyPermit> for TablesHost<'_> {
     fn read(&mut self, io_id: u64, partition: u16, read: TableRead) -> Option<Result<OpOutcome, StoreError>> {
         let is_of_bucket = matches!(&read, TableRead::Serve(request) if request.table.is_bucket());
         let read = Read::Table(partition, Box::new(read));
-        if let Some(result) = self.node.store.at_hand(&read) {
+        if let Some(result) = self.node.store.read_from_memory(&read) {
             return Some(result);
         }
         let node = self.node.clone();

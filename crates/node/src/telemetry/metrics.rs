@@ -307,7 +307,7 @@ impl NodeMetrics {
     /// Updates the gauges that show the present state.
     pub fn sample(&self, inflight: usize, reserved_bytes: usize, store: &LocalStore) {
         let counters = store.counters();
-        let recent = store.recent();
+        let recent = store.record_cache_stats();
         self.inflight.set(inflight as f64);
         self.reserved.set(reserved_bytes as f64);
         self.keys.set(counters.keys().saturating_sub(counters.tombstones()) as f64);

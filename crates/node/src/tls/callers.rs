@@ -40,10 +40,10 @@ impl NodeTls {
     pub fn caller(&self, names: &[Name], token: Option<&Token>) -> Caller {
         let of_cluster = names.iter().filter(|name| name.is_of(&self.cluster));
         let by_name = of_cluster
-            .map(|name| (format!("certificate:{}/{}", name.role.word(), name.name), right_of_role(name.role)));
+            .map(|name| (format!("certificate:{}/{}", name.role.as_str(), name.name), right_of_role(name.role)));
         let accepted = self.tokens.load();
         // All files are searched, so that the time does not depend on the token.
-        let files = accepted.files.iter().filter(|file| token.is_some_and(|token| file.tokens.have(token)));
+        let files = accepted.files.iter().filter(|file| token.is_some_and(|token| file.tokens.contains(token)));
         let by_token = files.map(|file| (format!("token:{}", file.name), file.right));
         let (identities, mut cluster): (Vec<String>, Vec<Right>) = by_name.chain(by_token).unzip();
 

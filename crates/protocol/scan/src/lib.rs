@@ -30,7 +30,7 @@ mod tables;
 mod vacancy;
 
 pub use buckets::{BucketScan, Step};
-pub use message::{Entry, Found, NodeScanRequest, NodeScanResponse, Range, Wanted};
+pub use message::{Entry, Found, NodeScanRequest, NodeScanResponse, Range, ScanRequestKind};
 pub use page::Limits;
 pub use replica::{Reading, Served, serve};
 pub use restore::{Restore, RestoreStep, Stored};

@@ -11,12 +11,12 @@ pub struct NodeScanRequest {
     /// The partition that is scanned.
     pub partition: u16,
     /// What the coordinator wants.
-    pub wanted: Wanted,
+    pub wanted: ScanRequestKind,
 }
 
 /// The kinds of requests, in the order in which a coordinator asks them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wanted {
+pub enum ScanRequestKind {
     /// The partitions for which the node is a holder: [`NodeScanResponse::Holds`].
     Survey,
     /// The node's hints and, if it is no replica, its records.
@@ -100,7 +100,7 @@ struct_codec!(NodeScanRequest { epoch, partition, wanted });
 struct_codec!(Range { after, until, buckets, prefix, bytes });
 struct_codec!(Found { entries, cut, root, complete });
 struct_codec!(Entry { key, digest, set });
-enum_codec!(Wanted {
+enum_codec!(ScanRequestKind {
     1 => Survey,
     2 => Held(range),
     3 => States(range),

@@ -5,7 +5,7 @@ use dynamo_bucket_requests::NodeContext;
 use dynamo_ring::Partition;
 use dynamo_store::{Hinted, OpOutcome, PartitionFacts, RangeRead, Read, RecordKey, ScanEntry, StoreError};
 
-use crate::{Entry, Found, NodeScanRequest, NodeScanResponse, Range, Wanted};
+use crate::{Entry, Found, NodeScanRequest, NodeScanResponse, Range, ScanRequestKind};
 
 /// A node reads about this much for one request at most, whatever the request asks for.
 const READ_BYTES_MAX: usize = 2 << 20;
@@ -44,27 +44,27 @@ pub fn serve(request: NodeScanRequest, node: &impl NodeContext, disk: &impl Part
     let root = disk.root(partition);
     let read = match &request.wanted {
         // An old copy of a disk can't promise that it has no hints. So the coordinator has to ask for each page.
-        Wanted::Survey if node.is_quarantined() => {
+        ScanRequestKind::Survey if node.is_quarantined() => {
             let all_partitions = ring.partitions().iter().map(|partition| partition.0).collect();
             return Served::Response(NodeScanResponse::Holds(all_partitions));
         }
-        Wanted::Survey => Read::Hinted,
-        Wanted::Held(range) => {
+        ScanRequestKind::Survey => Read::Hinted,
+        ScanRequestKind::Held(range) => {
             // A replica sends its records in a later stage of the round.
             let records = !ring.is_replica(partition, node.me());
             Read::Range(Box::new(RangeRead { records, hints: true, ..read_of_records(partition, range) }))
         }
         // Another thread applies writes and fences, so the node must be complete both before and after it reads the
         // root.
-        Wanted::Digests { unless_root, .. }
+        ScanRequestKind::Digests { unless_root, .. }
             if *unless_root == Some(root) && was_complete && is_complete(&request, node, disk) =>
         {
             return Served::Response(NodeScanResponse::Same);
         }
-        Wanted::States(range) | Wanted::Digests { range, .. } => {
+        ScanRequestKind::States(range) | ScanRequestKind::Digests { range, .. } => {
             Read::Range(Box::new(read_of_records(partition, range)))
         }
-        Wanted::Fetch(keys) => match keys.iter().map(|key| RecordKey::decode(key)).collect() {
+        ScanRequestKind::Fetch(keys) => match keys.iter().map(|key| RecordKey::decode(key)).collect() {
             Ok(keys) => Read::Records { keys, bytes_max: READ_BYTES_MAX },
             Err(_) => return Served::Response(NodeScanResponse::Failed),
         },
@@ -86,7 +86,7 @@ fn read_of_records(partition: Partition, range: &Range) -> RangeRead {
 /// Whether the node has all that the request expects of it. Behind a fence, other replicas may take newer writes.
 fn is_complete(request: &NodeScanRequest, node: &impl NodeContext, disk: &impl PartitionFacts) -> bool {
     let partition = Partition(request.partition);
-    let as_holder = matches!(request.wanted, Wanted::Survey | Wanted::Held(_));
+    let as_holder = matches!(request.wanted, ScanRequestKind::Survey | ScanRequestKind::Held(_));
     !node.is_quarantined() && (as_holder || node.is_complete(partition)) && disk.fence(partition) <= request.epoch
 }
 
@@ -108,12 +108,12 @@ impl Reading {
             (Ok(OpOutcome::Hinted(hinted)), _) => return (holds(&hinted, node, disk), Vec::new()),
             (
                 Ok(OpOutcome::Range { mut entries, cut }),
-                Wanted::Held(range) | Wanted::States(range) | Wanted::Digests { range, .. },
+                ScanRequestKind::Held(range) | ScanRequestKind::States(range) | ScanRequestKind::Digests { range, .. },
             ) => {
                 entries.retain(|entry| selects(range, &entry.key));
                 (entries, cut)
             }
-            (Ok(OpOutcome::Records(records)), Wanted::Fetch(keys)) => {
+            (Ok(OpOutcome::Records(records)), ScanRequestKind::Fetch(keys)) => {
                 // The store returns fewer records than keys if it has reached its limit of bytes.
                 let was_cut = records.len() < keys.len();
                 let cut = if was_cut { records.last().map(|(key, _)| key.as_bytes().clone()) } else { None };
@@ -133,7 +133,7 @@ impl Reading {
         still_complete: bool,
     ) -> (NodeScanResponse, Vec<RecordKey>) {
         let complete = self.was_complete && still_complete && read.iter().all(|entry| entry.state.is_ok());
-        let digests_only = matches!(self.request.wanted, Wanted::Digests { .. });
+        let digests_only = matches!(self.request.wanted, ScanRequestKind::Digests { .. });
         let mut entries = Vec::with_capacity(read.len());
         let mut damaged = Vec::new();
         for ScanEntry { key, state } in read {

@@ -10,7 +10,8 @@ use dynamo_peer_link::Class;
 use dynamo_ring::{NodeId, Partition};
 
 use crate::{
-    Entry, Found, NodeScanRequest, NodeScanResponse, Range, Wanted, coverage::Needed, merge::Merge, survey::Survey,
+    Entry, Found, NodeScanRequest, NodeScanResponse, Range, ScanRequestKind, coverage::Needed, merge::Merge,
+    survey::Survey,
 };
 
 /// The stages of a round, in order. The coordinator skips those that have no node to ask.
@@ -134,34 +135,35 @@ impl Round {
     }
 
     /// The first stage that has nodes left, these nodes, and the request for them.
-    fn next_stage(&mut self) -> Option<(Stage, Vec<NodeId>, Wanted)> {
+    fn next_stage(&mut self) -> Option<(Stage, Vec<NodeId>, ScanRequestKind)> {
         let range = self.merge.range.clone();
         let double_bytes = self.merge.range.bytes.saturating_mul(2);
         if !self.unsurveyed.is_empty() {
-            Some((Stage::Survey, take(&mut self.unsurveyed), Wanted::Survey))
+            Some((Stage::Survey, take(&mut self.unsurveyed), ScanRequestKind::Survey))
         } else if !self.holders.is_empty() {
             // All holders together send at most twice the bytes of the range.
             let bytes = range.bytes.min(double_bytes / self.holders.len() as u32);
-            Some((Stage::Held, take(&mut self.holders), Wanted::Held(Range { bytes, ..range })))
+            Some((Stage::Held, take(&mut self.holders), ScanRequestKind::Held(Range { bytes, ..range })))
         } else if self.replicas.is_empty() {
             self.next_fetch()
         } else if !self.has_states {
-            Some((Stage::States, vec![self.replicas.remove(0)], Wanted::States(range)))
+            Some((Stage::States, vec![self.replicas.remove(0)], ScanRequestKind::States(range)))
         } else {
             // A replica with a few more records than the first one should not shorten the range.
-            let wanted = Wanted::Digests { range: Range { bytes: double_bytes, ..range }, unless_root: self.root };
+            let wanted =
+                ScanRequestKind::Digests { range: Range { bytes: double_bytes, ..range }, unless_root: self.root };
             Some((Stage::Digests, take(&mut self.replicas), wanted))
         }
     }
 
     /// Fetches from one replica at a time, so a state that several replicas have travels once.
-    fn next_fetch(&mut self) -> Option<(Stage, Vec<NodeId>, Wanted)> {
+    fn next_fetch(&mut self) -> Option<(Stage, Vec<NodeId>, ScanRequestKind)> {
         loop {
             let (replica, entries) = self.to_fetch.pop()?;
             let lacking = entries.into_iter().filter(|entry| self.merge.lacks(entry));
             let keys: Vec<_> = lacking.map(|entry| entry.key).collect();
             if !keys.is_empty() {
-                return Some((Stage::Fetch, vec![replica], Wanted::Fetch(keys)));
+                return Some((Stage::Fetch, vec![replica], ScanRequestKind::Fetch(keys)));
             }
         }
     }

@@ -9,7 +9,7 @@ use dynamo_bucket_requests::{Availability, NodeContext, buckets::BucketSettings}
 use dynamo_ring::{NodeId, Position};
 use dynamo_store::RecordKey;
 
-use crate::{NodeScanRequest, NodeScanResponse, Range, Wanted};
+use crate::{NodeScanRequest, NodeScanResponse, Range, ScanRequestKind};
 
 /// A replica reads no more than this, if the range has other records.
 const READ_BYTES: u32 = 32 << 10;
@@ -47,7 +47,7 @@ impl Vacancy {
             prefix: Bytes::new(),
             bytes: READ_BYTES,
         };
-        let wanted = Wanted::Digests { range, unless_root: None };
+        let wanted = ScanRequestKind::Digests { range, unless_root: None };
         let request = NodeScanRequest { epoch: ring.epoch(), partition: partition.0, wanted };
         let requests: Vec<_> =
             ring.preference_list(partition).into_iter().map(|replica| (replica, request.clone())).collect();

@@ -15,7 +15,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Allowance, Batch, Engine, FjallEngine, FjallSettings, Pace, Reading, Space};
+use dynamo_engine::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Pace, Space, SpaceBudget};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 const SCALE: u64 = 2048;
@@ -45,7 +45,8 @@ impl Model {
             }
             self.engine.commit(batch).expect("the disk works");
             self.engine.settle().expect("the disk works");
-            while self.drains && self.engine.drain(Allowance::default(), |_| Pace::Rest(0)).expect("the disk works") {}
+            while self.drains && self.engine.drain(SpaceBudget::default(), |_| Pace::Rest(0)).expect("the disk works") {
+            }
             assert_eq!(self.engine.overlaps(), 0, "a level below level 0 has several runs");
             self.most_files.fetch_max(self.files(), Ordering::Relaxed);
         }
@@ -105,7 +106,7 @@ fn main() {
     let table = Vec::from_iter((0..keys).filter(|key| key * 32 / keys % 4 == 1));
     model.measure("delete a quarter, and compact", table.len(), || {
         model.write(&table, None);
-        model.engine.compact(Allowance::default(), |_| Pace::Rest(0)).expect("the disk works");
+        model.engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).expect("the disk works");
     });
     model.measure("restore that quarter", table.len(), || model.write(&table, Some(&value)));
 }

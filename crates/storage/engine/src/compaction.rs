@@ -49,7 +49,7 @@ const LEFT_ENTRIES_MAX: u64 = 512;
 pub(super) type Shortfall = Option<u64>;
 
 /// The disk space that a compaction may use.
-pub struct Allowance {
+pub struct SpaceBudget {
     /// Asks for the free space.
     pub free: Box<dyn Fn() -> u64>,
     /// No merge is planned to leave less than this.
@@ -62,10 +62,10 @@ pub struct Allowance {
     pub dead_share: f64,
 }
 
-impl Default for Allowance {
+impl Default for SpaceBudget {
     /// For a disk with unlimited space.
-    fn default() -> Allowance {
-        Allowance {
+    fn default() -> SpaceBudget {
+        SpaceBudget {
             free: Box::new(|| 1 << 60),
             floor_bytes: 0,
             reserve_bytes: 0,
@@ -75,7 +75,7 @@ impl Default for Allowance {
     }
 }
 
-impl Allowance {
+impl SpaceBudget {
     /// The most that a merge may write.
     fn room(&self) -> u64 {
         (self.free)().saturating_sub(self.floor_bytes)
@@ -97,7 +97,7 @@ pub enum Compacted {
     Fully,
     /// It has done what it had room for.
     Partly {
-        /// The room for its next merge, beside [`Allowance::floor_bytes`].
+        /// The room for its next merge, beside [`SpaceBudget::floor_bytes`].
         needs_bytes: u64,
     },
 }
@@ -179,7 +179,7 @@ fn entries_in(keyspace: &Keyspace, level: u8) -> u64 {
 /// It is shared through an [`Rc`], because the checkpoint of each merge needs a handle of it.
 pub(super) struct Compaction {
     pub open: Arc<OpenDatabase>,
-    pub allowance: Allowance,
+    pub allowance: SpaceBudget,
     /// Gets the progress in percent, and says how to go on.
     pace: Box<dyn Fn(u8) -> Pace>,
     /// The entries that all merges will write, roughly.
@@ -198,7 +198,7 @@ struct Progress {
 impl Compaction {
     pub(super) fn new(
         open: Arc<OpenDatabase>,
-        allowance: Allowance,
+        allowance: SpaceBudget,
         pace: impl Fn(u8) -> Pace + 'static,
     ) -> Rc<Compaction> {
         let planned = Cell::new(open.keyspaces().map(planned_entries).sum());

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use super::{
-    Allowance, Batch, Compacted, Engine, EngineError, EngineStats, FileStats, Pace, Page, Reading, Scan, Space,
+    Batch, Compacted, Engine, EngineError, EngineReader, EngineStats, FileStats, Pace, Page, Scan, Space, SpaceBudget,
     SpaceNeeds, barrier,
     compaction::Compaction,
     database::{OPENING_BYTES, OpenDatabase},
@@ -156,7 +156,11 @@ impl FjallEngine {
     ///
     /// # Errors
     /// It was stopped, or the disk failed. Nothing is lost. Unfinished files stay until [`FjallEngine::reload`].
-    pub fn compact(&self, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Result<Compacted, EngineError> {
+    pub fn compact(
+        &self,
+        allowance: SpaceBudget,
+        pace: impl Fn(u8) -> Pace + 'static,
+    ) -> Result<Compacted, EngineError> {
         self.with_compaction(allowance, pace, Compaction::compact)
     }
 
@@ -167,7 +171,7 @@ impl FjallEngine {
     /// As for [`FjallEngine::compact`].
     pub fn rewrite_blob_files(
         &self,
-        allowance: Allowance,
+        allowance: SpaceBudget,
         pace: impl Fn(u8) -> Pace + 'static,
     ) -> Result<(), EngineError> {
         self.with_compaction(allowance, pace, Compaction::rewrite_blob_files_only)
@@ -187,7 +191,7 @@ impl FjallEngine {
     ///
     /// # Errors
     /// As for [`FjallEngine::compact`].
-    pub fn drain(&self, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Result<bool, EngineError> {
+    pub fn drain(&self, allowance: SpaceBudget, pace: impl Fn(u8) -> Pace + 'static) -> Result<bool, EngineError> {
         self.with_compaction(allowance, pace, |compaction| {
             for keyspace in compaction.open.keyspaces() {
                 if compaction.join_runs(keyspace)? {
@@ -234,7 +238,7 @@ impl FjallEngine {
     /// Runs one of our compactions on this thread. It does not hold the lock on the database, so closing can stop it.
     fn with_compaction<T>(
         &self,
-        allowance: Allowance,
+        allowance: SpaceBudget,
         pace: impl Fn(u8) -> Pace + 'static,
         act: impl FnOnce(&Rc<Compaction>) -> Result<T, EngineError>,
     ) -> Result<T, EngineError> {
@@ -380,7 +384,7 @@ impl FjallView {
     }
 }
 
-impl Reading for FjallView {
+impl EngineReader for FjallView {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.with(|open| self.view.get(open, space, key))
     }
@@ -394,7 +398,7 @@ impl Reading for FjallView {
     }
 }
 
-impl Reading for FjallEngine {
+impl EngineReader for FjallEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.with(|open| open.get(space, key))
     }
@@ -422,10 +426,11 @@ impl Engine for FjallEngine {
         self.with(|open| Ok(open.is_behind())).unwrap_or(true)
     }
 
-    fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
+    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
         self.with(|open| {
             let generation = self.0.generation.load(Ordering::Acquire);
-            Ok(Box::new(FjallView { engine: self.clone(), generation, view: View::take(open) }) as Box<dyn Reading>)
+            Ok(Box::new(FjallView { engine: self.clone(), generation, view: View::take(open) })
+                as Box<dyn EngineReader>)
         })
     }
 

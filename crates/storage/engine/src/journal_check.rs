@@ -223,7 +223,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::{
-        super::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space},
+        super::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Space},
         *,
     };
 

@@ -56,7 +56,7 @@ mod view;
 use std::io;
 
 use bytes::Bytes;
-pub use compaction::{Allowance, Compacted, Pace};
+pub use compaction::{Compacted, Pace, SpaceBudget};
 pub use disk::free_bytes;
 pub use file_stats::FileStats;
 pub use fjall::{FjallEngine, FjallSettings};
@@ -268,7 +268,7 @@ impl From<io::Error> for EngineError {
 }
 
 /// Reads from the live state or from a snapshot.
-pub trait Reading: Send + Sync {
+pub trait EngineReader: Send + Sync {
     /// The value of a key. On the live state, a batch may be applied between two calls. A snapshot does not change.
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
 
@@ -298,7 +298,7 @@ pub trait Reading: Send + Sync {
 /// An ordered map that survives crashes.
 ///
 /// One thread commits. At the same time, one thread may sync, and any number may read.
-pub trait Engine: Reading + 'static {
+pub trait Engine: EngineReader + 'static {
     /// Applies a batch atomically. When this returns, the operating system has the batch: the end of this process
     /// loses nothing, but a power failure may. See [`Batch::set_needs_sync`] for the exception. After an error, the
     /// batch is found completely or not at all after [`Engine::reopen`].
@@ -309,7 +309,7 @@ pub trait Engine: Reading + 'static {
 
     /// A view that later commits do not change. Keep it only for a short time, because the engine keeps old versions
     /// for it.
-    fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError>;
+    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError>;
 
     /// Opens the files again after an error. Reads wait meanwhile. Everything that was committed before the error is
     /// still there.

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
+use super::{Batch, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space};
 
 type Map = BTreeMap<(Space, Bytes), Bytes>;
 
@@ -113,7 +113,7 @@ fn scan_map(map: &Map, scan: &Scan<'_>) -> Page {
 
 struct View(Arc<Map>);
 
-impl Reading for View {
+impl EngineReader for View {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         Ok(self.0.get(&(space, Bytes::copy_from_slice(key))).cloned())
     }
@@ -123,7 +123,7 @@ impl Reading for View {
     }
 }
 
-impl Reading for MemoryEngine {
+impl EngineReader for MemoryEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let live = self.inner.live.read();
         if live.closed {
@@ -171,7 +171,7 @@ impl Engine for MemoryEngine {
         Ok(())
     }
 
-    fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
+    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
         let live = self.inner.live.read();
         if live.closed {
             return Err(EngineError::Broken);

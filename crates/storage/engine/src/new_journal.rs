@@ -77,7 +77,7 @@ mod tests {
     use dynamo_test_support::processes::{order, this_test};
 
     use super::{
-        super::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space},
+        super::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Space},
         *,
     };
 

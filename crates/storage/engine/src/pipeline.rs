@@ -12,7 +12,7 @@ use std::{io, sync::Arc, thread::JoinHandle};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::{Batch, Change, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
+use super::{Batch, Change, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space};
 
 /// Waking the thread costs more than committing a smaller batch.
 const CHANGES_MIN: usize = 16;
@@ -140,7 +140,7 @@ impl<E: Engine> Drop for Pipeline<E> {
     }
 }
 
-impl<E: Engine> Reading for Pipeline<E> {
+impl<E: Engine> EngineReader for Pipeline<E> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let changes = self.shared.state.lock().changes.clone();
         match changes.as_deref().and_then(|changes| first_from(changes, space, key)) {
@@ -185,7 +185,7 @@ impl<E: Engine> Engine for Pipeline<E> {
         self.shared.engine.is_behind()
     }
 
-    fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
+    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
         self.shared.wait()?;
         self.shared.engine.snapshot()
     }

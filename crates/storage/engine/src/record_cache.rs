@@ -26,7 +26,7 @@ use quick_cache::{
     sync::{Cache, GuardResult},
 };
 
-use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space, read_permits::HUGE_BYTES};
+use super::{Batch, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space, read_permits::HUGE_BYTES};
 
 /// Memory for a record beyond its key and value: two handles with their counts, an entry, and its slot in a table.
 /// Measured, records took half as much memory again, probably because the allocator rounds sizes up.
@@ -135,7 +135,7 @@ fn detached(value: &Bytes) -> Bytes {
     if value.len() > HUGE_BYTES { value.clone() } else { Bytes::copy_from_slice(value) }
 }
 
-impl<E: Engine> Reading for RecordCache<E> {
+impl<E: Engine> EngineReader for RecordCache<E> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         if space == Space::Data { self.record(key, false) } else { self.engine.get(space, key) }
     }
@@ -174,7 +174,7 @@ impl<E: Engine> Engine for RecordCache<E> {
         self.engine.is_behind()
     }
 
-    fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
+    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
         self.engine.snapshot()
     }
 
@@ -229,7 +229,7 @@ mod tests {
         goes_on: parking_lot::Mutex<Receiver<()>>,
     }
 
-    impl Reading for Pausing {
+    impl EngineReader for Pausing {
         fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
             let found = self.engine.get(space, key);
             if self.holds.swap(false, Ordering::SeqCst) {
@@ -253,7 +253,7 @@ mod tests {
             self.engine.sync()
         }
 
-        fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
+        fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
             self.engine.snapshot()
         }
 

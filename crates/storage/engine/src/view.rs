@@ -51,7 +51,7 @@ impl View {
         }
     }
 
-    /// See [`Reading::range`](super::Reading::range).
+    /// See [`EngineReader::range`](super::EngineReader::range).
     ///
     /// It goes through the range in [windows](super::scan_window). Between them it jumps over gaps, notes new ones, and
     /// gives up if its [`ReadEffort`] is spent.

@@ -49,7 +49,7 @@ fn micros_per_write(engine: Arc<dyn Engine>, tree_shape: Shape, batch: u32, hint
     let identity = Identity { node: 1, incarnation: 1 };
     let settings =
         CoreSettings { identity, hints_bytes_max: u64::MAX, siblings_max: 9, tree_shape, leaf_notes: LEAF_NOTES };
-    let (mut core, _) = Core::open(engine, settings, OpenFacts::NothingKept).expect("a new engine");
+    let (mut core, _) = Core::open(engine, settings, OpenFacts::NoFile).expect("a new engine");
     let mut spent = 0;
     for round in 0..2 {
         for from in (0..KEYS).step_by(batch as usize) {

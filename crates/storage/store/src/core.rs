@@ -64,7 +64,7 @@ pub const LEAF_NOTES: u16 = 32_768;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenFacts {
     /// This store keeps no such file. Then no start but the first counts as one after a clean end.
-    NothingKept,
+    NoFile,
     /// The file belongs here, but was missing or empty. Either the store is new, or the file was lost.
     Missing,
     /// The file's content.
@@ -75,7 +75,7 @@ impl OpenFacts {
     fn high_water(self) -> Option<HighWater> {
         match self {
             OpenFacts::Found(state) => Some(state),
-            OpenFacts::NothingKept | OpenFacts::Missing => None,
+            OpenFacts::NoFile | OpenFacts::Missing => None,
         }
     }
 }
@@ -158,7 +158,7 @@ impl Core {
         let mut epochs = Epochs::load(&*engine, facts.high_water().map_or(0, |known| known.epochs_end))?;
         let is_new = match facts {
             OpenFacts::Missing => is_untouched(&*engine)?,
-            OpenFacts::NothingKept => found.commit == 0,
+            OpenFacts::NoFile => found.commit == 0,
             OpenFacts::Found(_) => false,
         };
         let mut opened = examine(&found, facts, is_new, &mut epochs);

@@ -10,7 +10,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use dynamo_engine::{Batch, EngineError, Reading, Scan, Space};
+use dynamo_engine::{Batch, EngineError, EngineReader, Scan, Space};
 use dynamo_ring::NodeId;
 
 pub(crate) const TOTALS_KEY: &[u8] = b"store/totals";
@@ -87,7 +87,7 @@ impl Totals {
     }
 
     /// Loads the counts from an engine. All are zero if it has none.
-    pub fn load(engine: &dyn Reading) -> Result<Totals, EngineError> {
+    pub fn load(engine: &dyn EngineReader) -> Result<Totals, EngineError> {
         let mut totals = Totals::default();
         if let Some(bytes) = engine.get(Space::Meta, TOTALS_KEY)? {
             let words = decode_words::<4>(&bytes).ok_or_else(|| damaged("totals"))?;

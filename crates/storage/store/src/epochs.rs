@@ -9,7 +9,7 @@
 //! nothing more under a key epoch below the watermark.
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, EngineError, Reading, Space};
+use dynamo_engine::{Batch, EngineError, EngineReader, Space};
 
 pub(crate) const KEY: &[u8] = b"store/epochs";
 /// Key epochs to reserve at a time. Each reservation costs one extra sync.
@@ -26,7 +26,7 @@ pub struct Epochs {
 impl Epochs {
     /// Loads the counter from the engine. Nothing is reserved yet in this run. `end_at_least` is the end of the
     /// reserved numbers according to another source.
-    pub fn load(engine: &dyn Reading, end_at_least: u64) -> Result<Epochs, EngineError> {
+    pub fn load(engine: &dyn EngineReader, end_at_least: u64) -> Result<Epochs, EngineError> {
         let (end, watermark) = match engine.get(Space::Meta, KEY)? {
             None => (1, 1),
             Some(bytes) => {

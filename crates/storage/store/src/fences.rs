@@ -13,7 +13,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, EngineError, Reading, Scan, Space};
+use dynamo_engine::{Batch, EngineError, EngineReader, Scan, Space};
 use dynamo_ring::Partition;
 
 use crate::per_partition::PerPartition;
@@ -28,7 +28,7 @@ pub(crate) struct Fences {
 }
 
 impl Fences {
-    pub fn load(engine: &dyn Reading) -> Result<Fences, EngineError> {
+    pub fn load(engine: &dyn EngineReader) -> Result<Fences, EngineError> {
         let fences = Fences { by_partition: PerPartition::new(), watermark: AtomicU64::new(stored_watermark(engine)?) };
         for (partition, epoch) in stored_fences(engine)? {
             fences.raise(partition, epoch);
@@ -56,7 +56,7 @@ impl Fences {
 
     /// Called after the engine was reopened and may have lost commits. Other nodes may know of the lost fences, so
     /// they are written again.
-    pub fn restore(&self, engine: &dyn Reading, batch: &mut Batch) -> Result<(), EngineError> {
+    pub fn restore(&self, engine: &dyn EngineReader, batch: &mut Batch) -> Result<(), EngineError> {
         let stored = stored_fences(engine)?;
         for (partition, fence) in self.by_partition.iter() {
             let fence = fence.load(Ordering::Acquire);
@@ -90,13 +90,13 @@ pub(crate) fn fence_value(epoch: u64) -> Bytes {
     Bytes::copy_from_slice(&epoch.to_le_bytes())
 }
 
-fn stored_watermark(engine: &dyn Reading) -> Result<u64, EngineError> {
+fn stored_watermark(engine: &dyn EngineReader) -> Result<u64, EngineError> {
     let Some(value) = engine.get(Space::Meta, WATERMARK_KEY)? else { return Ok(0) };
     let epoch = value[..].try_into().map_err(|_| EngineError::Damaged("the stored floor has a wrong length".into()))?;
     Ok(u64::from_le_bytes(epoch))
 }
 
-fn stored_fences(engine: &dyn Reading) -> Result<BTreeMap<Partition, u64>, EngineError> {
+fn stored_fences(engine: &dyn EngineReader) -> Result<BTreeMap<Partition, u64>, EngineError> {
     let damaged = |_| EngineError::Damaged("the stored fences have a wrong length".into());
     let mut fences = BTreeMap::new();
     for (key, value) in engine.scan(Scan::all(Space::Meta, PREFIX))?.entries {

@@ -38,5 +38,5 @@ pub fn bytes_for_people(bytes: u64) -> String {
 
 /// A message that may quote a file or a server. Of its control characters, only the line breaks reach the terminal.
 pub(crate) fn inert_lines(message: &str) -> String {
-    Vec::from_iter(message.split('\n').map(dynamo_text::inert)).join("\n")
+    Vec::from_iter(message.split('\n').map(dynamo_text::escape_controls)).join("\n")
 }

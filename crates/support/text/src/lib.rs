@@ -4,7 +4,7 @@
 //!   PowerShell's `>` writes UTF-16. Files that our programs write are plain UTF-8, and need neither function.
 //! - [`lines`] splits a long text in bounded memory.
 //! - [`ini`] splits a file in the format of AWS's credentials.
-//! - [`inert`] and [`counted`] make the parts of messages that crates without a terminal need too.
+//! - [`escape_controls`] and [`counted`] make the parts of messages that crates without a terminal need too.
 
 mod decode;
 pub mod ini;
@@ -13,4 +13,4 @@ mod words;
 
 pub use decode::{NotText, Text, decode, text};
 pub use lines::{LineError, Lines, lines};
-pub use words::{counted, inert, is_active};
+pub use words::{counted, escape_controls, is_terminal_control};

@@ -43,7 +43,7 @@ struct Loaded {
     /// The digest of the files, without the renewal.
     digest: [u8; 32],
     checked_at: Instant,
-    /// See [`Caller::number`].
+    /// See [`Caller::generation`].
     generation: u64,
 }
 
@@ -82,7 +82,7 @@ impl Caller {
 
     /// Rises each time the credentials change. Connections that were opened under an earlier number should be opened
     /// again.
-    pub fn number(&self) -> u64 {
+    pub fn generation(&self) -> u64 {
         self.with_current(|loaded| loaded.generation)
     }
 

@@ -37,7 +37,7 @@ impl Role {
         [Self::Metrics, Self::Client, Self::Backup, Self::Restore, Self::Link, Self::Admin, Self::Node];
 
     /// Its name in a certificate.
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Metrics => "metrics",
             Self::Client => "client",
@@ -73,7 +73,7 @@ impl Name {
         let cluster = parts.next()?;
         let role = parts.next()?;
         let name = parts.next()?;
-        let role = Role::ALL.into_iter().find(|known| known.word() == role)?;
+        let role = Role::ALL.into_iter().find(|known| known.as_str() == role)?;
         // An escaped `*` is no name: only a certificate that says `*` is valid for every node.
         let name = if name == ANY { ANY.to_owned() } else { unescape(name).filter(|name| name != ANY)? };
         let cluster = unescape(cluster)?;
@@ -100,7 +100,7 @@ impl Name {
 impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = if self.name == ANY { ANY.to_owned() } else { escape(&self.name) };
-        write!(f, "{SCHEME}{}/{}/{name}", escape(&self.cluster), self.role.word())
+        write!(f, "{SCHEME}{}/{}/{name}", escape(&self.cluster), self.role.as_str())
     }
 }
 

@@ -74,7 +74,7 @@ impl Tokens {
     }
 
     /// Whether the token is accepted.
-    pub fn have(&self, token: &Token) -> bool {
+    pub fn contains(&self, token: &Token) -> bool {
         // Compares all tokens, so that the time reveals nothing.
         self.0.iter().fold(false, |found, known| found | verify_slices_are_equal(&known.0, &token.0).is_ok())
     }
@@ -97,9 +97,9 @@ mod tests {
     fn each_line_is_a_token_and_nothing_else_is() {
         let tokens = Tokens::parse(&format!("# old\n{ONE}\r\n\n  {OTHER}  \n")).unwrap();
         for (shown, taken) in [(ONE, true), (OTHER, true), ("# old", false), ("", false), (&ONE[1..], false)] {
-            assert_eq!(tokens.have(&Token::of(shown.as_bytes())), taken, "{shown}");
+            assert_eq!(tokens.contains(&Token::of(shown.as_bytes())), taken, "{shown}");
         }
-        assert!(!Tokens::default().have(&Token::of(b"")));
+        assert!(!Tokens::default().contains(&Token::of(b"")));
     }
 
     #[test]

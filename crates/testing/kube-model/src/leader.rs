@@ -61,7 +61,7 @@ impl<S: Store> World<S> {
                 partition: set.partition,
                 template: set.template.clone(),
                 storage_bytes: set.storage_bytes,
-                seen: set.status.generation >= set.generation,
+                is_current: set.status.generation >= set.generation,
                 rolled: set.rolled(),
             };
             (name.clone(), view)
@@ -205,7 +205,7 @@ impl<S: Store> World<S> {
         let slot = self.kube.slot.current.clone();
         let now = self.now;
         let leader = &mut self.operators[operator];
-        if !leader.memory.rests(action, now) {
+        if !leader.memory.is_backing_off(action, now) {
             leader.memory.refuse(action, slot.as_ref(), ("Refused", "a quota is used up".to_owned()), now);
             self.log.push(format!("{now:>5} {action:?} refused"));
         }
@@ -240,7 +240,7 @@ impl<S: Store> World<S> {
         }
 
         pending.actions.pop_front();
-        if (self.refuses)(&action) || self.operators[operator].memory.rests(&action, now) {
+        if (self.refuses)(&action) || self.operators[operator].memory.is_backing_off(&action, now) {
             self.refuse(operator, &action);
             return true;
         }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space};
+use dynamo_engine::{Batch, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space};
 use dynamo_store::{Room, tables::HistoryInMemory};
 use parking_lot::Mutex;
 
@@ -240,7 +240,7 @@ impl State {
     }
 }
 
-impl Reading for SimDisk {
+impl EngineReader for SimDisk {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         Ok(self.state.lock().spaces[index(space)].get(key).cloned())
     }
@@ -273,7 +273,7 @@ fn page(map: &Map, scan: &Scan<'_>) -> Page {
 
 struct Snapshot([Map; SPACES]);
 
-impl Reading for Snapshot {
+impl EngineReader for Snapshot {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         Ok(self.0[index(space)].get(key).cloned())
     }
@@ -313,7 +313,7 @@ impl Engine for SimDisk {
         state.make_durable(committed)
     }
 
-    fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
+    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
         Ok(Box::new(Snapshot(self.state.lock().spaces.clone())))
     }
 

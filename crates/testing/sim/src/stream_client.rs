@@ -163,7 +163,7 @@ impl StreamClient {
 
         // After a transient error the reader repeats its call.
         let is_readers_call = self.open.take_if(|open| open.number == number).is_some();
-        if !is_readers_call || result.as_ref().is_err_and(ApiError::may_pass) {
+        if !is_readers_call || result.as_ref().is_err_and(ApiError::is_retryable) {
             return;
         }
         if let Ok(reply) = &response {

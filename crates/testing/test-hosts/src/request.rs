@@ -81,7 +81,7 @@ impl Cluster {
                 tree_shape: Default::default(),
                 leaf_notes: LEAF_NOTES,
             };
-            let (store, _) = Core::open(Arc::new(MemoryEngine::new()), settings, OpenFacts::NothingKept).unwrap();
+            let (store, _) = Core::open(Arc::new(MemoryEngine::new()), settings, OpenFacts::NoFile).unwrap();
             Node { store, phase: Phase::Serving, availability: Availability::Up, connected: true }
         };
         Self {

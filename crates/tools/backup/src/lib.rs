@@ -35,7 +35,7 @@ pub use self::{
     },
     ledger::MissingBackup,
     progress::{Phase, Progress},
-    prune::{Kept, PruneOptions, Pruned},
+    prune::{KeptBackup, PruneOptions, Pruned},
     repository::{Limits, Repository},
     restore::{Checked, Counts, DatasetPlan, Plan, Restore, RestoreOptions, Restored, Winner},
     verify::{AffectedKey, Damage, Verified},

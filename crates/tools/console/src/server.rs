@@ -156,7 +156,7 @@ impl Server {
     async fn call(&self, request: Request) -> Response {
         let bearer =
             request.headers().get(header::AUTHORIZATION).and_then(|value| dynamo_tls::bearer(value.as_bytes()));
-        if bearer.is_none_or(|token| !self.tokens.have(&Token::of(token))) {
+        if bearer.is_none_or(|token| !self.tokens.contains(&Token::of(token))) {
             let why = "this page lacks the console's token, which is new at each start: open the whole URL that the \
                 console has printed";
             return refusal(StatusCode::UNAUTHORIZED, why);

@@ -14,9 +14,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Lets something happen at once, and then at most once a second.
 #[derive(Default)]
-pub struct Pace(Option<Instant>);
+pub struct Throttle(Option<Instant>);
 
-impl Pace {
+impl Throttle {
     /// Whether it may happen now.
     pub fn is_due(&mut self) -> bool {
         let is_due = self.0.is_none_or(|last| last.elapsed() >= INTERVAL);

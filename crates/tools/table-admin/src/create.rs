@@ -93,7 +93,7 @@ pub async fn fill(api: &Api, table: &TableDefinition, progress: &Progress) -> Re
 /// Runs the import of a seed, which has to take each item. Returns where they went, and their number.
 pub async fn seed(import: &Import, stores: &dyn Stores, progress: &Progress) -> Result<(Name, u64), Failure> {
     let imported = import.run(stores, progress).await?;
-    imported.ended?;
+    imported.result?;
     match imported.counts.failures {
         0 => Ok((imported.name, imported.counts.keys)),
         failures => Err(Failure::usage(format!("the {} has refused {}", imported.name, counted(failures, "item")))),

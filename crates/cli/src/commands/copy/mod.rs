@@ -16,7 +16,7 @@ use dynamo_copy_and_trigger::{
 use dynamo_copy_and_trigger_host::StateFolder;
 use dynamo_dynamodb_client::{Client, Error};
 use dynamo_dynamodb_http::{HttpTransport, Process, Server, ServerFlags, TIMEOUT, failure};
-use dynamo_import_export::checkpoint::Pace;
+use dynamo_import_export::checkpoint::Throttle;
 use dynamo_process::signals::Stop;
 use jiff::Timestamp;
 
@@ -345,7 +345,7 @@ impl Command {
 
     /// Shows how far the tables are. Returns when another process wants to finish.
     async fn show(&self, copy: &Move<'_>, folder: &StateFolder, progress: &Progress) -> Result<(), Failure> {
-        let mut pace = Pace::default();
+        let mut pace = Throttle::default();
         let mut is_announced = false;
         while !folder.is_wanted() {
             tokio::time::sleep(PROGRESS_PAUSE).await;

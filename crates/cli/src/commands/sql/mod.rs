@@ -23,7 +23,7 @@ use crate::{
     confirm,
     failure::Failure,
     progress::counted,
-    tables::{cells::inert, find::ApiEndpoint},
+    tables::{cells::escape_controls, find::ApiEndpoint},
 };
 
 const EXAMPLES: &str = "\
@@ -154,7 +154,7 @@ impl Command {
 
         if is_select
             && printed == 0
-            && let Some(name) = statements::quoted_operand(statement).map(inert)
+            && let Some(name) = statements::quoted_operand(statement).map(escape_controls)
         {
             dynamo_output::errln!("note: \"{name}\" names an attribute. A string has single quotes: '{name}'");
         }

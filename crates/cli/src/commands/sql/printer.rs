@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::{
     failure::Failure,
     output,
-    tables::cells::{self, inert},
+    tables::cells::{self, escape_controls},
 };
 
 /// A table for people begins again, with its own columns, after this many items or bytes.
@@ -112,7 +112,7 @@ impl Printer {
         };
         let rows = Vec::from_iter(items.drain(..).map(row));
         *bytes = 0;
-        let header = Vec::from_iter(columns.iter().map(|name| inert(name)));
+        let header = Vec::from_iter(columns.iter().map(|name| escape_controls(name)));
         let header = Vec::from_iter(header.iter().map(AsRef::as_ref));
         let table = output::table(&header, &[], rows.clone());
         let width: usize = table.column_max_content_widths().iter().map(|width| usize::from(*width) + COLUMN_GAP).sum();
@@ -156,7 +156,9 @@ impl Printer {
 
 fn print_csv(cells: &[String]) -> Result<(), Failure> {
     if io::stdout().is_terminal() {
-        return output::line(typed_csv::line(&Vec::from_iter(cells.iter().map(|cell| inert(cell).into_owned()))));
+        return output::line(typed_csv::line(&Vec::from_iter(
+            cells.iter().map(|cell| escape_controls(cell).into_owned()),
+        )));
     }
     output::line(typed_csv::line(cells))
 }

@@ -21,7 +21,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{cells::inert, find::ApiEndpoint, flags::Parameters},
+    tables::{cells::escape_controls, find::ApiEndpoint, flags::Parameters},
 };
 
 const EXAMPLES: &str = "\
@@ -107,7 +107,8 @@ impl Command {
     }
 
     fn show(&self, plan: &TablePlan<'_>) -> Result<(), Failure> {
-        let lines = String::from_iter(plan.sentences().iter().map(|sentence| format!("\n  {}", inert(sentence))));
+        let lines =
+            String::from_iter(plan.sentences().iter().map(|sentence| format!("\n  {}", escape_controls(sentence))));
         let text = format!("{}:{}", plan.table.name, if lines.is_empty() { " no changes" } else { &lines });
         if !self.output.json() {
             return output::line(text);

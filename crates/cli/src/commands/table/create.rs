@@ -13,7 +13,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{cells::inert, find::ApiEndpoint, flags::Parameters},
+    tables::{cells::escape_controls, find::ApiEndpoint, flags::Parameters},
 };
 
 const EXAMPLES: &str = "\
@@ -69,7 +69,7 @@ impl Command {
         let definitions = self.definitions()?;
         let progress = Progress::default();
         for note in &definitions.notes {
-            progress.note(format_args!("note: {}", inert(note)));
+            progress.note(format_args!("note: {}", escape_controls(note)));
         }
         if let Some(cluster) = &self.manifest {
             for table in &definitions.tables {
@@ -163,7 +163,7 @@ impl Command {
                 (true, false) => format!("created the table {name}: {}", summary(table, items)),
             };
             if !self.output.json() {
-                output::line(inert(&sentence))?;
+                output::line(escape_controls(&sentence))?;
             }
             let created = is_new && !self.dry_run;
             results.push(json!({ "table": name, "created": created, "items": items, "definition": table.settings }));

@@ -15,7 +15,7 @@ use crate::{
     args,
     failure::Failure,
     output::{self, bytes_for_people},
-    tables::{cells::inert, find::ApiEndpoint},
+    tables::{cells::escape_controls, find::ApiEndpoint},
 };
 
 /// A description asks every partition for its count.
@@ -72,7 +72,7 @@ impl List {
                 at_least(table, table.item_count),
                 at_least(table, bytes_for_people(table.table_size_bytes)),
                 table.indexes().count().to_string(),
-                inert(&Key::of_table(table).to_string()).into_owned(),
+                escape_controls(&Key::of_table(table).to_string()).into_owned(),
             ]
         };
         let header = ["NAME", "STATE", "ITEMS", "SIZE", "INDEXES", "KEY"];
@@ -97,12 +97,16 @@ pub async fn describe(api: &Api, name: &str, output: args::Output) -> Result<(),
     // A table that is being restored or deleted has no response to this. The JSON then lacks the setting, so that
     // `table apply` does not take it for switched off.
     api.add_recovery(&mut table).await.ok();
-    if output.json() { output::line(inert(&json!({ "Table": table.to_json() }).to_string())) } else { print(&table) }
+    if output.json() {
+        output::line(escape_controls(&json!({ "Table": table.to_json() }).to_string()))
+    } else {
+        print(&table)
+    }
 }
 
 fn print(table: &TableDescription) -> Result<(), Failure> {
     for (name, fact) in facts(table) {
-        output::line(format!("{name:12}{}", inert(fact.trim_end())))?;
+        output::line(format!("{name:12}{}", escape_controls(fact.trim_end())))?;
     }
     let rows = Vec::from_iter(table.indexes().map(|index| index_row(table, index)));
     if !rows.is_empty() {
@@ -157,7 +161,7 @@ fn index_row(table: &TableDescription, index: &IndexDescription) -> Vec<String> 
     let key = Key::of(table, &index.key_schema).to_string();
     let named = index.projection.non_key_attributes.join(", ");
     let attributes = if named.is_empty() { plain(&index.projection.projection_type) } else { named };
-    [&index.index_name, &kind, &state, &items, &key, &attributes].map(|cell| inert(cell).into_owned()).into()
+    [&index.index_name, &kind, &state, &items, &key, &attributes].map(|cell| escape_controls(cell).into_owned()).into()
 }
 
 /// A count of the table or of an index. It gets a + if some partitions have not answered.

@@ -65,7 +65,7 @@ fn read<T: DeserializeOwned>(mut json: Value) -> serde_json::Result<T> {
 
 fn unreadable(operation: Operation, why: &serde_json::Error) -> Error {
     let why = why.to_string();
-    Error::Usage(format!("the answer to {} can't be read: {}", operation.name(), dynamo_text::inert(&why)))
+    Error::Usage(format!("the answer to {} can't be read: {}", operation.name(), dynamo_text::escape_controls(&why)))
 }
 
 fn remove_nulls(json: &mut Value) {

@@ -23,7 +23,7 @@ use crate::{
     expression::{Condition, Projection},
     limits::Need,
     parameters::{Clipped, Members, check_all, check_bounds, required},
-    program::{Wanted, Written},
+    program::{ReturnOptions, Written},
     value::{Document, JsonWriter},
 };
 
@@ -137,7 +137,7 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
     let wants_collections = wants_collections?;
 
     let mut batch = Batch::default();
-    let wanted = Wanted { units: true, ..Wanted::default() };
+    let wanted = ReturnOptions { units: true, ..ReturnOptions::default() };
     for (name, writes) in tables {
         let table = batch.begin_part(name, context.table(Some(name), Access::Write).await?);
         let is_copy = input.allow_index_key_violations == Some(true);

@@ -22,7 +22,7 @@ use crate::{
     expression::{Condition, Projection, Update, legacy},
     limits::Need,
     parameters::{check_all, one_of, required, table_name},
-    program::{Change, Program, ReturnValues, Wanted, Written},
+    program::{Change, Program, ReturnOptions, ReturnValues, Written},
     schema::{ItemSource, Schema, index_keys},
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, text},
 };
@@ -127,7 +127,7 @@ pub(super) struct Write<'a> {
     pub subject: &'a Document,
     pub kind: WriteKind,
     pub condition: Condition,
-    pub wanted: Wanted,
+    pub wanted: ReturnOptions,
 }
 
 pub(super) enum WriteKind {
@@ -254,7 +254,7 @@ impl<'a> Write<'a> {
 }
 
 /// The input has passed [`check_members`], or is an item of a transaction.
-fn wanted(operation: Operation, input: &Input) -> Result<Wanted> {
+fn wanted(operation: Operation, input: &Input) -> Result<ReturnOptions> {
     let values = match input.return_values.as_deref() {
         None | Some("NONE") => ReturnValues::None,
         Some("ALL_OLD") => ReturnValues::AllOld,
@@ -264,5 +264,5 @@ fn wanted(operation: Operation, input: &Input) -> Result<Wanted> {
         Some(_) => ReturnValues::UpdatedNew,
     };
     let on_failure = input.return_values_on_condition_check_failure.as_deref();
-    Ok(Wanted { values, item_on_failure: on_failure == Some("ALL_OLD"), units: true })
+    Ok(ReturnOptions { values, item_on_failure: on_failure == Some("ALL_OLD"), units: true })
 }

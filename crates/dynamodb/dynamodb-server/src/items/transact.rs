@@ -14,7 +14,7 @@ use dynamo_item::{
 };
 use dynamo_table_layer::{
     DatabaseError,
-    transactions::{self, Ending, Identity, Snapshot},
+    transactions::{self, CallIdentity, Snapshot, WriteOutcome},
 };
 use serde::Deserialize;
 
@@ -247,17 +247,17 @@ impl Transaction {
 
         let request_hash = hash_of(&request_bytes);
         drop(request_bytes);
-        let identity = Identity { token: token.map(str::as_bytes), request_hash, arrived_ms: context.arrived_ms };
+        let identity = CallIdentity { token: token.map(str::as_bytes), request_hash, arrived_ms: context.arrived_ms };
         let responses = match transactions::write(context.backend, identity, intents).await.map_err(to_api_error)? {
-            Ending::Committed(responses) => responses,
-            Ending::Cancelled(reasons) => {
+            WriteOutcome::Committed(responses) => responses,
+            WriteOutcome::Cancelled(reasons) => {
                 let errors = errors_of(reasons);
                 for (position, ((table, _), size)) in subjects.iter().zip(sizes).enumerate() {
                     context.charge_failed(table, size, errors.get(position).and_then(Option::as_ref));
                 }
                 return Err(ApiError::cancelled(errors));
             }
-            Ending::OtherRequest => {
+            WriteOutcome::OtherRequest => {
                 let message =
                     "the ClientRequestToken was used for another request: nothing was written; use a new token";
                 return Err(ApiError::new(ErrorKind::OtherRequest, message));

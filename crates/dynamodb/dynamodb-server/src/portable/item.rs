@@ -13,7 +13,7 @@ use crate::{
     error::{ApiError, Result, ensure},
     expression::{Condition, Operand, Operator, Path, Step},
     parameters::parse,
-    program::{Change, Program, Wanted, Written},
+    program::{Change, Program, ReturnOptions, Written},
     schema::{ItemSource, KeyAttribute, Schema, index_keys},
     tables::{self, template},
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, Type, Value, number::Number, text},
@@ -66,7 +66,7 @@ impl ItemFormat {
             let operands = vec![Operand::Path(Path::of_attribute(&self.schema.partition.name))];
             condition.0.push(Step::Test { operator: Operator::NotExists, operands });
         }
-        let wanted = Wanted { item_on_failure: keep_existing, ..Wanted::default() };
+        let wanted = ReturnOptions { item_on_failure: keep_existing, ..ReturnOptions::default() };
         Program { condition, wanted, indexes: Vec::new(), change: Change::Put { value, index_keys } }.to_mutation(&[])
     }
 

@@ -9,7 +9,7 @@ pub mod settings;
 
 use dynamo_admission::Access;
 use dynamo_item::{Item, Key};
-use dynamo_table_layer::{catalog, definition::Definition, regions::check_region_name, streams::about_now_ms};
+use dynamo_table_layer::{catalog, definition::Definition, regions::check_region_name, streams::approximate_now_ms};
 use serde_json::{Value, json};
 
 pub use self::item::{ItemFormat, item_to_json};
@@ -106,7 +106,7 @@ pub async fn create(
     crate::regions::check_open(&table)?;
     if !regions.is_empty() {
         let note = |definition: &mut Definition| {
-            definition.note_restored(regions.to_vec(), about_now_ms(backend));
+            definition.note_restored(regions.to_vec(), approximate_now_ms(backend));
             Ok::<_, ApiError>(())
         };
         database.catalog.change(backend, name, &note).await?;

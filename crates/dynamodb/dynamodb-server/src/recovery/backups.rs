@@ -4,7 +4,7 @@ use dynamo_admission::Access;
 use dynamo_item::{Condition, LogPosition};
 use dynamo_table_layer::{
     archive::mailbox::{self, BackupStage, OrderedBackup, RestoreSource},
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 use serde_json::{Value as Json, json};
 
@@ -103,7 +103,7 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
 
     let ranges = restorable_ranges(backend, &table.name).await?;
     let is_archived = ranges.iter().any(|known| known.range.table_id == table.id.0 && known.is_growing());
-    let created_ms = about_now_ms(backend) + SPREAD_MS;
+    let created_ms = approximate_now_ms(backend) + SPREAD_MS;
     let mut backup = OrderedBackup {
         id: format!("{created_ms:014}-{:08x}", backend.random() as u32),
         name: name.to_owned(),

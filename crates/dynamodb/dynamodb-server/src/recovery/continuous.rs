@@ -5,7 +5,7 @@ use dynamo_table_layer::{
     archive::mailbox::{self, RestorableRange},
     backend::Feature,
     definition::Definition,
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 use serde_json::{Value as Json, json};
 
@@ -60,7 +60,7 @@ pub(super) async fn ranges_reaching(
     name: &str,
     time_us: Option<u64>,
 ) -> Result<Vec<KnownRange>> {
-    let past_us = time_us.filter(|us| us / 1000 <= about_now_ms(backend) + SPREAD_MS);
+    let past_us = time_us.filter(|us| us / 1000 <= approximate_now_ms(backend) + SPREAD_MS);
     let is_behind = |known: &KnownRange| known.is_growing() && past_us > Some(known.until_us);
     let mut waited_ms = 0;
     loop {

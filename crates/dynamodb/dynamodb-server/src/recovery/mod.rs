@@ -14,7 +14,7 @@ use dynamo_admission::Access;
 use dynamo_item::Condition;
 use dynamo_table_layer::{
     archive::mailbox::{self, ArchiverState, ArchiverWanted},
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -115,7 +115,7 @@ async fn archiver(backend: &dyn Backend) -> Result<Option<ArchiverState>> {
 }
 
 async fn is_archiver_alive(backend: &dyn Backend) -> Result<bool> {
-    Ok(archiver(backend).await?.is_some_and(|state| state.is_alive(about_now_ms(backend))))
+    Ok(archiver(backend).await?.is_some_and(|state| state.is_alive(approximate_now_ms(backend))))
 }
 
 /// Refuses a call that no archiver would carry out.

@@ -13,7 +13,7 @@ use dynamo_table_layer::{
         transfer::Transfer,
     },
     definition::Definition,
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 
 use super::transfers::settle;
@@ -63,7 +63,7 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
 /// Decides whether the reporting archiver is the cluster's, and stores its record if so.
 async fn claim(database: &Database, backend: &dyn Backend, report: &Report) -> Result<ArchiverRole> {
     let (holder, version) = mailbox::get::<ArchiverState>(backend, "").await?.unzip();
-    let state = ArchiverState { seen_ms: about_now_ms(backend), ..report.state.clone() };
+    let state = ArchiverState { seen_ms: approximate_now_ms(backend), ..report.state.clone() };
     match &holder {
         Some(holder) if holder.id == state.id => {
             if report.is_loaded {
@@ -104,7 +104,7 @@ pub async fn is_archiver_silent(database: &Database, backend: &dyn Backend, want
         return Ok(false);
     }
     match mailbox::get::<ArchiverState>(backend, "").await? {
-        Some((state, _)) => Ok(!state.is_alive(about_now_ms(backend))),
+        Some((state, _)) => Ok(!state.is_alive(approximate_now_ms(backend))),
         None => is_needed(database, backend, wants_all).await,
     }
 }
@@ -196,7 +196,7 @@ async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
 
     // A table that this region has closed can't be backed up, and must not hold up the backups of the others.
     let open_tables = tables.iter().filter(|table| !table.definition.deleting && table.definition.is_open());
-    let now_ms = about_now_ms(backend);
+    let now_ms = approximate_now_ms(backend);
     Ok(Orders {
         role: ArchiverRole::Holder,
         partitions: backend.partitions().get(),

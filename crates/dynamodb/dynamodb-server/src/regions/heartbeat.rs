@@ -15,7 +15,7 @@ use dynamo_table_layer::{
         calls::{Found, Heartbeat, Reply, Shared},
         records::{Peer, Progress},
     },
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 
 use super::{
@@ -141,7 +141,7 @@ impl Exchange<'_> {
         peer.note_departures(&shared.membership, own);
         let is_new_here = table.is_none() && shared.membership.stage_of(own) == Stage::Joining;
         if is_new_here && shared.wants_encryption && !self.api.declared.volumes_encrypted {
-            return Found::Stranger(format!(
+            return Found::SeparateTable(format!(
                 "the table asks for encryption, and {own} does not declare that its volumes are encrypted: nothing was \
                  written there; declare that, see docs/using/DYNAMODB.md#encryption-at-rest"
             ));
@@ -156,7 +156,7 @@ impl Exchange<'_> {
             Some(global) if !have_removed_each_other(global, from, shared) => {
                 take_report(peer, peers, global, shared, self.backend.wall_clock().us)
             }
-            _ => Found::Stranger(explain_separate_table(own, &table, shared)),
+            _ => Found::SeparateTable(explain_separate_table(own, &table, shared)),
         }
     }
 
@@ -202,7 +202,7 @@ impl Exchange<'_> {
         let Shared { name, membership, .. } = shared;
         let split = |definition: &mut Definition| {
             if definition.global.is_none() {
-                definition.note_restored(membership.members.keys().cloned().collect(), about_now_ms(backend));
+                definition.note_restored(membership.members.keys().cloned().collect(), approximate_now_ms(backend));
                 definition.split_restored(own, backend);
             }
             Ok(())

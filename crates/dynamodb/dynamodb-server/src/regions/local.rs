@@ -16,7 +16,7 @@ use dynamo_table_layer::{
         partitions,
         records::{Peer, Site},
     },
-    streams::about_now_ms,
+    streams::approximate_now_ms,
     tasks::TaskBackend,
 };
 use futures_util::{FutureExt, future::BoxFuture};
@@ -173,11 +173,11 @@ fn to_surveyed(table: &Table, backend: &dyn Backend) -> Option<Surveyed> {
 async fn store_site(backend: &dyn Backend, site: Site, is_first: bool) -> Result<Site> {
     let (id, condition) = match mailbox::get::<Site>(backend, "").await? {
         Some((known, _)) if is_first && known.region == site.region => return Ok(known),
-        Some((known, _)) if known.excludes(&site, about_now_ms(backend)) => return Ok(known),
+        Some((known, _)) if known.excludes(&site, approximate_now_ms(backend)) => return Ok(known),
         Some((known, version)) => (known.id, Condition::Version(version)),
         None => (backend.random(), Condition::Absent),
     };
-    let site = Site { id, seen_ms: about_now_ms(backend), ..site };
+    let site = Site { id, seen_ms: approximate_now_ms(backend), ..site };
     if mailbox::put(backend, &site, condition).await? { Ok(site) } else { Err(DatabaseError::Contended.into()) }
 }
 
@@ -227,7 +227,7 @@ fn apply_upkeep(definition: &mut Definition, peers: &[Peer], backend: &dyn Backe
 }
 
 /// Carries out an administrator's event for a table with other regions.
-pub async fn order(database: &Database, backend: &dyn Backend, name: &str, event: &Event) -> Result<()> {
+pub async fn apply_admin_event(database: &Database, backend: &dyn Backend, name: &str, event: &Event) -> Result<()> {
     let table = database.catalog.read(backend, name).await?;
     let Some(global) = table.as_deref().and_then(living_global) else {
         let message = format!(

@@ -36,7 +36,7 @@ use dynamo_table_layer::{
 
 pub use self::{
     link::serve_link,
-    local::{order, serve_local},
+    local::{apply_admin_event, serve_local},
     problems::{ProblemKind, RegionProblem},
     rejoin::{RejoinCall, serve_rejoin},
     status::{RegionStatus, SplitStatus, TableRegions, status},

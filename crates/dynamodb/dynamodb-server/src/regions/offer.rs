@@ -4,7 +4,7 @@
 use dynamo_table_layer::{
     definition::Definition,
     regions::{Global, Member, Membership, REGIONS_MAX, Stage},
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 use futures_util::{FutureExt, future::join_all};
 use serde::{Deserialize, Serialize};
@@ -55,7 +55,7 @@ pub(super) async fn make(catalog: &Catalog, backend: &dyn Backend, name: &str, t
 /// it is a member of that table already.
 pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str>) -> Result<Option<(String, Offer)>> {
     let name = &table.name;
-    let Some(site) = super::site(backend).await?.filter(|site| site.is_alive(about_now_ms(backend))) else {
+    let Some(site) = super::site(backend).await?.filter(|site| site.is_alive(approximate_now_ms(backend))) else {
         refuse!("this region's replicator does not report: nothing was changed; start it");
     };
     let links = Vec::from_iter(site.links.iter().filter(|link| from.is_none_or(|from| from == link.region)));

@@ -14,7 +14,7 @@ use dynamo_table_layer::{
         FormerCopy, Global, Split, SplitCause, Stage,
         former::{self, FormerCursor},
     },
-    streams::{self, about_now_ms},
+    streams::{self, approximate_now_ms},
 };
 use futures_util::{FutureExt, future::BoxFuture};
 
@@ -152,7 +152,7 @@ async fn begin(catalog: &Catalog, backend: &dyn Backend, table: Arc<Table>, from
 /// Splits and closes the table. A partition may know a `highest` generation that the catalog has lost.
 fn close(definition: &mut Definition, region: &str, highest: Generation, backend: &dyn Backend) {
     if definition.global.is_none() {
-        definition.note_restored(vec![region.to_owned()], about_now_ms(backend));
+        definition.note_restored(vec![region.to_owned()], approximate_now_ms(backend));
         definition.split_restored(region, backend);
     } else if definition.split().is_none() {
         definition.split_off(SplitCause::Removed, backend);

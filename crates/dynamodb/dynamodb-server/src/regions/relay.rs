@@ -14,7 +14,7 @@ use dynamo_item::Condition;
 use dynamo_table_layer::{
     mailbox::{self, MailboxRecord},
     regions::{Global, records::Relay},
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::Value as Json;
@@ -164,7 +164,7 @@ impl RelayTimeout {
             return Ok(true);
         }
         let Some(site) = super::site(backend).await? else { return Ok(false) };
-        Ok(site.link(region).is_some_and(|link| about_now_ms(backend).abs_diff(link.last_reply_ms) < SILENCE_MS))
+        Ok(site.link(region).is_some_and(|link| approximate_now_ms(backend).abs_diff(link.last_reply_ms) < SILENCE_MS))
     }
 }
 
@@ -199,7 +199,7 @@ pub(super) async fn send(
     }
     let relay = Relay {
         number: backend.random(),
-        requested_ms: about_now_ms(backend),
+        requested_ms: approximate_now_ms(backend),
         region: region.to_owned(),
         table: (table.name.to_string(), table.definition.global.as_ref().map_or(0, |global| global.membership.id)),
         operation: operation.to_owned(),
@@ -247,7 +247,7 @@ fn from_relayed_error(name: &str, message: String) -> ApiError {
 pub(super) async fn waiting(backend: &dyn Backend) -> Result<Vec<Relay>> {
     let mut waiting = Vec::new();
     for (relay, _) in mailbox::list::<Relay>(backend, "").await? {
-        if about_now_ms(backend).abs_diff(relay.requested_ms) > 2 * WAIT_MS {
+        if approximate_now_ms(backend).abs_diff(relay.requested_ms) > 2 * WAIT_MS {
             mailbox::delete(backend, &relay).await?;
         } else if relay.response.is_none() {
             waiting.push(relay);

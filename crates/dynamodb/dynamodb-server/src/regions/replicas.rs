@@ -9,7 +9,7 @@ use dynamo_table_layer::{
         Global, REGIONS_MAX, Stage, check_region_name,
         records::{Peer, Site},
     },
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Map, Value as Json, json};
@@ -338,7 +338,7 @@ async fn wait_for_links(backend: &dyn Backend, new: &[&str], regions: &[&str]) -
 
 /// One try of [`wait_for_links`].
 async fn check_links(backend: &dyn Backend, new: &[&str], regions: &[&str]) -> Result<Result<String, LinkProblem>> {
-    let Some(site) = super::site(backend).await?.filter(|site| site.is_alive(about_now_ms(backend))) else {
+    let Some(site) = super::site(backend).await?.filter(|site| site.is_alive(approximate_now_ms(backend))) else {
         let why = "a table's replicas need a replicator, and the cluster has none";
         let advice = "set spec.region in its DynamoCluster, or run `dynamo replicate`, see docs/operating/REGIONS.md";
         return Ok(Err(LinkProblem::temporary(why, advice)));

@@ -8,7 +8,7 @@ use dynamo_table_layer::{
         Completeness, SplitCause,
         records::{FlowReport, Peer, Site},
     },
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 use serde::{Deserialize, Serialize};
 
@@ -159,7 +159,7 @@ fn missing_safeguards(definition: &Definition, now_ms: u64) -> Vec<String> {
 /// Reads the status.
 pub async fn status(database: &Database, backend: &dyn Backend) -> Result<RegionStatus> {
     let site = super::site(backend).await?;
-    let now_ms = about_now_ms(backend);
+    let now_ms = approximate_now_ms(backend);
     if site.is_none() {
         return Ok(RegionStatus { now_ms, ..RegionStatus::default() });
     }

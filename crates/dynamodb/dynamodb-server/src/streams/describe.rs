@@ -73,7 +73,7 @@ async fn all_streams(context: &Context<'_>, only: Option<&str>) -> Result<(BTree
         all.extend(table.definition.streams.iter().map(|stream| (table.name.to_string(), stream.created_ms)));
     }
     let mut page = ended::page(backend, only, &[]).await?;
-    while let Some(after) = page.last().map(ended::Readable::sort_key) {
+    while let Some(after) = page.last().map(ended::ReadableStream::sort_key) {
         all.extend(page.into_iter().map(|ended| (ended.table, ended.stream.created_ms)));
         page = ended::page(backend, only, &after).await?;
     }
@@ -111,7 +111,7 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
     let limit = limit(input)?;
     let parent = parent_filter(input)?;
 
-    let ended::Readable { table, keys, stream } = find(context, arn, Access::Describe, true).await?;
+    let ended::ReadableStream { table, keys, stream } = find(context, arn, Access::Describe, true).await?;
     let mut shown = stream.shards.iter().filter(|shard| {
         let is_child = parent.is_none() || shard.parent.map(shard_id) == parent;
         is_child && input.exclusive_start_shard_id < Some(shard_id(shard.name))

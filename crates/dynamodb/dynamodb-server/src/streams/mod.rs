@@ -10,7 +10,7 @@ mod watermark;
 
 use bytes::Bytes;
 use dynamo_admission::Access;
-use dynamo_table_layer::streams::ended::{self, Readable};
+use dynamo_table_layer::streams::ended::{self, ReadableStream};
 use serde::Deserialize;
 
 pub use self::{
@@ -63,7 +63,12 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
 }
 
 /// The stream with this ARN. See [`ended::find`].
-pub(crate) async fn find(context: &mut Context<'_>, arn: &str, access: Access, is_newest: bool) -> Result<Readable> {
+pub(crate) async fn find(
+    context: &mut Context<'_>,
+    arn: &str,
+    access: Access,
+    is_newest: bool,
+) -> Result<ReadableStream> {
     let (table, created_ms) = names::parse_arn(arn)?;
     context.check_access(access, table)?;
     let found = match created_ms {

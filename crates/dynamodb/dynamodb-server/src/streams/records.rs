@@ -10,7 +10,7 @@ use dynamo_item::{
 };
 use dynamo_table_layer::{
     delivery::catch_up_shard,
-    streams::{Shard, about_now_ms, ended::Readable, shards},
+    streams::{Shard, approximate_now_ms, ended::ReadableStream, shards},
 };
 
 use super::{
@@ -47,7 +47,7 @@ async fn find_shard(
     arn: &str,
     is_wanted: &(dyn Fn(&Shard) -> bool + Sync),
     mut is_newest: bool,
-) -> Result<(Readable, Option<Shard>)> {
+) -> Result<(ReadableStream, Option<Shard>)> {
     loop {
         let found = find(context, arn, Access::Read, is_newest).await?;
         let shard = found.stream.shards.iter().find(|shard| is_wanted(shard)).cloned();
@@ -59,7 +59,12 @@ async fn find_shard(
 }
 
 /// The newest state of a shard. With `catches_up`, the shard first gets the changes that its sources have logged.
-async fn state_of(context: &Context<'_>, found: &Readable, shard: &Shard, catches_up: bool) -> Result<ShardState> {
+async fn state_of(
+    context: &Context<'_>,
+    found: &ReadableStream,
+    shard: &Shard,
+    catches_up: bool,
+) -> Result<ShardState> {
     let backend = context.backend;
     let stream = &found.stream;
     let state = shards::state(backend, stream, shard).await?.ok_or_else(trimmed)?;
@@ -106,7 +111,7 @@ pub(super) async fn iterator(context: &mut Context<'_>, input: &Input) -> Result
         ("TRIM_HORIZON", None, None) => state.trimmed,
         ("LATEST", None, None) => state.last,
         ("AT_TIMESTAMP", None, Some(seconds)) => {
-            let time_us = checked_time_us(seconds, &state, about_now_ms(context.backend))?;
+            let time_us = checked_time_us(seconds, &state, approximate_now_ms(context.backend))?;
             shards::position_before(context.backend, stream, &shard, &state, time_us).await?
         }
         ("AT_SEQUENCE_NUMBER" | "AFTER_SEQUENCE_NUMBER", Some(text), None) => {
@@ -127,7 +132,7 @@ pub(super) async fn iterator(context: &mut Context<'_>, input: &Input) -> Result
     }
 
     let after = Sequence { shard: shard.name.number, position };
-    let issued_ms = about_now_ms(context.backend);
+    let issued_ms = approximate_now_ms(context.backend);
     let iterator = ShardIterator { arn, after, is_horizon: kind == "TRIM_HORIZON", issued_ms };
     let mut json = JsonWriter::object();
     json.key("ShardIterator").string(iterator.seal(stream.id).as_bytes());
@@ -147,7 +152,7 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
     if let Some(table) = context.catalog.cached(&found.table, context.backend.now_ms()) {
         context.note_access(&table, Access::Read);
     }
-    let now_ms = about_now_ms(context.backend);
+    let now_ms = approximate_now_ms(context.backend);
     if now_ms > iterator.issued_ms.saturating_add(ITERATOR_MS) {
         let message = "the iterator is older than 15 minutes: nothing was read; get a new one with GetShardIterator";
         return Err(ApiError::new(ErrorKind::ExpiredIterator, message));
@@ -186,7 +191,7 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
 }
 
 /// The key of a record as an item.
-fn key_of(found: &Readable, record: &Record) -> Result<Document> {
+fn key_of(found: &ReadableStream, record: &Record) -> Result<Document> {
     let mut parts = Vec::from_iter(found.keys.iter().zip([&record.key.partition_key, &record.key.sort_key]));
     // A document's attributes are sorted by name.
     parts.sort();
@@ -199,7 +204,7 @@ fn key_of(found: &Readable, record: &Record) -> Result<Document> {
 }
 
 fn write_record(
-    found: &Readable,
+    found: &ReadableStream,
     region: &str,
     sequence: Sequence,
     record: Record,

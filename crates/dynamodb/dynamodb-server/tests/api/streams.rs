@@ -330,7 +330,10 @@ fn the_stream_of_a_deleted_table_goes_early_only_on_full_disks_and_if_that_is_al
     node.sweep(MINUTE_MS);
     node.refuses("DescribeStream", json!({"StreamArn": arn}), "ResourceNotFound");
     assert!(
-        node.state().items.iter().all(|((_, table), items)| !table.is(dynamo_item::Reader::Stream) || items.is_empty())
+        node.state()
+            .items
+            .iter()
+            .all(|((_, table), items)| !table.is(dynamo_item::ConsumerKind::Stream) || items.is_empty())
     );
 }
 
@@ -369,7 +372,7 @@ fn busy_shards_split_and_an_idle_table_returns_to_one_shard() {
         .state()
         .items
         .iter()
-        .filter(|((_, table), _)| table.is(dynamo_item::Reader::Stream))
+        .filter(|((_, table), _)| table.is(dynamo_item::ConsumerKind::Stream))
         .flat_map(|(_, it)| it)
         .count();
     assert_eq!(stored, 1);

@@ -7,7 +7,7 @@ use std::{
 
 use dynamo_dynamodb_server::{Api, ApiError, Backend, BoxFuture, Call, CallEnvironment, Database, Operation, Rights};
 use dynamo_item::{Error, partition_of};
-use dynamo_table_layer::tasks::{TaskReport, Worked};
+use dynamo_table_layer::tasks::{StepOutcome, TaskReport};
 use parking_lot::MutexGuard;
 pub use serde_json::{Value as Json, json};
 
@@ -175,7 +175,7 @@ impl Node {
     }
 
     /// One step of the background tasks, and the pause after it.
-    pub fn work(&self) -> Worked {
+    pub fn work(&self) -> StepOutcome {
         let worked = finish(&self.memory, self.api.database.work(&*self.memory));
         self.state().now_ms += worked.pause_ms;
         worked
@@ -183,7 +183,7 @@ impl Node {
 
     /// Lets time pass like [`Node::sweep`], while the node also keeps the indexes. Each call starts new loops.
     pub fn keep_indexes(&self, duration_ms: u64) {
-        self.go_on(&mut self.api.database.keep_indexes(&*self.memory), duration_ms);
+        self.go_on(&mut self.api.database.run_delivery(&*self.memory), duration_ms);
     }
 
     /// The same with loops that have run before.
@@ -210,7 +210,7 @@ impl Node {
     }
 
     /// Lets time pass, while the node leads all partitions.
-    pub fn sweep(&self, duration_ms: u64) -> Vec<Worked> {
+    pub fn sweep(&self, duration_ms: u64) -> Vec<StepOutcome> {
         let until_ms = self.memory.now_ms() + duration_ms;
         std::iter::from_fn(|| (self.memory.now_ms() < until_ms).then(|| self.work())).collect()
     }

@@ -54,7 +54,7 @@ fn settled(each: u32) -> Observed {
             partition: PARKED,
             template: "one".to_owned(),
             storage_bytes: 10,
-            seen: true,
+            is_current: true,
             rolled: true,
         };
         observed.sets.insert(format!("c-{zone}"), set);
@@ -358,10 +358,10 @@ fn a_pod_below_one_with_the_last_copy_gets_its_correction_all_the_same() {
     observed.claims.get_mut(&pods[2]).unwrap().deleting = true;
     let again = |action: &Action| matches!(action, Action::DeleteSet { orphan: true, .. });
     assert!(planned(&spec, &observed).actions.iter().any(again));
-    observed.sets.get_mut("c-a").unwrap().seen = false;
+    observed.sets.get_mut("c-a").unwrap().is_current = false;
     assert!(!planned(&spec, &observed).actions.iter().any(again), "it was created again a moment ago");
     let set = observed.sets.get_mut("c-a").unwrap();
-    set.seen = true;
+    set.is_current = true;
     set.rolled = true;
     let plan = planned(&spec, &observed);
     assert_eq!(restarted(&plan), [pods[1].clone()], "{plan:?}");

@@ -176,7 +176,7 @@ fn a_refused_write_is_told_once_for_all_like_it_and_tried_again_later_each_time(
     let mut now = 0;
     for _ in 0..6 {
         refuse(&mut memory, now);
-        let again = (now..).find(|at| !memory.rests(&grows[0], *at)).unwrap();
+        let again = (now..).find(|at| !memory.is_backing_off(&grows[0], *at)).unwrap();
         waited.push(again - now);
         now = again;
     }

@@ -202,7 +202,7 @@ impl Writer<'_> {
     /// Whether an action was refused a moment ago, and is not to be repeated yet.
     fn is_backing_off(&self, action: &Action) -> bool {
         let now_s = self.context.clock.now_s();
-        self.context.memories.with(self.cluster, |memory| memory.rests(action, now_s))
+        self.context.memories.with(self.cluster, |memory| memory.is_backing_off(action, now_s))
     }
 
     fn note_accepted(&self, action: &Action) {

@@ -26,7 +26,7 @@ pub(super) fn cluster_name(cluster: &DynamoCluster, founders: Option<&ConfigMap>
 /// other stay apart.
 fn new_name(cluster: &DynamoCluster) -> String {
     let (namespace, name) = id_of(cluster);
-    names::inner(&namespace, &name, &cluster.uid().unwrap_or_default())
+    names::cluster_name(&namespace, &name, &cluster.uid().unwrap_or_default())
 }
 
 /// This operator's release, with the version that the nodes run if the spec names none.

@@ -55,7 +55,7 @@ pub fn set_view(set: &StatefulSet) -> SetView {
         partition: unsigned(rolling.and_then(|rolling| rolling.partition).unwrap_or(0)),
         template: if is_edited(set) { EDITED.to_owned() } else { label(LABEL_TEMPLATE) },
         storage_bytes: spec.volume_claim_templates.iter().flatten().map(claim_bytes).next().unwrap_or_default(),
-        seen: is_current,
+        is_current,
         // From then on, pods that restart are created from the present template.
         rolled: is_current && status.current_revision.is_some() && status.current_revision == status.update_revision,
     }
@@ -225,7 +225,7 @@ mod tests {
         assert!(set_view(&with(3, "one")).rolled);
         assert!(!set_view(&with(2, "one")).rolled, "its controller has not seen the latest yet");
         assert!(!set_view(&with(3, "two")).rolled);
-        assert!(set_view(&with(3, "two")).seen && !set_view(&with(2, "two")).seen);
+        assert!(set_view(&with(3, "two")).is_current && !set_view(&with(2, "two")).is_current);
         assert!(!set_view(&set(json!({"metadata": {"generation": 1}}))).rolled);
     }
 

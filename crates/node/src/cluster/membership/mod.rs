@@ -9,7 +9,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_gossip::{Bucket, BucketTable, Founding, Gossip, Load, Message, Phase};
-use dynamo_maintenance::admin::{edits::Known, unheard::Unheard};
+use dynamo_maintenance::admin::{edits::KnownNode, unheard::Unheard};
 use dynamo_node_drivers::membership::{Driver, POLL_US, Upkeep};
 use dynamo_peer_link::Lost;
 use dynamo_ring::{NodeId, ring_config::RingConfig};
@@ -180,7 +180,7 @@ impl Membership {
     }
 
     /// The members of the ring that are not among [`Gossip::members`]. Call it inside [`Membership::with_gossip`].
-    pub fn unheard(&self, gossip: &Gossip) -> Vec<Known> {
+    pub fn unheard(&self, gossip: &Gossip) -> Vec<KnownNode> {
         self.unheard.lock().members(self.node.cluster.view().ring(), gossip, self.node.clock.now_us())
     }
 

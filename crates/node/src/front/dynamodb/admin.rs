@@ -85,7 +85,7 @@ impl DynamoDbAdmin for DynamoDbAdminService {
             Err(error) => dynamo_db_call_response::Result::Error(DynamoDbError {
                 name: error.name().to_owned(),
                 message: error.message().to_owned(),
-                may_pass: error.may_pass(),
+                may_pass: error.is_retryable(),
             }),
         };
         Ok(Response::new(DynamoDbCallResponse { result: Some(result) }))

@@ -261,7 +261,7 @@ fn error_kind_of(error: &ApiError) -> Option<CallErrorKind> {
     match error.name() {
         "ConditionalCheckFailedException" | "TransactionCanceledException" => None,
         _ if error.status() >= 500 => Some(CallErrorKind::Failed),
-        _ if error.may_pass() => Some(CallErrorKind::Throttled),
+        _ if error.is_retryable() => Some(CallErrorKind::Throttled),
         _ => Some(CallErrorKind::Rejected),
     }
 }

@@ -155,7 +155,7 @@ impl Regions for RegionsService {
         };
         permit.note_dataset(&table);
         permit.note_change(what);
-        let ordered = regions::order(self.0.database(), &self.0.background(), &table, &event).await;
+        let ordered = regions::apply_admin_event(self.0.database(), &self.0.background(), &table, &event).await;
         to_response(ordered.map(|()| Bytes::new()))
     }
 

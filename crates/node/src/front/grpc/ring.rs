@@ -13,7 +13,7 @@ use dynamo_maintenance::{
     ChangeError,
     admin::{
         decommission_proof::DecommissionProof,
-        edits::{self, Edit, EditError, Edits, Known, Next},
+        edits::{self, Edit, EditError, Edits, KnownNode, Next},
     },
 };
 use dynamo_ring::{NodeId, ring_config::RingConfig};
@@ -84,13 +84,13 @@ impl RingService {
     }
 
     /// Each node that gossip or the ring knows, with its state.
-    fn known(&self) -> Vec<Known> {
+    fn known(&self) -> Vec<KnownNode> {
         let me = self.node.cluster.me;
         let mut known = Vec::new();
         self.membership.with_gossip(|gossip| {
             for (info, detector) in gossip.members().filter(|(info, _)| !info.name.is_empty()) {
                 let state = if info.id == me { PeerState::Up } else { detector.state() };
-                known.push(Known { info: info.clone(), state });
+                known.push(KnownNode { info: info.clone(), state });
             }
             known.extend(self.membership.unheard(gossip));
         });
@@ -113,7 +113,7 @@ impl RingService {
     }
 
     /// What checks edits against this ring configuration, and turns them into a change.
-    fn editor<'a>(&self, ring_config: &'a RingConfig, known: &'a [Known], consent: Consent) -> Edits<'a> {
+    fn editor<'a>(&self, ring_config: &'a RingConfig, known: &'a [KnownNode], consent: Consent) -> Edits<'a> {
         let Consent { allow_fewer_than_n: allow_fewer, accept_loss } = consent;
         let needed = self.node.buckets.replicas_needed(ring_config.ring().n());
         let tokens_at_once = edits::tokens_at_once(ring_config.ring());
@@ -157,7 +157,7 @@ impl RingService {
     /// Waits a short time until all nodes that answer know the change. The user's next call may go to another node.
     async fn wait_until_spread(&self, version: u64) {
         let until = tokio::time::Instant::now() + SPREAD_TIMEOUT;
-        let lacks = |known: &Known| known.state == PeerState::Up && known.info.ring_version < version;
+        let lacks = |known: &KnownNode| known.state == PeerState::Up && known.info.ring_version < version;
         while self.known().iter().any(lacks) && tokio::time::Instant::now() < until {
             tokio::time::sleep(SPREAD_POLL).await;
         }
@@ -326,7 +326,7 @@ impl RingAdmin for RingService {
         let has_left = status.ring_config.gone().iter().any(|gone| gone.id == id);
         let known = match known {
             Some(known) => known,
-            None if has_left => Known { info: NodeInfo { id, ..NodeInfo::default() }, state: PeerState::Unknown },
+            None if has_left => KnownNode { info: NodeInfo { id, ..NodeInfo::default() }, state: PeerState::Unknown },
             None => return Err(Status::not_found(format!("no node {name:?} is known"))),
         };
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dynamo_gossip::PeerState;
-use dynamo_maintenance::admin::edits::{Known, Wanted};
+use dynamo_maintenance::admin::edits::{KnownNode, PlannedChange};
 use dynamo_ring::{NodeId, Ring, planner};
 use dynamo_wire::v1::{PlanResponse, PlannedNode, PlannedZone, RingChange};
 
@@ -17,8 +17,8 @@ use crate::maintenance::MaintenanceStatus;
 /// What the change `wanted` would do, and how long it would take at the background rates in `bytes_per_s`.
 pub fn plan_response(
     status: &MaintenanceStatus,
-    wanted: Wanted,
-    known: &[Known],
+    wanted: PlannedChange,
+    known: &[KnownNode],
     bytes_per_s: &RangeInclusive<u64>,
 ) -> PlanResponse {
     let ring = status.ring_config.ring();
@@ -47,7 +47,7 @@ pub fn plan_response(
 }
 
 /// Estimates how much data a change moves, from what all nodes say that they store.
-fn bytes_moved(ring: &Ring, replicas_moved: usize, known: &[Known]) -> u64 {
+fn bytes_moved(ring: &Ring, replicas_moved: usize, known: &[KnownNode]) -> u64 {
     let members = known.iter().filter(|known| ring.member(known.info.id).is_some());
     let stored_bytes: u64 = members.map(|member| member.info.load.bytes).sum();
     let replicas_total = ring.partitions().get() as usize * ring.replicas();
@@ -55,14 +55,14 @@ fn bytes_moved(ring: &Ring, replicas_moved: usize, known: &[Known]) -> u64 {
 }
 
 /// The number of handed-off partitions on all nodes.
-pub fn leftovers(ring: &Ring, known: &[Known]) -> u32 {
+pub fn leftovers(ring: &Ring, known: &[KnownNode]) -> u32 {
     // The last news of a node that has left and was switched off no longer counts.
-    let still_counts = |known: &&Known| known.state != PeerState::Down || ring.member(known.info.id).is_some();
+    let still_counts = |known: &&KnownNode| known.state != PeerState::Down || ring.member(known.info.id).is_some();
     known.iter().filter(still_counts).map(|known| known.info.handed_off).sum()
 }
 
 /// The ring change under way, and its progress.
-pub fn change_under_way(status: &MaintenanceStatus, known: &[Known]) -> Option<RingChange> {
+pub fn change_under_way(status: &MaintenanceStatus, known: &[KnownNode]) -> Option<RingChange> {
     let change = status.ring_config.change()?;
     let progress = status.progress.clone().unwrap_or_default();
     let done = change.undo.len() as u32;
@@ -70,7 +70,7 @@ pub fn change_under_way(status: &MaintenanceStatus, known: &[Known]) -> Option<R
     let copies: usize = dynamo_maintenance::topology::step::copies(&status.ring_config);
     Some(RingChange {
         change: change.id,
-        what: change.what.clone(),
+        what: change.description.clone(),
         cancelled: change.cancelled,
         accept_loss: change.accept_loss,
         steps: done + left,
@@ -109,7 +109,7 @@ fn shares(ring: &Ring) -> BTreeMap<NodeId, Share> {
 }
 
 /// Each node of either ring, with its share before and after the change. Sorted by name.
-fn planned_nodes(before: &Ring, wanted: &Wanted, known: &[Known]) -> Vec<PlannedNode> {
+fn planned_nodes(before: &Ring, wanted: &PlannedChange, known: &[KnownNode]) -> Vec<PlannedNode> {
     let old_shares = shares(before);
     let new_shares = shares(&wanted.after);
     let ids: BTreeSet<NodeId> = before.members().iter().chain(wanted.after.members()).map(|member| member.id).collect();

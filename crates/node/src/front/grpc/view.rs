@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_gossip::{NodeInfo, PeerState};
-use dynamo_maintenance::admin::{edits::Known, view};
+use dynamo_maintenance::admin::{edits::KnownNode, view};
 use dynamo_ring::{NodeId, Ring};
 use dynamo_wire::v1::{GoneLife, PreferenceList, Replacement, ViewChange, ViewNode, ViewResponse};
 
@@ -21,7 +21,7 @@ pub struct View<'a> {
     /// The maintenance's status.
     pub status: &'a MaintenanceStatus,
     /// Each node that gossip knows.
-    pub known: &'a [Known],
+    pub known: &'a [KnownNode],
     /// The time since each node was last heard from, in milliseconds.
     pub last_response_ms: &'a BTreeMap<NodeId, u64>,
 }

@@ -61,8 +61,9 @@ fn without(first: &RingConfig, leaves: NodeId) -> [RingConfig; 2] {
     let steps = vec![moves.map(|partition| Move { partition, to }).collect()];
     let what = "one leaves".to_owned();
     let incarnations = BTreeMap::from([(leaves, 5)]);
-    let begun =
-        first.begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, incarnations }).unwrap();
+    let begun = first
+        .begin(2, Proposed { description: what, members, steps, lost: vec![], accept_loss: false, incarnations })
+        .unwrap();
     let turned = begun.switch_epoch().unwrap();
     [begun, turned]
 }

@@ -10,8 +10,8 @@
 //! and the differences that one reply can name.
 //!
 //! *Pace:* steps down the tree cost nothing. Keys and states are moved only within what [`Comparison::grant`] allowed.
-//! When that is used up, the comparison sends one [`ComparisonEffect::Hungry`]. It may exceed the budget by one record,
-//! which is paid off first.
+//! When that is used up, the comparison sends one [`ComparisonEffect::NeedsBudget`]. It may exceed the budget by one
+//! record, which is paid off first.
 //!
 //! A comparison does not look into states, does not find out which nodes are up, and does not retry. It ends at the
 //! first sign of trouble.
@@ -110,7 +110,7 @@ pub enum ComparisonEffect {
     },
     /// There is something to move, and no budget left. Call [`Comparison::grant`]. This comes once, until budget was
     /// granted.
-    Hungry,
+    NeedsBudget,
     /// Always the last effect. The machine may be dropped. Reads and merges that are under way need not be reported any
     /// more.
     Finished(ComparisonOutcome),
@@ -329,7 +329,7 @@ impl Comparison {
 
     /// The peer's response. A response to another comparison, or one that is no longer awaited, is ignored.
     pub fn on_reply(&mut self, response: SyncResponse, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
-        let SyncResponse { call, epoch, sealed, whole, body } = response;
+        let SyncResponse { call, epoch, sealed, is_complete: whole, body } = response;
         if self.is_finished() || !self.requester.is_own(call) {
             return;
         }
@@ -564,7 +564,7 @@ impl Comparison {
         };
         if wants_budget && !self.has_asked_for_budget {
             self.has_asked_for_budget = true;
-            effects.push(ComparisonEffect::Hungry);
+            effects.push(ComparisonEffect::NeedsBudget);
         }
     }
 

@@ -172,7 +172,7 @@ impl SyncRequest {
 impl SyncResponse {
     /// The canonical encoding.
     pub fn encode(&self) -> Vec<u8> {
-        let SyncResponse { call, epoch, sealed, whole, body } = self;
+        let SyncResponse { call, epoch, sealed, is_complete: whole, body } = self;
         let mut out = Output::begin(match body {
             SyncResponseBody::Tree(_) => RESPONSE_TREE,
             SyncResponseBody::Fetched(_) => RESPONSE_FETCHED,
@@ -199,7 +199,7 @@ impl SyncResponse {
                 out.call(call);
                 out.varint((*refused).into());
             }
-            SyncResponseBody::Page(Page { records, damaged, go_on }) => {
+            SyncResponseBody::Page(Page { records, damaged, resume_after: go_on }) => {
                 out.call(call);
                 out.varint((*damaged).into());
                 out.bytes(go_on.as_deref().unwrap_or_default());
@@ -227,7 +227,7 @@ impl SyncResponse {
 
         if kind == RESPONSE_TREE {
             let merkle::TreeResponse { call, body } = decode_tree_response(reader.input.rest())?;
-            return Ok(SyncResponse { call, epoch, sealed, whole, body: SyncResponseBody::Tree(body) });
+            return Ok(SyncResponse { call, epoch, sealed, is_complete: whole, body: SyncResponseBody::Tree(body) });
         }
 
         let call = reader.call()?;
@@ -237,7 +237,7 @@ impl SyncResponse {
             RESPONSE_PAGE => {
                 let damaged = reader.input.narrow()?;
                 let go_on = reader.key_or_none()?;
-                SyncResponseBody::Page(Page { records: reader.records()?, damaged, go_on })
+                SyncResponseBody::Page(Page { records: reader.records()?, damaged, resume_after: go_on })
             }
             RESPONSE_REFUSED => {
                 let reason = REASONS.get(usize::from(reader.input.u8()?)).copied();
@@ -246,7 +246,7 @@ impl SyncResponse {
             _ => return Err(DecodeError::NotCanonical("an answer of unknown kind")),
         };
         reader.input.end()?;
-        Ok(SyncResponse { call, epoch, sealed, whole, body })
+        Ok(SyncResponse { call, epoch, sealed, is_complete: whole, body })
     }
 }
 

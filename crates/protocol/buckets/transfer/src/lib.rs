@@ -5,7 +5,7 @@
 //! - [`Comparison`] compares one partition with one peer and moves what differs. [`SyncResponder`] is the other side.
 //!   They exchange [`SyncRequest`]s and [`SyncResponse`]s.
 //! - [`Schedule`] decides which partition is compared with which peer next (§4.7).
-//! - [`Slices`] limits how fast all of this may go (§6.5).
+//! - [`BackgroundBudget`] limits how fast all of this may go (§6.5).
 //!
 //! These machines have no clock, disk or socket: the driver reads, sends, merges, deletes and reports back. This crate
 //! does not decide which nodes are up (gossip does) or which node is a replica of what (ring does), and it stores
@@ -38,4 +38,4 @@ pub use message::{
     SyncResponseBody,
 };
 pub use responder::{PartitionView, ResponderEffect, ResponderEffects, ResponderSettings, SyncResponder};
-pub use slices::{CLASSES, Class, ClassState, SliceSettings, SliceState, Slices};
+pub use slices::{BackgroundBudget, CLASSES, Class, ClassState, SliceSettings, SliceState};

@@ -97,7 +97,7 @@ pub struct Page {
     pub damaged: u32,
     /// The range goes up to this key, and the next page begins after it. None means that the range goes to the
     /// partition's end.
-    pub go_on: Option<Key>,
+    pub resume_after: Option<Key>,
 }
 
 /// The response to a [`SyncRequest`].
@@ -112,7 +112,7 @@ pub struct SyncResponse {
     pub sealed: bool,
     /// Whether the answering node was complete when the request came: it had everything that it ever acknowledged of
     /// the partition, in any incarnation of its disk.
-    pub whole: bool,
+    pub is_complete: bool,
     /// The response itself.
     pub body: SyncResponseBody,
 }

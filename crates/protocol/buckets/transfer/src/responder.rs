@@ -44,7 +44,7 @@ pub struct PartitionView<'a> {
     pub sealed: bool,
     /// Whether this node is complete for the partition: it has everything that it ever acknowledged of it, in any
     /// incarnation of its disk.
-    pub whole: bool,
+    pub is_complete: bool,
     /// The partition's tree, if this node serves the partition to the peer that asks. Such a peer is a replica in this
     /// epoch, will be one in the next, or is a former replica that hands over what it still has.
     pub tree: Option<&'a Tree>,
@@ -149,7 +149,7 @@ struct ReplyTo {
 impl ReplyTo {
     fn reply(self, body: SyncResponseBody, effects: &mut ResponderEffects) {
         let ReplyTo { peer, call_id, call, epoch, sealed, whole } = self;
-        let response = SyncResponse { call, epoch, sealed, whole, body };
+        let response = SyncResponse { call, epoch, sealed, is_complete: whole, body };
         effects.push(ResponderEffect::Reply { peer, call_id, response });
     }
 
@@ -191,7 +191,7 @@ impl SyncResponder {
         effects: &mut ResponderEffects,
     ) -> Result<(), PeerError> {
         let call = request.call;
-        let PartitionView { epoch, sealed, whole, tree } = view;
+        let PartitionView { epoch, sealed, is_complete: whole, tree } = view;
         let reply_to = ReplyTo { peer, call_id, call, epoch, sealed, whole };
         if let Some(reason) = self.reason_to_refuse(peer, &request, view) {
             reply_to.refuse(reason, effects);
@@ -286,7 +286,7 @@ impl SyncResponder {
             // Damaged records beyond the cut are counted here, and again with the next page. That is too often, but not
             // too rarely.
             page.records.truncate(fits);
-            page.go_on = page.records.last().map(|last| last.key.clone());
+            page.resume_after = page.records.last().map(|last| last.key.clone());
         }
         reply_to.reply(SyncResponseBody::Page(page), effects);
     }

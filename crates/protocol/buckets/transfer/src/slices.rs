@@ -10,7 +10,7 @@
 //!
 //! *Bound:* in any period all classes together take at most what the rate allowed in it, the burst, and one last
 //! request for each class. (If a class has any credit, its request is let through whole and paid off afterwards.) A
-//! class that keeps to its share by a rate of its own ([`Slices::paced`]) may add that rate's burst.
+//! class that keeps to its share by a rate of its own ([`BackgroundBudget::paced`]) may add that rate's burst.
 
 use crate::controller::{Controller, Watch, Work};
 
@@ -18,7 +18,7 @@ use crate::controller::{Controller, Watch, Work};
 pub const CLASSES: usize = 6;
 /// The highest rate while the merges of the store are late.
 const LATE_BYTES_PER_S: u64 = 1 << 20;
-/// The same for writes of items. See [`Slices::paced_items`].
+/// The same for writes of items. See [`BackgroundBudget::paced_items`].
 const LATE_ITEM_BYTES_PER_S: u64 = 64 << 10;
 
 /// The kinds of background work that move bytes.
@@ -136,7 +136,7 @@ impl Share {
 
 /// Shares what background work may move among its classes.
 #[derive(Debug)]
-pub struct Slices {
+pub struct BackgroundBudget {
     settings: SliceSettings,
     shares: [Share; CLASSES],
     controller: Controller,
@@ -148,9 +148,9 @@ pub struct Slices {
     refilled_at: u64,
 }
 
-impl Slices {
+impl BackgroundBudget {
     /// Begins with the least rate, as if there were foreground traffic, and with full reserves.
-    pub fn new(settings: SliceSettings, now: u64) -> Slices {
+    pub fn new(settings: SliceSettings, now: u64) -> BackgroundBudget {
         let rate_min_bytes_per_s = settings.rate_min_bytes_per_s.max(1);
         let settings = SliceSettings {
             rate_min_bytes_per_s,
@@ -167,7 +167,7 @@ impl Slices {
                 (i128::from(settings.burst_bytes) * CREDIT_PER_BYTE * weight / total_weight).max(CREDIT_PER_BYTE);
             Share { weight, credit_max, credit: credit_max, asked_at: None, waiting: false, taken_bytes: 0 }
         };
-        Slices {
+        BackgroundBudget {
             shares: settings.weights.map(share),
             controller: Controller::new(settings, now),
             settings,
@@ -214,7 +214,8 @@ impl Slices {
         self.controller.watch()
     }
 
-    /// Takes this many bytes for a class, if it has anything left. False means not now: see [`Slices::allowed_at`].
+    /// Takes this many bytes for a class, if it has anything left. False means not now: see
+    /// [`BackgroundBudget::allowed_at`].
     pub fn take(&mut self, class: Class, bytes: u64, now: u64) -> bool {
         let share = self.activate(class, now);
         share.waiting = share.credit <= 0;

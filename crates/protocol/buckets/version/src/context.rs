@@ -154,14 +154,14 @@ impl ContextCodec {
     /// This cluster did not seal the context for this key, or a newer version sealed it: see [`ContextError`]. Nothing
     /// may be written with such a context.
     pub fn open(&self, bucket: &str, key: &[u8], context: &[u8]) -> Result<(Causality, Timestamp), ContextError> {
-        self.open_whole(bucket, key, context).map(|context| (context.seen, context.latest))
+        self.open_with_baselines(bucket, key, context).map(|context| (context.seen, context.latest))
     }
 
     /// As [`ContextCodec::open`], with the shares of a counter.
     ///
     /// # Errors
     /// As [`ContextCodec::open`].
-    pub fn open_whole(&self, bucket: &str, key: &[u8], context: &[u8]) -> Result<Context, ContextError> {
+    pub fn open_with_baselines(&self, bucket: &str, key: &[u8], context: &[u8]) -> Result<Context, ContextError> {
         let bytes = context.len();
         if bytes > CONTEXT_BYTES_MAX {
             return Err(ContextError::TooLarge { bytes });

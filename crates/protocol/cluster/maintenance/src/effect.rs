@@ -199,7 +199,7 @@ pub enum StoreRequest {
 #[derive(Debug, Clone, PartialEq)]
 pub enum StoreDone {
     /// A value or a fence is durable.
-    Kept,
+    Durable,
     /// The result of a merge.
     Merged(Result<(), dynamo_transfer::MergeRefusal>),
     /// Keys and digests.

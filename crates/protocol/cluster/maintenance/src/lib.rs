@@ -53,7 +53,7 @@ pub use effect::{ChangeError, Effect, Effects, StoreDone, StoreRequest};
 pub use input::{DriverContext, Trees, with_tree};
 pub use message::{MaintenanceRequest, MaintenanceResponse};
 pub use repair::completeness::COMPLETE_KEY;
-pub use router::{Kept, Maintenance};
+pub use router::{Maintenance, StoredState};
 pub use settings::{CALL_TIMEOUT_US, Limits, Settings};
 pub use stale_disk::{
     nonces::NONCES_KEY,

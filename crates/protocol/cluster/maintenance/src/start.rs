@@ -8,7 +8,7 @@ use dynamo_ring::{
 use dynamo_store::{OpOutcome, Read, StoreError};
 
 use crate::{
-    Found, Kept, Maintenance, Settings, Started, Superseded,
+    Found, Maintenance, Settings, Started, StoredState, Superseded,
     consensus::registry,
     store::{KEYS, meta_key},
 };
@@ -40,7 +40,7 @@ impl Start {
 /// Everything that maintenance has stored on a disk.
 #[derive(Debug)]
 pub struct OnDisk {
-    kept: Kept,
+    kept: StoredState,
     starts: Option<Bytes>,
     clear: Option<Bytes>,
     nonces: Option<Bytes>,
@@ -62,14 +62,17 @@ impl OnDisk {
             _ => unreachable!("meta is answered with meta"),
         };
         let [state, known, incarnations, complete, starts, clear, nonces, losses] = KEYS.map(get);
-        let register = registry::Kept { state: state?, known: known?, incarnations: incarnations? };
-        let kept =
-            Kept { register, complete: complete?, fences: first.ring().partitions().iter().map(fence).collect() };
+        let register = registry::StoredRegister { state: state?, known: known?, incarnations: incarnations? };
+        let kept = StoredState {
+            register,
+            complete: complete?,
+            fences: first.ring().partitions().iter().map(fence).collect(),
+        };
         Ok(OnDisk { kept, starts: starts?, clear: clear?, nonces: nonces?, losses: losses? })
     }
 
     /// The part that [`Maintenance::new`] takes.
-    pub fn kept(&self) -> &Kept {
+    pub fn kept(&self) -> &StoredState {
         &self.kept
     }
 

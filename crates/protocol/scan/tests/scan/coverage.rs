@@ -14,7 +14,7 @@ fn with(coverage: Coverage) -> ScanRequest {
 }
 
 fn fetch(scene: &Scene) -> NodeScanRequest {
-    let wanted = Wanted::Fetch(vec![record_key(SLOPPY, "a").as_bytes().clone()]);
+    let wanted = ScanRequestKind::Fetch(vec![record_key(SLOPPY, "a").as_bytes().clone()]);
     NodeScanRequest { epoch: scene.cluster.ring().epoch(), partition: PARTITION.0, wanted }
 }
 
@@ -68,7 +68,7 @@ fn a_state_travels_once_and_equal_replicas_read_nothing() {
             same += usize::from(NodeScanResponse::Same.encode() == *response)
         });
         assert_eq!(shown(&page.unwrap()), ["a=v"]);
-        let fetches = scene.asked.iter().filter(|(_, wanted)| matches!(wanted, Wanted::Fetch(_))).count();
+        let fetches = scene.asked.iter().filter(|(_, wanted)| matches!(wanted, ScanRequestKind::Fetch(_))).count();
         assert_eq!((same, fetches), expected);
         assert!(!scene.was_asked(3) && !scene.was_asked(4));
     }
@@ -143,7 +143,7 @@ fn a_damaged_record_comes_from_another_replica_although_the_trees_are_equal() {
     let identity = Identity { node: 1, incarnation: 1 };
     let tree_shape = Default::default();
     let settings = CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape, leaf_notes: LEAF_NOTES };
-    scene.node(0).store = Core::open(engine.clone(), settings, OpenFacts::NothingKept).unwrap().0;
+    scene.node(0).store = Core::open(engine.clone(), settings, OpenFacts::NoFile).unwrap().0;
     for replica in 0..3 {
         scene.store(replica, None, key.clone(), state(1, &["v"]));
     }

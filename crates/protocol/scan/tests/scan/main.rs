@@ -11,7 +11,9 @@ use dynamo_bucket_requests::{
 };
 use dynamo_item::codec::Codec;
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring};
-use dynamo_scan::{BucketScan, Limits, NodeScanRequest, NodeScanResponse, Served, Step, Surveys, Wanted, serve};
+use dynamo_scan::{
+    BucketScan, Limits, NodeScanRequest, NodeScanResponse, ScanRequestKind, Served, Step, Surveys, serve,
+};
 use dynamo_store::{Op, RecordKey};
 use dynamo_test_hosts::request::{Cluster, Node};
 use dynamo_version::{Actor, Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
@@ -31,7 +33,7 @@ struct Scene {
     surveys: Surveys,
     limits: Limits,
     /// The requests for the last page.
-    asked: Vec<(usize, Wanted)>,
+    asked: Vec<(usize, ScanRequestKind)>,
 }
 
 fn request(buckets: &[&str]) -> ScanRequest {

@@ -34,5 +34,5 @@ pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutatio
 pub use record::{IndexKey, Item};
 pub use request::{Action, Key, PAGE_BYTES_MAX, PageSize, PartitionRun, Query, Read, Request, partition_of};
 pub use response::{Count, Response};
-pub use table_id::{Reader, TableId};
+pub use table_id::{ConsumerKind, TableId};
 pub use write::write;

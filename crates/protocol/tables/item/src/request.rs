@@ -8,7 +8,7 @@ use dynamo_ring::{PartitionCount, Position};
 #[cfg(doc)]
 use crate::Response;
 use crate::{
-    Condition, Invocation, IsDeletion, Mutation, Reader, TableId,
+    Condition, ConsumerKind, Invocation, IsDeletion, Mutation, TableId,
     codec::Codec,
     enum_codec,
     log::{LogAction, Shipment, archive::Resolve},
@@ -258,7 +258,7 @@ impl Action {
     pub fn reads(&self, table: TableId, mut visit: impl FnMut(TableId, &Key)) {
         match self {
             Action::Deliver { shipments, .. } => {
-                for shipment in shipments.iter().filter(|shipment| !shipment.index.is(Reader::Stream)) {
+                for shipment in shipments.iter().filter(|shipment| !shipment.index.is(ConsumerKind::Stream)) {
                     for key in shipment.keys() {
                         visit(shipment.index, key);
                     }
@@ -396,11 +396,11 @@ impl Request {
             Action::Log(action) => self.table.is_dynamodb() && is_valid_log_action(action),
             Action::Region(step) => self.table.is_dynamodb() && is_valid_region_step(step),
             Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(Key::is_valid),
-            Action::Shard { .. } => self.table.is(Reader::Stream),
+            Action::Shard { .. } => self.table.is(ConsumerKind::Stream),
             Action::Resolve(resolve) => resolve
                 .logs
                 .iter()
-                .all(|request| request.table.is_dynamodb() && request.window.is(Reader::RecoveryWindow)),
+                .all(|request| request.table.is_dynamodb() && request.window.is(ConsumerKind::RecoveryWindow)),
             // A wrapper holds no other wrapper.
             Action::PastLocks(_) => false,
             Action::Scan { after: None, .. }
@@ -440,7 +440,7 @@ fn is_valid_log_action(action: &LogAction) -> bool {
 
 fn is_valid_region_step(step: &RegionStep) -> bool {
     match step {
-        RegionStep::Round(round) => round.links.iter().all(|progress| progress.link.is(Reader::Link)),
+        RegionStep::Round(round) => round.links.iter().all(|progress| progress.link.is(ConsumerKind::Link)),
         RegionStep::Receive { .. } => step.versions().all(|version| version.key.is_valid()),
         RegionStep::Forget(keys) => keys.iter().all(Key::is_valid),
     }

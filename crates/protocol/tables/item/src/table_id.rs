@@ -27,7 +27,7 @@ pub struct TableId(pub u64);
 
 /// The kinds of consumers of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reader {
+pub enum ConsumerKind {
     /// A global index.
     Index,
     /// A [stream](crate::stream).
@@ -38,7 +38,7 @@ pub enum Reader {
     Link,
 }
 
-impl Reader {
+impl ConsumerKind {
     /// Whether the log's leader sends it the entries. Only such a consumer holds up writes when it is behind. The
     /// others ask for the entries, and lose their cursors instead.
     pub fn is_fed(self) -> bool {
@@ -139,18 +139,18 @@ impl TableId {
     }
 
     /// The kind of consumer that has this id, if any.
-    pub fn reader(self) -> Option<Reader> {
+    pub fn reader(self) -> Option<ConsumerKind> {
         match self.kind() {
-            Self::INDEX => Some(Reader::Index),
-            Self::STREAM => Some(Reader::Stream),
-            Self::RECOVERY_WINDOW => Some(Reader::RecoveryWindow),
-            Self::LINK => Some(Reader::Link),
+            Self::INDEX => Some(ConsumerKind::Index),
+            Self::STREAM => Some(ConsumerKind::Stream),
+            Self::RECOVERY_WINDOW => Some(ConsumerKind::RecoveryWindow),
+            Self::LINK => Some(ConsumerKind::Link),
             _ => None,
         }
     }
 
     /// Whether this is a consumer of that kind.
-    pub fn is(self, reader: Reader) -> bool {
+    pub fn is(self, reader: ConsumerKind) -> bool {
         self.reader() == Some(reader)
     }
 

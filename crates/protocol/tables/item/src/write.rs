@@ -2,8 +2,8 @@
 //! that counts as complete has all of these changes or none (docs/internals/TABLES.md, rule 12).
 
 use crate::{
-    Action, Condition, Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Mutation, PAGE_BYTES_MAX,
-    Reader, Response, TableId,
+    Action, Condition, ConsumerKind, Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Mutation,
+    PAGE_BYTES_MAX, Response, TableId,
     draft::DraftExt,
     log::{self, Change, write::Appender},
     region::{self, WriteTimestamp},
@@ -26,7 +26,7 @@ pub fn write<D: Draft>(
         }
         Action::WriteMany(writes) => write_many(draft, table, writes, evaluate),
         Action::Deliver { shipments, .. } => {
-            if shipments.first().is_some_and(|first| first.index.is(Reader::Stream)) {
+            if shipments.first().is_some_and(|first| first.index.is(ConsumerKind::Stream)) {
                 stream::write::deliver(draft, shipments)?;
             } else {
                 log::deliver::deliver(draft, shipments)?;

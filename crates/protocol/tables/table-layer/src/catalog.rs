@@ -347,7 +347,7 @@ fn assign_ids(backend: &dyn Backend, definition: &mut Definition, view: Option<V
         _ => (TableId::born_with_log(backend.random()), Feature::Logs),
     };
     definition.id = id.0;
-    definition.created_ms = streams::about_now_ms(backend);
+    definition.created_ms = streams::approximate_now_ms(backend);
     for index in &mut definition.global_indexes {
         index.serving = Some(TableId::of_index(backend.random()).0);
         index.filling = None;

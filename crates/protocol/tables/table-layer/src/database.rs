@@ -11,7 +11,7 @@ use crate::{
     delivery::Delivery,
     indexes::{Checker, OwnWrites},
     regions::Heads,
-    tasks::{TaskBackend, TaskReport, Tasks, Worked},
+    tasks::{StepOutcome, TaskBackend, TaskReport, Tasks},
 };
 
 /// The node's cache of the catalog, and the work that no client waits for. Every node has one, also without a port
@@ -43,12 +43,12 @@ impl<S> Default for Database<S> {
 
 impl<S: TableSchema> Database<S> {
     /// See [`Tasks::step`]. The node repeats this for as long as it serves tables.
-    pub fn work<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, Worked> {
+    pub fn work<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, StepOutcome> {
         self.tasks.step(&self.catalog, &self.delivery, backend)
     }
 
     /// Delivers the logs, and checks the indexes. It never ends. The node runs this once, beside the tasks.
-    pub fn keep_indexes<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, ()> {
+    pub fn run_delivery<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             join(self.delivery.run(&self.catalog, backend), self.checker.run(&self.catalog, backend)).await;
         })

@@ -96,7 +96,7 @@ impl Scrubber {
     pub fn on_page(&mut self, page: Option<&Detail>) {
         self.unreported = Some(PageCounts::default());
         let began = std::mem::take(&mut self.from);
-        if let Some(Detail::Scrubbed { damaged, go_on, bytes }) = page {
+        if let Some(Detail::Scrubbed { damaged, resume_after: go_on, bytes }) = page {
             self.unreported = Some(PageCounts { bytes: *bytes, damaged: damaged.len() as u64 });
             self.bytes_left = self.bytes_left.saturating_sub(*bytes);
             if let Some(storage_key) = go_on.clone() {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Allowance, Engine, EngineError, FjallEngine, FjallSettings, Pace, Reading, Space};
+use dynamo_engine::{Engine, EngineError, EngineReader, FjallEngine, FjallSettings, Pace, Space, SpaceBudget};
 use dynamo_test_long::long;
 use rand::prelude::*;
 
@@ -36,7 +36,7 @@ fn a_compaction_gives_back_the_space_of_small_and_of_large_values() {
         let dir = tempfile::tempdir().unwrap();
         let engine = busy_engine(dir.path());
         let kept = mostly_deleted(&engine, length);
-        engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+        engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
         let bytes = bytes_in(dir.path());
         assert!((5 * MIB..most).contains(&bytes), "{bytes} bytes for 5 MiB in values of {length}");
         assert_holds(&engine, &kept);
@@ -53,7 +53,7 @@ fn the_progress_of_a_compaction_counts_the_deletions_that_were_not_flushed() {
     mostly_deleted(&engine, 2_000);
     let (sender, shown) = std::sync::mpsc::channel();
     engine
-        .compact(Allowance::default(), move |percent| sender.send(percent).map_or(Pace::Stop, |()| Pace::Rest(0)))
+        .compact(SpaceBudget::default(), move |percent| sender.send(percent).map_or(Pace::Stop, |()| Pace::Rest(0)))
         .unwrap();
     let highest = shown.try_iter().max();
     assert!(highest > Some(50), "{highest:?}");
@@ -67,7 +67,7 @@ fn writes_go_on_while_any_merge_is_paused() {
     let engine = busy_engine(dir.path());
     let mut model: BTreeMap<u32, Bytes> = (0..300_000).map(|number| (number, noise(number.into(), 20))).collect();
     change(&engine, model.iter().map(|(number, value)| (*number, Some(value.clone()))));
-    engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
     let is_paused = Arc::new(AtomicBool::new(false));
     let has_written = Arc::new(AtomicBool::new(false));
     std::thread::scope(|scope| {
@@ -77,7 +77,7 @@ fn writes_go_on_while_any_merge_is_paused() {
             pauses.fetch_or(percent > 0, Ordering::SeqCst);
             if percent > 0 && !goes_on.load(Ordering::SeqCst) { Pace::Pause } else { Pace::Rest(0) }
         };
-        let compaction = scope.spawn(|| engine.compact(Allowance::default(), pace));
+        let compaction = scope.spawn(|| engine.compact(SpaceBudget::default(), pace));
         until("the merge into the last level is paused", || is_paused.load(Ordering::SeqCst));
         for number in (0..40_000).map(|number| number * 7) {
             model.insert(number, noise(1, 1_000));
@@ -111,7 +111,7 @@ fn merges_count_as_late_before_a_commit_has_to_wait_for_them() {
         }
         Pace::Rest(0)
     };
-    engine.compact(Allowance::default(), hold_first_merge).unwrap();
+    engine.compact(SpaceBudget::default(), hold_first_merge).unwrap();
     engine.settle().unwrap();
     assert!(was_late.load(Ordering::SeqCst) && !engine.are_merges_late());
 }
@@ -123,11 +123,12 @@ fn a_compaction_that_is_stopped_loses_nothing_and_a_reload_deletes_its_files() {
     let engine = busy_engine(dir.path());
     let model: BTreeMap<u32, Bytes> = (0..300_000).map(|number| (number, noise(number.into(), 50))).collect();
     change(&engine, model.iter().map(|(number, value)| (*number, Some(value.clone()))));
-    engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
     // One of fjall's workers may still hold replaced files.
     engine.reload().unwrap();
     let before = bytes_in(dir.path());
-    let stopped = engine.compact(Allowance::default(), |percent| if percent < 20 { Pace::Rest(0) } else { Pace::Stop });
+    let stopped =
+        engine.compact(SpaceBudget::default(), |percent| if percent < 20 { Pace::Rest(0) } else { Pace::Stop });
     assert!(matches!(stopped, Err(EngineError::GaveUp)), "{stopped:?}");
     let after = bytes_in(dir.path());
     assert!(after > before + MIB, "{before} bytes have become {after}");
@@ -147,7 +148,7 @@ fn a_compaction_waits_for_a_snapshot_and_ends_when_the_engine_is_opened_again() 
     std::thread::scope(|scope| {
         let counts = asked.clone();
         let pace = move |_| Pace::Rest(counts.fetch_add(1, Ordering::SeqCst).min(1) as u32);
-        let compaction = scope.spawn(|| engine.compact(Allowance::default(), pace));
+        let compaction = scope.spawn(|| engine.compact(SpaceBudget::default(), pace));
         until("it waits", || asked.load(Ordering::SeqCst) > 5);
         assert_holds(&*snapshot, &kept);
         engine.reopen().unwrap();
@@ -180,7 +181,7 @@ fn every_read_has_the_last_write_while_compactions_run() {
             }
         });
         while !writer.is_finished() {
-            engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+            engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
             compactions.fetch_add(1, Ordering::SeqCst);
         }
     });

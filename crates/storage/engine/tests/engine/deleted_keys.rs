@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Engine, FjallEngine, FjallSettings, Page, ReadEffort, Reading, Scan};
+use dynamo_engine::{Engine, EngineReader, FjallEngine, FjallSettings, Page, ReadEffort, Scan};
 use dynamo_test_long::long;
 use rand::prelude::*;
 
@@ -32,7 +32,7 @@ fn patiently(read: impl Fn() -> Page) -> (Page, usize) {
     efforts.enumerate().find_map(|(long, effort)| Some((effort.attempt(&read)?, long))).expect("attempts get further")
 }
 
-fn read(engine: &dyn Reading, scan: Scan<'_>, from: &[u8], backward: bool) -> Page {
+fn read(engine: &dyn EngineReader, scan: Scan<'_>, from: &[u8], backward: bool) -> Page {
     engine.range(scan, from, backward).unwrap_or_default()
 }
 

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use dynamo_engine::{
-    Batch, Engine, EngineError, FjallEngine, FjallSettings, MemoryEngine, Page, Pipeline, Reading, RecordCache, Scan,
-    Space,
+    Batch, Engine, EngineError, EngineReader, FjallEngine, FjallSettings, MemoryEngine, Page, Pipeline, RecordCache,
+    Scan, Space,
 };
 use proptest::prelude::*;
 

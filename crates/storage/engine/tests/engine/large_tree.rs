@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
+use dynamo_engine::{Compacted, Engine, FjallEngine, FjallSettings, Pace, SpaceBudget};
 use dynamo_test_long::long;
 use dynamo_test_support::processes::{order, run_to_end, this_test};
 use lsm_tree::compaction::MoveDown;
@@ -40,11 +40,11 @@ fn engine_in(folder: &Path) -> FjallEngine {
 }
 
 fn drain(engine: &FjallEngine) {
-    while engine.drain(Allowance::default(), |_| Pace::Rest(0)).unwrap() {}
+    while engine.drain(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap() {}
 }
 
 fn compact(engine: &FjallEngine) {
-    assert_eq!(engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap(), Compacted::Fully);
+    assert_eq!(engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap(), Compacted::Fully);
 }
 
 fn file_count(engine: &FjallEngine) -> usize {
@@ -236,7 +236,7 @@ fn no_step_of_a_drain_begins_without_room() {
     let mut model = Model::new(folder.path());
     model.write(random_keys(450, 450), |_| ());
     let before = model.engine.merged_entries();
-    let full = || Allowance { free: Box::new(|| 0), ..Allowance::default() };
+    let full = || SpaceBudget { free: Box::new(|| 0), ..SpaceBudget::default() };
     while model.engine.drain(full(), |_| Pace::Rest(0)).unwrap() {}
     assert!(matches!(model.engine.compact(full(), |_| Pace::Rest(0)), Ok(Compacted::Partly { .. })));
     assert!(model.engine.merged_entries() - before < 30 * u64::from(KEYS_IN_FILE), "only fjall may merge its flushes");
@@ -283,7 +283,7 @@ fn a_kill_in_an_early_step_loses_nothing_and_brings_nothing_back() {
     if let Some(order) = order() {
         let engine = engine_in(order.as_ref());
         // No early step begins while fjall looks for a merge, as it does after opening.
-        while !engine.drain(Allowance::default(), |_| Pace::Rest(0)).unwrap() {
+        while !engine.drain(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap() {
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
         return assert!(engine.merged_entries() > 0);

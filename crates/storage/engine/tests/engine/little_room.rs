@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
+use dynamo_engine::{Compacted, Engine, FjallEngine, FjallSettings, Pace, SpaceBudget};
 use dynamo_test_long::long;
 
 use crate::support::*;
@@ -31,7 +31,7 @@ fn compact_within(engine: &FjallEngine, folder: &Path, room: u64) -> Compacted {
     };
     let floor_bytes = MIB / 2;
     let reserve_bytes = size;
-    let allowance = Allowance { free: Box::new(free.clone()), floor_bytes, reserve_bytes, ..Allowance::default() };
+    let allowance = SpaceBudget { free: Box::new(free.clone()), floor_bytes, reserve_bytes, ..SpaceBudget::default() };
     let compacted = engine.compact(allowance, move |_| if free() > 0 { Pace::Rest(0) } else { Pace::Stop }).unwrap();
     assert!(most.load(Ordering::SeqCst) < size);
     compacted
@@ -59,7 +59,7 @@ fn large_values_give_their_space_back_a_few_files_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let engine = busy_engine(dir.path());
     let mut model = filled(&engine, 5_000);
-    engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
     delete_two_of_five(&engine, &mut model);
     assert_eq!(compact_within(&engine, dir.path(), 5 * MIB), Compacted::Fully);
     assert!(bytes_in(dir.path()) < 28 * MIB, "{}", bytes_in(dir.path()));
@@ -73,7 +73,7 @@ fn small_values_give_their_space_back_in_steps() {
     let dir = tempfile::tempdir().unwrap();
     let engine = busy_engine(dir.path());
     let mut model = filled(&engine, 2_000);
-    engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
     let before = bytes_in(dir.path());
     change(&engine, model.iter().step_by(20).map(|(number, value)| (*number, Some(value.clone()))));
     let Compacted::Partly { needs_bytes } = compact_within(&engine, dir.path(), 10 * MIB) else { panic!("no room") };
@@ -97,7 +97,7 @@ fn a_barrier_keeps_the_merges_of_fjall_away_from_the_data_below_it() {
     let engine = FjallEngine::open(FjallSettings::new(dir.path())).unwrap();
     let value = noise(0, 100_000);
     change(&engine, (0..2_600).map(|number| (number, Some(value.clone()))));
-    engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
     drop(engine);
     let engine = FjallEngine::open(FjallSettings { memtable_bytes: MIB, ..FjallSettings::new(dir.path()) }).unwrap();
     assert!(engine.space_needs().merge_bytes > 240 * MIB);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use dynamo_engine::{Batch, Engine, FjallEngine, FjallSettings, Reading, Space};
+use dynamo_engine::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Space};
 use dynamo_test_long::long;
 
 use crate::support::until;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, FjallEngine, FjallSettings, Reading, Scan, Space};
+use dynamo_engine::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Scan, Space};
 pub use dynamo_test_support::files::copy_folder as copy;
 use rand::prelude::*;
 
@@ -56,7 +56,7 @@ pub fn change(engine: &dyn Engine, changes: impl IntoIterator<Item = (u32, Optio
     }
 }
 
-pub fn assert_holds(engine: &dyn Reading, model: &BTreeMap<u32, Bytes>) {
+pub fn assert_holds(engine: &dyn EngineReader, model: &BTreeMap<u32, Bytes>) {
     let expected: Vec<_> = model.iter().map(|(number, value)| (storage_key(*number), value.clone())).collect();
     assert!(engine.scan(first(usize::MAX)).unwrap().entries == expected, "the engine has other entries");
 }

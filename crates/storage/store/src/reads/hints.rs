@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::atomic::Ordering};
 
-use dynamo_engine::{Reading, Scan, Space};
+use dynamo_engine::{EngineReader, Scan, Space};
 use dynamo_ring::{NodeId, Partition};
 
 use super::{State, damaged_key, get, own_state};
@@ -20,13 +20,13 @@ use crate::{
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// The nodes for which there are hints. The list is complete, because it is stored in the same batch as the hints.
-pub(super) fn targets(engine: &dyn Reading) -> Result<impl Iterator<Item = NodeId> + use<>, StoreError> {
+pub(super) fn targets(engine: &dyn EngineReader) -> Result<impl Iterator<Item = NodeId> + use<>, StoreError> {
     let totals = Totals::load(engine).map_err(|error| StoreError::running(&error))?;
     Ok(totals.hints.into_keys())
 }
 
 /// The state that a hint delivers. For a note, that is the node's own record.
-pub(super) fn state(engine: &dyn Reading, target: NodeId, key: &RecordKey) -> Result<Option<State>, StoreError> {
+pub(super) fn state(engine: &dyn EngineReader, target: NodeId, key: &RecordKey) -> Result<Option<State>, StoreError> {
     let storage_key = hint_key(target, key);
     match get(engine, Space::Hints, &storage_key)? {
         None => Ok(None),
@@ -36,7 +36,7 @@ pub(super) fn state(engine: &dyn Reading, target: NodeId, key: &RecordKey) -> Re
 }
 
 pub(super) fn page(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     target: NodeId,
     after: Option<&RecordKey>,
     limit: usize,
@@ -58,7 +58,7 @@ pub(super) fn page(
 }
 
 /// Whether there is any hint for a key of the partition.
-pub(super) fn has_any_in(engine: &dyn Reading, partition: Partition) -> Result<bool, StoreError> {
+pub(super) fn has_any_in(engine: &dyn EngineReader, partition: Partition) -> Result<bool, StoreError> {
     for target in targets(engine)? {
         if first_partition(engine, &target_partition_prefix(target, partition), None)?.is_some() {
             return Ok(true);
@@ -67,7 +67,7 @@ pub(super) fn has_any_in(engine: &dyn Reading, partition: Partition) -> Result<b
     Ok(false)
 }
 
-pub(super) fn hinted(engine: &dyn Reading, live: &Live) -> Result<Hinted, StoreError> {
+pub(super) fn hinted(engine: &dyn EngineReader, live: &Live) -> Result<Hinted, StoreError> {
     // The counts come first. A hint that comes and goes after this then shows in the counts of the next read.
     let counts = live.hinted.iter().map(|(partition, count)| (partition, count.load(Ordering::Acquire)));
     let kept = counts.filter(|(_, count)| *count > 0).collect();
@@ -82,12 +82,12 @@ pub(super) fn hinted(engine: &dyn Reading, live: &Live) -> Result<Hinted, StoreE
             after = Some(target_partition_prefix(target, Partition(next)));
         }
     }
-    Ok(Hinted { kept, held })
+    Ok(Hinted { stored_counts: kept, held })
 }
 
 /// The partition of the first hint that has this prefix, and lies behind `after`.
 fn first_partition(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     prefix: &[u8],
     after: Option<[u8; 18]>,
 ) -> Result<Option<Partition>, StoreError> {

@@ -8,7 +8,7 @@ mod records;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use dynamo_engine::{Reading, Space};
+use dynamo_engine::{EngineReader, Space};
 use dynamo_ring::NodeId;
 use dynamo_version::{Mode, SiblingSet};
 pub use range::RangeRead;
@@ -27,7 +27,7 @@ use crate::{
 /// An encoded sibling set, and its digest.
 type State = (Bytes, u64);
 
-pub(crate) fn serve(engine: &dyn Reading, live: &Live, read: &Read) -> Result<OpOutcome, StoreError> {
+pub(crate) fn serve(engine: &dyn EngineReader, live: &Live, read: &Read) -> Result<OpOutcome, StoreError> {
     let response = match read {
         Read::State { key, hints, mode, epoch, digest_only } => {
             let found = state_with_hints(engine, key, hints, *mode);
@@ -106,11 +106,11 @@ fn check_fence(live: &Live, key: &RecordKey, epoch: u64) -> Result<(), StoreErro
     if epoch < fence { Err(StoreError::Sealed { fence }) } else { Ok(()) }
 }
 
-fn get(engine: &dyn Reading, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+fn get(engine: &dyn EngineReader, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
     engine.get(space, key).map_err(|error| StoreError::running(&error))
 }
 
-fn own_state(engine: &dyn Reading, key: &RecordKey) -> Result<Option<State>, StoreError> {
+fn own_state(engine: &dyn EngineReader, key: &RecordKey) -> Result<Option<State>, StoreError> {
     let storage_key = key.as_bytes();
     get(engine, Space::Data, storage_key)?
         .map(|bytes| decode(storage_key, bytes, key).map(|Record { set, digest, .. }| (set, digest)))
@@ -119,7 +119,7 @@ fn own_state(engine: &dyn Reading, key: &RecordKey) -> Result<Option<State>, Sto
 
 /// The node's own record, merged with its hints for these targets.
 fn state_with_hints(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     key: &RecordKey,
     hints: &[NodeId],
     mode: Mode,

@@ -1,7 +1,7 @@
 //! Reads a range of a partition's keys from the records and from the hints for all targets.
 
 use bytes::Bytes;
-use dynamo_engine::{Reading, Scan, Space};
+use dynamo_engine::{EngineReader, Scan, Space};
 use dynamo_ring::Partition;
 
 use super::{counting_damage, damaged_key, hints};
@@ -57,7 +57,7 @@ impl Source {
 }
 
 /// Reads hints before records, because a node that has become a replica merges its hints into its records.
-pub(super) fn read(engine: &dyn Reading, counters: &Counters, range: &RangeRead) -> Result<OpOutcome, StoreError> {
+pub(super) fn read(engine: &dyn EngineReader, counters: &Counters, range: &RangeRead) -> Result<OpOutcome, StoreError> {
     let mut sources = Vec::new();
     if range.hints {
         for target in hints::targets(engine)? {

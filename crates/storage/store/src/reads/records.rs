@@ -2,7 +2,7 @@
 //! leaf of the hash tree (§4.7).
 
 use bytes::Bytes;
-use dynamo_engine::{Reading, Scan, Space};
+use dynamo_engine::{EngineReader, Scan, Space};
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
 
@@ -21,7 +21,7 @@ const LEAF_READ_BYTES: usize = 256 << 10;
 
 /// A page of a partition.
 pub(super) fn page(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     counters: &Counters,
     partition: Partition,
     after: Option<&RecordKey>,
@@ -43,7 +43,7 @@ pub(super) fn page(
 
 /// The keys and digests of a leaf. `after` may be any bytes.
 pub(super) fn leaf(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     shape: Shape,
     partition: Partition,
     leaf: u32,
@@ -84,7 +84,7 @@ pub(super) fn leaf(
 
 /// Reads records by their keys, and stops after the one that reaches `bytes_max`.
 pub(super) fn by_keys(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     counters: &Counters,
     keys: &[RecordKey],
     bytes_max: usize,

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_engine::{Allowance, EngineError, FjallEngine, Pace};
+use dynamo_engine::{EngineError, FjallEngine, Pace, SpaceBudget};
 use tracing::warn;
 
 use super::{Shared, headroom::book_keeping_bytes};
@@ -27,14 +27,14 @@ impl Shared {
         self.probe.lock().free_bytes().unwrap_or_else(|_| self.live.counters.disk_free())
     }
 
-    pub(super) fn allowance(self: &Arc<Self>) -> Allowance {
+    pub(super) fn allowance(self: &Arc<Self>) -> SpaceBudget {
         let shared = self.clone();
-        Allowance {
+        SpaceBudget {
             free: Box::new(move || shared.free()),
             // The plans leave a margin, for the writes that go on meanwhile.
             floor_bytes: self.merge_floor_bytes() / 2 * 3,
             reserve_bytes: self.settings.reserve_bytes,
-            ..Allowance::default()
+            ..SpaceBudget::default()
         }
     }
 

@@ -42,7 +42,7 @@ use std::{
 
 use bytes::Bytes;
 pub use compactor::{CompactionPhase, CompactionStatus};
-use dynamo_engine::{EngineStats, FjallEngine, Reading, RecordCacheStats, Space};
+use dynamo_engine::{EngineReader, EngineStats, FjallEngine, RecordCacheStats, Space};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use flume::{Sender, TrySendError};
@@ -224,7 +224,7 @@ impl<C: Completion> Store<C> {
 
     /// Answers a request at once if the record is in memory. Returns None otherwise: then use [`Store::read`]. Never
     /// waits.
-    pub fn at_hand(&self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
+    pub fn read_from_memory(&self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
         serve_from_memory(&self.shared.live, read)
     }
 
@@ -241,7 +241,7 @@ impl<C: Completion> Store<C> {
     ///
     /// # Errors
     /// As for [`Store::read_now`].
-    pub fn read_from(&self, view: &dyn Reading, read: &Read) -> Result<OpOutcome, StoreError> {
+    pub fn read_from(&self, view: &dyn EngineReader, read: &Read) -> Result<OpOutcome, StoreError> {
         serve(view, &self.shared.live, read)
     }
 
@@ -262,7 +262,7 @@ impl<C: Completion> Store<C> {
     ///
     /// # Errors
     /// The store is closed.
-    pub fn snapshot(&self) -> Result<Box<dyn Reading>, StoreError> {
+    pub fn snapshot(&self) -> Result<Box<dyn EngineReader>, StoreError> {
         self.shared.live.engine.snapshot().map_err(|error| StoreError::running(&error))
     }
 
@@ -292,7 +292,7 @@ impl<C: Completion> Store<C> {
     }
 
     /// Statistics of the record cache. Never waits.
-    pub fn recent(&self) -> RecordCacheStats {
+    pub fn record_cache_stats(&self) -> RecordCacheStats {
         self.shared.live.engine.cache_stats()
     }
 

@@ -207,7 +207,7 @@ impl Op {
     }
 
     /// The store refuses the operation if its disk has less room than this.
-    pub fn needs(&self) -> Room {
+    pub fn room_needed(&self) -> Room {
         let is_deletion = |set: &Bytes| SiblingSet::decode(set.clone()).is_ok_and(|set| set.is_deleted());
         match self {
             // A note follows a write that the store has accepted.

@@ -235,7 +235,7 @@ fn start<C: Completion>(
         Some(disk) => {
             (disk.directory.path().to_path_buf(), disk.high_water.map_or(OpenFacts::Missing, OpenFacts::Found))
         }
-        None => (PathBuf::from("(memory)"), OpenFacts::NothingKept),
+        None => (PathBuf::from("(memory)"), OpenFacts::NoFile),
     };
     let core_settings = CoreSettings {
         identity,

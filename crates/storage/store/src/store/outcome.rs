@@ -36,7 +36,7 @@ pub struct Applied {
 pub struct Hinted {
     /// How many hints were stored in this run for keys of each partition. Partitions without any are left out. If a
     /// partition holds no hint, and its number is the same in a later read, it held none in between.
-    pub kept: BTreeMap<Partition, u64>,
+    pub stored_counts: BTreeMap<Partition, u64>,
     /// The partitions for whose keys hints are held. Read after the numbers.
     pub held: BTreeSet<Partition>,
 }

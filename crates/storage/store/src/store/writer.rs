@@ -123,7 +123,7 @@ impl<C: Completion> Writer<C> {
         let room = self.room();
         let all: Vec<_> = pending.ops.drain(..).zip(pending.callers.drain(..)).collect();
         for (op, caller) in all {
-            if is_broken || op.needs() > room {
+            if is_broken || op.room_needed() > room {
                 caller.completion.done(Err(refusal.clone()));
             } else {
                 pending.ops.push(op);

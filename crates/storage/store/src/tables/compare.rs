@@ -7,7 +7,7 @@
 use std::{collections::BTreeSet, ops::Range, sync::atomic::Ordering};
 
 use bytes::Bytes;
-use dynamo_engine::{Page, Reading, Scan, Space};
+use dynamo_engine::{EngineReader, Page, Scan, Space};
 use dynamo_item::{Count, Error, TableId};
 use dynamo_merkle::entry_sum;
 
@@ -25,7 +25,7 @@ const FIRST_PAGE: usize = 4;
 const PAGE_BYTES: usize = 256 << 10;
 /// Serves the protocol's reads of one partition.
 pub(super) struct PartitionReader<'a> {
-    pub engine: &'a dyn Reading,
+    pub engine: &'a dyn EngineReader,
     pub live: &'a Live,
     pub partition: u16,
 }

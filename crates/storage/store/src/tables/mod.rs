@@ -28,7 +28,7 @@ pub(crate) mod state;
 pub(crate) mod undo;
 
 use bytes::Bytes;
-use dynamo_engine::{EngineError, Reading, Space};
+use dynamo_engine::{EngineError, EngineReader, Space};
 use dynamo_item::{
     Action, Ballot, Count, Error, Evaluate, Item, LogPosition, PartitionRun, Request, Response, TableId, WallClock,
     log, struct_codec,
@@ -290,7 +290,7 @@ pub enum Detail {
         /// The leaves of the damaged ones.
         damaged: Vec<u32>,
         /// The last storage key, if there are more.
-        go_on: Option<Bytes>,
+        resume_after: Option<Bytes>,
         /// The bytes that were read.
         bytes: u64,
     },
@@ -439,7 +439,7 @@ pub(crate) fn outcome(
 }
 
 pub(crate) fn serve(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     live: &Live,
     partition: u16,
     read: &TableRead,

@@ -4,7 +4,7 @@
 //! and removes each with [`Op::PutMeta`](crate::Op::PutMeta).
 
 use bytes::Bytes;
-use dynamo_engine::{Reading, Scan, Space};
+use dynamo_engine::{EngineReader, Scan, Space};
 use dynamo_item::{Item, Key, TableId};
 
 use super::{ItemRecord, layout};
@@ -35,7 +35,7 @@ pub(crate) fn item_in(storage_key: &[u8], stored: Bytes) -> Option<Item> {
 }
 
 /// The quarantined items behind the one with this [`QuarantinedItem::meta_key`].
-pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<QuarantinedItem>, StoreError> {
+pub(crate) fn page(engine: &dyn EngineReader, after: Option<&[u8]>) -> Result<Vec<QuarantinedItem>, StoreError> {
     let prefix = node_meta_key(PREFIX);
     let after = after.map(node_meta_key);
     let scan =

@@ -1,7 +1,7 @@
 //! Reads items for clients: one item, a range of a partition key or of a local index, or a page of a table.
 
 use bytes::Bytes;
-use dynamo_engine::{Page, Reading, Scan, Space};
+use dynamo_engine::{EngineReader, Page, Scan, Space};
 use dynamo_item::{Action, Error, Item, Key, PAGE_BYTES_MAX, PageSize, Query, Request, Response, transaction::Locked};
 
 use super::{Failure, decode_item, layout};
@@ -10,7 +10,7 @@ use crate::live::Live;
 /// Entries of an index to read at a time.
 const INDEX_PAGE: usize = 128;
 
-pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Result<Response, Failure> {
+pub(super) fn serve(engine: &dyn EngineReader, live: &Live, request: &Request) -> Result<Response, Failure> {
     let Request { partition, table, .. } = *request;
     match request.action.without_wrapper() {
         Action::Get(key) => get(engine, &layout::storage_key(partition, table, key)).map(Response::Item),
@@ -42,7 +42,11 @@ pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Res
 }
 
 /// As [`serve`], but a consistent read looks for locks first. It is blocked by those that may change an item.
-pub(super) fn serve_unless_locked(engine: &dyn Reading, live: &Live, request: &Request) -> Result<Response, Failure> {
+pub(super) fn serve_unless_locked(
+    engine: &dyn EngineReader,
+    live: &Live,
+    request: &Request,
+) -> Result<Response, Failure> {
     let action_on_locks = if live.tables.may_block(request) { request.action.for_locks() } else { None };
     let Some(action) = action_on_locks else { return serve(engine, live, request) };
 
@@ -70,7 +74,7 @@ fn bounds(size: PageSize) -> (usize, usize) {
     (size.items.max(1) as usize, size.bytes.clamp(1, PAGE_BYTES_MAX) as usize)
 }
 
-fn get(engine: &dyn Reading, storage_key: &Bytes) -> Result<Option<Item>, Failure> {
+fn get(engine: &dyn EngineReader, storage_key: &Bytes) -> Result<Option<Item>, Failure> {
     engine.get(Space::Data, storage_key)?.map(|stored| item_of(storage_key, stored)).transpose()
 }
 
@@ -88,7 +92,7 @@ fn items_of(page: Page) -> Result<Response, Failure> {
 }
 
 /// Serves a query of a local index: reads its entries in order, and the item of each.
-fn by_index(view: &dyn Reading, collection: &[u8], index: u8, query: &Query) -> Result<Response, Failure> {
+fn by_index(view: &dyn EngineReader, collection: &[u8], index: u8, query: &Query) -> Result<Response, Failure> {
     let (limit, bytes_max) = bounds(query.size);
     let mut range = QueryRange::new(Space::Indexes, [collection, &[index]].concat().into(), query);
     let mut items = Vec::new();
@@ -131,7 +135,7 @@ impl QueryRange {
         QueryRange { space, prefix, from, until, backward: query.backward }
     }
 
-    fn next_page(&mut self, engine: &dyn Reading, limit: usize, bytes_max: usize) -> Result<Page, Failure> {
+    fn next_page(&mut self, engine: &dyn EngineReader, limit: usize, bytes_max: usize) -> Result<Page, Failure> {
         let space = self.space;
         let until = self.until.as_deref();
         let scan = Scan { space, prefix: &self.prefix, after: None, until, limit, bytes_max };

@@ -36,7 +36,7 @@ impl PartitionReader<'_> {
                 damaged.push(found_damage(self.live, &storage_key));
             }
         }
-        Ok(Detail::Scrubbed { damaged, go_on, bytes })
+        Ok(Detail::Scrubbed { damaged, resume_after: go_on, bytes })
     }
 
     /// Picks a table with a probability in proportion to its size, and then a random hash in it. `None` if the

@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{EngineError, Reading, Scan, Space};
+use dynamo_engine::{EngineError, EngineReader, Scan, Space};
 use dynamo_item::{Ballot, Count, Error, LogPosition, PartitionRun, Request, TableId, codec::Codec};
 use dynamo_ring::Partition;
 use parking_lot::{Mutex, MutexGuard};
@@ -135,7 +135,7 @@ impl TableStates {
     }
 
     /// Replaces everything by what the engine has.
-    pub fn load(&self, engine: &dyn Reading) -> Result<(), EngineError> {
+    pub fn load(&self, engine: &dyn EngineReader) -> Result<(), EngineError> {
         // A partition of which the engine has nothing is reset.
         let mut found: BTreeMap<u16, PartitionTables> =
             self.by_partition.iter().map(|(partition, _)| (partition.0, PartitionTables::default())).collect();

@@ -9,7 +9,7 @@
 //! `complete` moves on, however many there are.
 
 use bytes::Bytes;
-use dynamo_engine::{EngineError, Reading, Scan, Space};
+use dynamo_engine::{EngineError, EngineReader, Scan, Space};
 use dynamo_item::{LogPosition, codec::Codec};
 
 use super::{Change, ItemRecord};
@@ -40,7 +40,7 @@ pub(crate) fn change_back(storage_key: Bytes, saved: Bytes) -> Change {
 }
 
 /// The partitions that have undo records.
-pub(super) fn partitions(engine: &dyn Reading) -> Result<Vec<u16>, EngineError> {
+pub(super) fn partitions(engine: &dyn EngineReader) -> Result<Vec<u16>, EngineError> {
     let mut found = Vec::new();
     loop {
         // Skips the rest of the last partition. No log position begins with these bytes.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, EngineError, Reading, Scan, Space};
+use dynamo_engine::{Batch, EngineError, EngineReader, Scan, Space};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
 
@@ -36,7 +36,7 @@ pub(crate) struct Loaded {
 }
 
 /// Reads all leaves.
-pub(crate) fn load(engine: &dyn Reading, shape: Shape, slots: u16) -> Result<Loaded, EngineError> {
+pub(crate) fn load(engine: &dyn EngineReader, shape: Shape, slots: u16) -> Result<Loaded, EngineError> {
     let mut loaded =
         Loaded { trees: BTreeMap::new(), damaged: BTreeSet::new(), notes: Notes::new(slots), is_complete: false };
     if engine.get(Space::Meta, MARK_KEY)?.as_deref() == Some(&mark_of(shape, slots)) {
@@ -51,7 +51,7 @@ pub(crate) fn load(engine: &dyn Reading, shape: Shape, slots: u16) -> Result<Loa
 }
 
 impl Loaded {
-    fn read_pages(&mut self, engine: &dyn Reading, shape: Shape) -> Result<(), EngineError> {
+    fn read_pages(&mut self, engine: &dyn EngineReader, shape: Shape) -> Result<(), EngineError> {
         for_each(engine, Space::Trees, &[], None, None, |key, value| {
             let partition = partition_of(&key)?;
             let leaves: Option<Vec<_>> =
@@ -72,7 +72,7 @@ impl Loaded {
     }
 
     /// Returns false if a note is damaged or missing. It is then unknown which leaves it named.
-    fn read_notes(&mut self, engine: &dyn Reading, shape: Shape, slots: u16) -> Result<bool, EngineError> {
+    fn read_notes(&mut self, engine: &dyn EngineReader, shape: Shape, slots: u16) -> Result<bool, EngineError> {
         let mut found = BTreeMap::new();
         let mut is_complete = true;
         for_each(engine, Space::Meta, NOTES_PREFIX, None, None, |_, value| {
@@ -111,7 +111,7 @@ pub(crate) fn unmark(batch: &mut Batch) {
 }
 
 /// Marks the stored pages as valid, and deletes all notes. All leaves must be in pages.
-pub(crate) fn mark(engine: &dyn Reading, shape: Shape, slots: u16, batch: &mut Batch) -> Result<(), EngineError> {
+pub(crate) fn mark(engine: &dyn EngineReader, shape: Shape, slots: u16, batch: &mut Batch) -> Result<(), EngineError> {
     batch.put(Space::Meta, Bytes::from_static(MARK_KEY), Bytes::copy_from_slice(&mark_of(shape, slots)));
     for_each(engine, Space::Meta, NOTES_PREFIX, None, None, |key, _| {
         batch.delete(Space::Meta, key);
@@ -120,7 +120,7 @@ pub(crate) fn mark(engine: &dyn Reading, shape: Shape, slots: u16, batch: &mut B
 }
 
 /// Builds a tree from the stored records.
-pub(crate) fn build(engine: &dyn Reading, shape: Shape, partition: Partition) -> Result<Tree, EngineError> {
+pub(crate) fn build(engine: &dyn EngineReader, shape: Shape, partition: Partition) -> Result<Tree, EngineError> {
     let mut tree = Tree::new(shape);
     for_each_head(engine, &partition_prefix(partition), None, None, |key, head| {
         if let Ok(head) = head {
@@ -132,7 +132,7 @@ pub(crate) fn build(engine: &dyn Reading, shape: Shape, partition: Partition) ->
 
 /// Replaces the partition's stored pages by those of `tree`.
 pub(crate) fn replace(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     partition: Partition,
     tree: &Tree,
     batch: &mut Batch,
@@ -157,7 +157,7 @@ pub(crate) fn replace(
 
 /// Reads the heads of all records in a range, in key order.
 pub(crate) fn for_each_head(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     prefix: &[u8],
     after: Option<&[u8]>,
     until: Option<&[u8]>,
@@ -172,7 +172,7 @@ pub(crate) fn for_each_head(
 
 /// Visits all entries of a range, page by page.
 fn for_each(
-    engine: &dyn Reading,
+    engine: &dyn EngineReader,
     space: Space,
     prefix: &[u8],
     after: Option<&[u8]>,
@@ -192,7 +192,7 @@ fn for_each(
 }
 
 /// The partitions that have records or pages. It skips from each partition to the next.
-pub(crate) fn occupied(engine: &dyn Reading) -> Result<BTreeSet<Partition>, EngineError> {
+pub(crate) fn occupied(engine: &dyn EngineReader) -> Result<BTreeSet<Partition>, EngineError> {
     let mut found = BTreeSet::new();
     for space in [Space::Data, Space::Trees] {
         let mut after: Option<[u8; 2]> = None;

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_engine::{Allowance, Batch, Engine, FjallEngine, FjallSettings, Pace, Space};
+use dynamo_engine::{Batch, Engine, FjallEngine, FjallSettings, Pace, Space, SpaceBudget};
 use dynamo_ring::Partition;
 use dynamo_store::{
     CompactionPhase, DataDir, DiskState, Op, RecordKey, Settings, SpaceProbe, Store, StoreError, disk_probe,
@@ -133,7 +133,7 @@ fn a_merge_of_fjall_that_has_no_room_stops_early_and_is_not_begun_again() {
         for first in (0..20_000).step_by(200) {
             engine.commit(batch_of(first..first + 200, 0)).unwrap();
         }
-        engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+        engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
         engine.delete_journals(0).unwrap();
         until("the old files are gone", || free(disk) > 150 * MIB);
         std::fs::write(disk.join("ballast"), vec![1; (free(disk) - 48 * MIB) as usize]).unwrap();

@@ -3,7 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, FjallEngine, FjallSettings, Reading, Scan, Space};
+use dynamo_engine::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Scan, Space};
 use dynamo_store::{CompactionPhase, DataDir, Settings};
 use dynamo_test_long::long;
 use dynamo_test_support::processes::{order, this_test};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
+use dynamo_engine::{Batch, Engine, EngineReader, MemoryEngine, Scan, Space};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
 use dynamo_store::{Core, CoreSettings, OpOutcome, OpenFacts, Opened, StoreError, tree_hash};
@@ -18,7 +18,7 @@ fn settings() -> CoreSettings {
 }
 
 fn start_with(engine: &MemoryEngine, settings: CoreSettings) -> (Core, Opened) {
-    Core::open(Arc::new(engine.clone()), settings, OpenFacts::NothingKept).unwrap()
+    Core::open(Arc::new(engine.clone()), settings, OpenFacts::NoFile).unwrap()
 }
 
 fn start(engine: &MemoryEngine) -> Core {
@@ -154,7 +154,7 @@ fn a_key_written_twice_in_a_batch_does_not_keep_the_first_value_in_memory() {
 #[test]
 fn a_tree_too_deep_for_the_keys_order_is_refused() {
     let deep = CoreSettings { tree_shape: Shape::new(5).unwrap(), ..settings() };
-    let refused = Core::open(Arc::new(MemoryEngine::new()), deep, OpenFacts::NothingKept).map(|_| ());
+    let refused = Core::open(Arc::new(MemoryEngine::new()), deep, OpenFacts::NoFile).map(|_| ());
     assert!(matches!(refused, Err(StoreError::Settings(_))));
 }
 

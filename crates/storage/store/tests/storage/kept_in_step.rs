@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use dynamo_engine::{
-    Batch, Engine, EngineError, EngineStats, FjallEngine, FjallSettings, MemoryEngine, Page, Reading, Scan, Space,
+    Batch, Engine, EngineError, EngineReader, EngineStats, FjallEngine, FjallSettings, MemoryEngine, Page, Scan, Space,
 };
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::{NodeId, Partition};
@@ -116,14 +116,14 @@ struct World {
     durable: BTreeMap<Partition, u64>,
 }
 
-fn everything(engine: &dyn Reading, space: Space) -> Vec<(Bytes, Bytes)> {
+fn everything(engine: &dyn EngineReader, space: Space) -> Vec<(Bytes, Bytes)> {
     let limit = usize::MAX;
     let bytes_max = usize::MAX;
     engine.scan(Scan { space, prefix: &[], after: None, until: None, limit, bytes_max }).unwrap().entries
 }
 
 fn start(engine: &MemoryEngine) -> Core {
-    let (core, opened) = Core::open(Arc::new(engine.clone()), settings(), OpenFacts::NothingKept).unwrap();
+    let (core, opened) = Core::open(Arc::new(engine.clone()), settings(), OpenFacts::NoFile).unwrap();
     assert_eq!(opened.trees_rebuilt, 0, "the leaves are there, whatever happened");
     core
 }
@@ -342,7 +342,7 @@ struct Uncertain {
     left: AtomicU64,
 }
 
-impl Reading for Uncertain {
+impl EngineReader for Uncertain {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.inner.get(space, key)
     }
@@ -362,7 +362,7 @@ impl Engine for Uncertain {
         self.inner.sync()
     }
 
-    fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
+    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
         self.inner.snapshot()
     }
 
@@ -384,7 +384,7 @@ impl Engine for Uncertain {
 fn a_commit_that_failed_and_is_found_all_the_same_is_taken_up() {
     let inner = MemoryEngine::new();
     let engine = Arc::new(Uncertain { inner: inner.clone(), left: AtomicU64::new(u64::MAX) });
-    let (core, _) = Core::open(engine.clone(), settings(), OpenFacts::NothingKept).unwrap();
+    let (core, _) = Core::open(engine.clone(), settings(), OpenFacts::NoFile).unwrap();
     let mut world = World { engine: inner, core, fences: BTreeMap::new(), durable: BTreeMap::new() };
     world.core.apply(vec![put(small_key(1), "v")]);
     engine.left.store(1, Ordering::Relaxed);

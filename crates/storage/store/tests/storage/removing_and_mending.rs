@@ -1,7 +1,7 @@
 //! The operations `Forget`, `Collect`, `Prune` and `Mend`: what each refuses, and that trees and counters match the
 //! records afterwards.
 
-use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
+use dynamo_engine::{Batch, Engine, EngineReader, MemoryEngine, Scan, Space};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use dynamo_store::record::HEAD_BYTES;
@@ -194,16 +194,20 @@ fn it_is_seen_that_a_hint_came_and_went() {
         run(store, Op::KeepHint { target: dynamo_ring::NodeId(5), key: in_partition(1) }).unwrap();
         let before = hinted_now(store);
         assert_eq!(before.held, [PARTITION, Partition(300)].into());
-        assert_eq!(before.kept.keys().copied().collect::<Vec<_>>(), [PARTITION, Partition(300)]);
+        assert_eq!(before.stored_counts.keys().copied().collect::<Vec<_>>(), [PARTITION, Partition(300)]);
         run(store, Op::DropHint { target: OTHER, key: elsewhere.clone(), digest }).unwrap();
         let dropped = hinted_now(store);
-        assert_eq!((&dropped.kept, dropped.held), (&before.kept, [PARTITION].into()), "a drop is no hint");
+        assert_eq!(
+            (&dropped.stored_counts, dropped.held),
+            (&before.stored_counts, [PARTITION].into()),
+            "a drop is no hint"
+        );
         let digest = applied(store, hinted(put(elsewhere.clone(), "w"), OTHER)).digest;
         run(store, Op::DropHint { target: OTHER, key: elsewhere, digest }).unwrap();
         let after = hinted_now(store);
         assert_eq!(after.held, [PARTITION].into());
-        assert!(after.kept[&Partition(300)] > before.kept[&Partition(300)]);
-        assert_eq!(after.kept[&PARTITION], before.kept[&PARTITION]);
+        assert!(after.stored_counts[&Partition(300)] > before.stored_counts[&Partition(300)]);
+        assert_eq!(after.stored_counts[&PARTITION], before.stored_counts[&PARTITION]);
     });
 }
 
@@ -431,7 +435,7 @@ fn one_batch_may_write_and_remove_the_same_record() {
         tree_shape: EMPTY.shape(),
         leaf_notes: 3,
     };
-    let (mut core, _) = Core::open(std::sync::Arc::new(engine.clone()), settings, OpenFacts::NothingKept).unwrap();
+    let (mut core, _) = Core::open(std::sync::Arc::new(engine.clone()), settings, OpenFacts::NoFile).unwrap();
     core.apply((0..5).map(|n| put(in_partition(n), "v")).collect());
     damage(&engine, &in_partition(0), |_| 3);
     let forget = || Op::Forget { partition: PARTITION, epoch: 5, limit: 3 };

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Space};
+use dynamo_engine::{Batch, Engine, EngineReader, MemoryEngine, Space};
 use dynamo_ring::Partition;
 use dynamo_store::{
     Applied, Busy, Completion, DataDir, Durability, HintCount, Identity, Op, OpOutcome, Read, RecordKey, Settings,
@@ -33,24 +33,24 @@ fn a_write_is_applied_then_durable_then_read() {
 fn what_was_written_is_served_from_memory_as_any_read_is() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path(), small());
-    assert!(store.at_hand(&request(key("milk"), &[])).is_none(), "it is nowhere, which only the engine knows");
+    assert!(store.read_from_memory(&request(key("milk"), &[])).is_none(), "it is nowhere, which only the engine knows");
     let done = applied(&store, put(key("milk"), "1 l"));
     let whole = Some((done.set.clone(), done.digest));
-    let at_hand = |asked: &Read| store.at_hand(asked).map(|response| response.map(state_in));
+    let at_hand = |asked: &Read| store.read_from_memory(asked).map(|response| response.map(state_in));
     assert_eq!(at_hand(&request(key("milk"), &[])).unwrap().unwrap(), whole);
     let Read::State { key: milk, hints, mode, epoch, .. } = request(key("milk"), &[]) else { unreachable!() };
     let digest = Read::State { key: milk, hints, mode, epoch, digest_only: true };
     assert_eq!(at_hand(&digest).unwrap().unwrap(), Some((Bytes::new(), done.digest)));
-    assert!(store.at_hand(&request(key("milk"), &[OTHER])).is_none(), "hints are looked for on disk");
+    assert!(store.read_from_memory(&request(key("milk"), &[OTHER])).is_none(), "hints are looked for on disk");
     run(&store, fence(&[key("milk").partition()], 3)).unwrap();
-    assert!(matches!(store.at_hand(&request(key("milk"), &[])), Some(Err(StoreError::Sealed { fence: 3 }))));
+    assert!(matches!(store.read_from_memory(&request(key("milk"), &[])), Some(Err(StoreError::Sealed { fence: 3 }))));
     store.close();
     // After the next opening, the record is in memory once it was read.
     let (store, _) = open(dir.path(), small());
     let asked = Read::State { key: key("milk"), hints: Default::default(), mode, epoch: 3, digest_only: false };
-    assert!(store.at_hand(&asked).is_none());
+    assert!(store.read_from_memory(&asked).is_none());
     assert_eq!(state_in(store.read_now(&asked).unwrap()), whole);
-    assert_eq!(state_in(store.at_hand(&asked).unwrap().unwrap()), whole);
+    assert_eq!(state_in(store.read_from_memory(&asked).unwrap().unwrap()), whole);
 }
 
 #[test]

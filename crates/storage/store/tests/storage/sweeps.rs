@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, EngineError, EngineStats, MemoryEngine, Page, Reading, Scan, Space};
+use dynamo_engine::{Batch, Engine, EngineError, EngineReader, EngineStats, MemoryEngine, Page, Scan, Space};
 use dynamo_item::{Action, Ballot, Condition, Key, Mutation, Response, TableId};
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
@@ -29,7 +29,7 @@ struct Counting {
     passed: Mutex<usize>,
 }
 
-impl Reading for Counting {
+impl EngineReader for Counting {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.engine.get(space, key)
     }
@@ -52,7 +52,7 @@ impl Engine for Counting {
         self.engine.sync()
     }
 
-    fn snapshot(&self) -> Result<Box<dyn Reading>, EngineError> {
+    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
         self.engine.snapshot()
     }
 
@@ -97,7 +97,7 @@ fn filled(write: fn(u16) -> Op) -> (Arc<Counting>, Core) {
     let tree_shape = Shape::default();
     let settings =
         CoreSettings { identity: ME, hints_bytes_max: 0, siblings_max: 1, tree_shape, leaf_notes: LEAF_NOTES };
-    let (mut core, _) = Core::open(engine.clone(), settings, OpenFacts::NothingKept).unwrap();
+    let (mut core, _) = Core::open(engine.clone(), settings, OpenFacts::NoFile).unwrap();
     let lead = [TableOp::Promise(BALLOT), TableOp::Lead { ballot: BALLOT, incarnation: 1 }].map(|op| Op::Table(0, op));
     core.apply(lead.into_iter().chain((0..RECORDS).map(write)).chain([fence(&[Partition(0)], 1)]).collect());
     assert_eq!(core.counters().keys(), u64::from(RECORDS));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
+use dynamo_engine::{Batch, Engine, EngineReader, MemoryEngine, Scan, Space};
 use dynamo_item::{
     Action, Ballot, Condition, Decision, Error, Evaluated, IndexKey, Item, Key, Mutation, PageSize, PartitionRun,
     Query, Request, Response, TableId,
@@ -277,7 +277,7 @@ fn a_damaged_item_is_never_missing_and_a_comparison_replaces_it() {
         let get = |store| serve(store, TABLE, Action::Get(key(b"k", b"")));
         assert_eq!(get(&follower), Err(Error::Damaged));
         let scrub = TableRead::Scrub { from: Default::default(), bytes: 256 << 10 };
-        let Detail::Scrubbed { damaged, go_on: None, .. } = read(&follower, scrub) else { panic!() };
+        let Detail::Scrubbed { damaged, resume_after: None, .. } = read(&follower, scrub) else { panic!() };
         assert_eq!(copy(&leader, &follower, &damaged), 1);
         assert_eq!((get(&follower), leaves(&follower)), (get(&leader), leaves(&leader)));
     }

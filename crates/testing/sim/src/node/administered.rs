@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use dynamo_gossip::{Disk, PeerState, Phase};
 use dynamo_maintenance::admin::{
     decommission_proof::DecommissionProof,
-    edits::{self, Edit, EditError, Edits, Known, Next},
+    edits::{self, Edit, EditError, Edits, KnownNode, Next},
     view::View,
 };
 use dynamo_node_drivers::maintenance::{AdminRequest, Event};
@@ -89,15 +89,15 @@ impl Node {
     }
 
     /// The nodes that gossip knows by name, and their states.
-    fn known_nodes(&self) -> Vec<Known> {
+    fn known_nodes(&self) -> Vec<KnownNode> {
         let me = self.id();
-        let mut known: Vec<Known> = self
+        let mut known: Vec<KnownNode> = self
             .gossip()
             .members()
             .filter(|(info, _)| !info.name.is_empty())
             .map(|(info, detector)| {
                 let state = if info.id == me { PeerState::Up } else { detector.state() };
-                Known { info: info.clone(), state }
+                KnownNode { info: info.clone(), state }
             })
             .collect();
         // Gossip's figures of this node itself are up to one round old.
@@ -116,7 +116,7 @@ impl Node {
         let pod = |id: NodeId| shape.pod(index_of(id));
         let pods = |ids: &[NodeId]| ids.iter().map(|id| pod(*id)).collect();
 
-        let node = |known: &Known| {
+        let node = |known: &KnownNode| {
             let node = NodeView {
                 up: known.state == PeerState::Up && known.info.phase == Phase::Serving,
                 incarnation: known.info.incarnation,

@@ -99,7 +99,7 @@ impl Node {
                 unreachable!("it moves no token")
             }
         };
-        Ok(Proposed { what: format!("{edit:?}"), members, steps, lost, accept_loss: false, incarnations })
+        Ok(Proposed { description: format!("{edit:?}"), members, steps, lost, accept_loss: false, incarnations })
     }
 
     fn known(&self, node: u8) -> Result<(NodeInfo, PeerState), String> {

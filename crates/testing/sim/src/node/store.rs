@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::Waiter;
-use dynamo_engine::{Engine, Reading, Space};
+use dynamo_engine::{Engine, EngineReader, Space};
 use dynamo_merkle::{Shape as TreeShape, Tree};
 use dynamo_ring::{NodeId, Partition};
 use dynamo_store::{
@@ -192,7 +192,7 @@ impl Store {
         let mut dones = Vec::with_capacity(waiting.len());
         for (op, done) in waiting {
             if let Some(error) = &refused
-                && (self.core.is_broken() || op.needs() > self.room)
+                && (self.core.is_broken() || op.room_needed() > self.room)
             {
                 events.push(StoreEvent::Done { done, result: Err(error.clone()) });
                 continue;

@@ -68,7 +68,9 @@ impl Work {
                 let setting = &CallEnvironment::of_region("sim");
                 api.call(backend, Call { operation, body, rights, meter: None, setting }).await.result
             }
-            Work::Order(event) => regions::order(&api.database, backend, TABLE, &event).await.map(|()| Bytes::new()),
+            Work::Order(event) => {
+                regions::apply_admin_event(&api.database, backend, TABLE, &event).await.map(|()| Bytes::new())
+            }
             Work::Status => {
                 Ok(serde_json::to_vec(&regions::status(&api.database, backend).await?).expect("it is JSON").into())
             }

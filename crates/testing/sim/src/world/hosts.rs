@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dynamo_engine::{Engine, Reading, Space};
+use dynamo_engine::{Engine, EngineReader, Space};
 use dynamo_store::{HighWater, record::Record};
 use dynamo_version::SiblingSet;
 

@@ -180,8 +180,10 @@ impl World {
             nodes.members = newest.ring().members().iter().map(|member| shape.pod(index_of(member.id))).collect();
             nodes.leavers = ring_config.leavers().iter().map(|id| shape.pod(index_of(*id))).collect();
             nodes.quiet = ring_config.change().is_none() && ring_config.leavers().is_empty();
-            let moving =
-                ring_config.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
+            let moving = ring_config
+                .change()
+                .into_iter()
+                .flat_map(|change| change.members.iter().chain(&change.original_members));
             let moving = moving.map(|member| member.id).chain(ring_config.leavers().iter().copied());
             nodes.concerned = moving.map(|id| shape.pod(index_of(id))).collect();
             nodes.concerned.extend(nodes.members.iter().cloned());

@@ -1,6 +1,6 @@
 //! What happens after the faults: waits until the cluster has settled by itself, and compares the replicas.
 
-use dynamo_engine::{Reading, Space};
+use dynamo_engine::{EngineReader, Space};
 use dynamo_ring::Partition;
 use dynamo_store::record::Record;
 use dynamo_version::SiblingSet;
@@ -62,7 +62,7 @@ impl World {
         if let Some(change) = self.kernel.newest().ring_config.change() {
             let steps: Vec<String> =
                 self.hosts.iter().filter_map(|host| host.node.as_ref()?.describe_ring_step()).collect();
-            return Some(format!("a change of the ring is under way: {}; {}", change.what, steps.join("; ")));
+            return Some(format!("a change of the ring is under way: {}; {}", change.description, steps.join("; ")));
         }
 
         let present: Vec<u8> = (0..self.kernel.shape.nodes()).filter(|node| !self.is_away(*node)).collect();

@@ -1,6 +1,6 @@
 //! The table's part of a run: switches tables on, begins the planned requests, and checks the end.
 
-use dynamo_engine::{Reading, Scan, Space};
+use dynamo_engine::{EngineReader, Scan, Space};
 use dynamo_ring::{Partition, ring_config::TABLE_PARTITIONS_MAX};
 
 use super::{Event, World};

@@ -9,7 +9,7 @@ use dynamo_table_layer::archive::{Archived, Break, Replay};
 use dynamo_wire::v1::Record;
 use futures_util::stream::{self, BoxStream};
 
-use super::{Archive, Ending, segments::Reader};
+use super::{Archive, Ending, segments::SegmentReader};
 use crate::{
     Error,
     error::Result,
@@ -37,7 +37,7 @@ pub(super) struct Pass<'a> {
     archive: &'a Archive,
     sources: &'a [ReplaySource],
     replays: Vec<Replay>,
-    reader: Reader<'a>,
+    reader: SegmentReader<'a>,
     /// The end of each error.
     advice: String,
 }
@@ -62,7 +62,7 @@ impl Changes {
         let begin = |ReplaySource { window, base, time_us }: &ReplaySource| {
             Replay::new(TableId(window.id), &base.positions, base.from_us, *time_us)
         };
-        let reader = Reader::new(archive, self.segments.iter().copied().collect());
+        let reader = SegmentReader::new(archive, self.segments.iter().copied().collect());
         let replays = self.sources.iter().map(begin).collect();
         Pass { archive, sources: &self.sources, replays, reader, advice: advice.to_owned() }
     }

@@ -12,7 +12,7 @@ use dynamo_wire::v1::Dataset;
 use futures_util::future::BoxFuture;
 use jiff::Timestamp;
 
-use super::{Archive, RecoverOptions, format::BASE, microseconds, ordered::Ready, timestamp};
+use super::{Archive, RecoverOptions, format::BASE, microseconds, ordered::ReadyOrder, timestamp};
 use crate::{
     CreateOptions, DatasetSummary, Error, PruneOptions, Refusal, RestoreOptions, Selection, Winner,
     error::{Result, refuse},
@@ -30,7 +30,7 @@ impl Worker {
         match job {
             Job::Base(plan) => Box::pin(self.make_base(plan)),
             Job::OrderedBackup { order, reach, contents } => {
-                Box::pin(self.make_ordered_backup(Ready::new(contents, order, &reach)))
+                Box::pin(self.make_ordered_backup(ReadyOrder::new(contents, order, &reach)))
             }
             Job::Prune { now_us, unwanted } => Box::pin(self.prune(timestamp(now_us), unwanted)),
             Job::Restore(target, restore) => Box::pin(self.restore(target.clone(), restore.clone())),
@@ -51,7 +51,7 @@ impl Worker {
         Ok(Finished::Base(NewBase { backup: backup.id, table_ids, plan }))
     }
 
-    async fn make_ordered_backup(self, ready: Ready) -> Result<Finished<Error>> {
+    async fn make_ordered_backup(self, ready: ReadyOrder) -> Result<Finished<Error>> {
         match Box::pin(self.archive.make_ordered(&ready)).await {
             Ok(backup) => Ok(Finished::Order(Done::Backup {
                 id: ready.id,

@@ -13,7 +13,7 @@ use super::{
     Archive,
     changes::{Changes, LastValues, ReplaySource},
     contents::UncertainPeriod,
-    segments::Reader,
+    segments::SegmentReader,
     timestamp,
 };
 use crate::{
@@ -30,7 +30,7 @@ pub(super) const MEMORY_BYTES: usize = 128 << 20;
 const ADVICE: &str = "no backup was made; make another one";
 
 /// An order whose time the archive has reached.
-pub(super) struct Ready {
+pub(super) struct ReadyOrder {
     pub id: String,
     /// The time of the call.
     ordered_us: u64,
@@ -40,14 +40,14 @@ pub(super) struct Ready {
     segments: Vec<LogSegmentName>,
 }
 
-impl Ready {
+impl ReadyOrder {
     /// `reach` is the result of [`Contents::reach_for`].
-    pub fn new(contents: &Contents, order: &OrderedBackup, reach: &Reach<'_>) -> Ready {
+    pub fn new(contents: &Contents, order: &OrderedBackup, reach: &Reach<'_>) -> ReadyOrder {
         let ordered_us = order.created_ms * 1000;
         let mut changes = Changes::default();
         changes.add(contents, reach, ordered_us.max(reach.base.from_us));
         let segments = contents.segments_from(reach.window, reach.window.first_segment).to_vec();
-        Ready { id: order.id.clone(), ordered_us, changes, segments }
+        ReadyOrder { id: order.id.clone(), ordered_us, changes, segments }
     }
 
     /// The one table that is replayed.
@@ -58,7 +58,7 @@ impl Ready {
 
 struct ReplayedChanges<'a> {
     archive: &'a Archive,
-    ready: &'a Ready,
+    ready: &'a ReadyOrder,
 }
 
 #[async_trait::async_trait]
@@ -85,7 +85,7 @@ impl Amendments for ReplayedChanges<'_> {
 
 impl Archive {
     /// The backup's `started` is the time of its state.
-    pub(super) async fn make_ordered(&self, ready: &Ready) -> Result<Summary> {
+    pub(super) async fn make_ordered(&self, ready: &ReadyOrder) -> Result<Summary> {
         let ReplaySource { window, base, time_us } = ready.source();
         if let Some(uncertainty) = window.uncertainty_at(*time_us).map(UncertainPeriod::of) {
             refuse!(
@@ -108,7 +108,7 @@ impl Archive {
     }
 
     /// Whether the table may have changed between a minute after the call and the backup's time.
-    pub(super) async fn has_changed_late(&self, ready: &Ready) -> Result<bool> {
+    pub(super) async fn has_changed_late(&self, ready: &ReadyOrder) -> Result<bool> {
         let ReplaySource { window, time_us, .. } = ready.source();
         let limit_us = ready.ordered_us + LATE_US;
         if *time_us <= limit_us {
@@ -119,7 +119,7 @@ impl Archive {
         if first_round_us.is_none_or(|us| us > limit_us) {
             return Ok(true);
         }
-        let mut reader = Reader::new(self, ready.segments.clone());
+        let mut reader = SegmentReader::new(self, ready.segments.clone());
         while let Some((name, segment)) = reader.next().await? {
             let log_segment = segment.map_err(|corruption| self.inner.unusable(&name.object(), corruption, ADVICE))?;
             let of_window = log_segment.windows.iter().filter(|segment| segment.window.0 == window.id);

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::{Archive, contents::Inspection, format::BASE, microseconds};
-use crate::{Kept, PruneOptions, Pruned, State, Summary, error::Result};
+use crate::{KeptBackup, PruneOptions, Pruned, State, Summary, error::Result};
 
 /// A base that no recovery window names stays this long, because the archiver may be about to name it.
 const ORPHAN_US: u64 = 24 * 3600 * 1_000_000;
@@ -120,7 +120,7 @@ struct UnusedObjects {
 
 impl UnusedObjects {
     /// `kept` are the backups that stay.
-    fn find(contents: &Contents, kept: &[Kept]) -> Self {
+    fn find(contents: &Contents, kept: &[KeptBackup]) -> Self {
         let mut windows = Vec::new();
         let mut used_numbers: Vec<Range<u64>> = Vec::new();
         for window in &contents.windows {

@@ -35,14 +35,14 @@ const JOINED_MAX: usize = 20_000;
 type SegmentRead = (LogSegmentName, Result<Result<LogSegment, Corruption>>);
 
 /// Reads segments in order, a few ahead. If a bundle has replaced the next one meanwhile, it goes on in that bundle.
-pub(super) struct Reader<'a> {
+pub(super) struct SegmentReader<'a> {
     archive: &'a Archive,
     /// The segments that the caller wants, in order.
     wanted: Vec<LogSegmentName>,
     reads: BoxStream<'a, SegmentRead>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> SegmentReader<'a> {
     pub fn new(archive: &'a Archive, wanted: Vec<LogSegmentName>) -> Self {
         Self { archive, reads: archive.read_all(wanted.clone()), wanted }
     }

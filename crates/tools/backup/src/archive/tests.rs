@@ -10,7 +10,7 @@ use object_store::memory::InMemory;
 
 use super::{
     Archive, Ending, RecoverOptions, changes::Changes, choose::choose, contents::periods, format::pack_segment,
-    ordered::Ready, timestamp,
+    ordered::ReadyOrder, timestamp,
 };
 use crate::{Repository, location::Location};
 
@@ -275,7 +275,7 @@ async fn a_backup_whose_base_is_late_is_made_only_if_the_table_has_not_changed_a
         });
         let order = serde_json::from_value(order).unwrap();
         let contents = writer.contents().await;
-        let ready = Ready::new(&contents, &order, &contents.reach_for(&order).unwrap());
+        let ready = ReadyOrder::new(&contents, &order, &contents.reach_for(&order).unwrap());
         assert_eq!(writer.archive.has_changed_late(&ready).await.unwrap(), is_late, "{asked_s} {changed_s}");
     }
 }

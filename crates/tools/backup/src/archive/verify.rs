@@ -8,7 +8,7 @@ use dynamo_archiver::{Contents, Ending, LogSegmentName, RecoveryWindow};
 use dynamo_item::TableId;
 use dynamo_table_layer::archive::{Break, LogSegment, Replay};
 
-use super::{Archive, contents::Inspection, segments::Reader, timestamp};
+use super::{Archive, contents::Inspection, segments::SegmentReader, timestamp};
 use crate::{AffectedKey, Damage, Phase, State, Verified, error::Result, format::Corruption, progress::Meter};
 
 impl Archive {
@@ -50,7 +50,7 @@ impl Archive {
     async fn verify_segments(&self, contents: &Contents, damage: &mut Vec<Damage>) -> Result<()> {
         let meter = Meter::start(&self.inner.listener, Phase::CheckLog, contents.segments.names.len() as u64);
         let mut checks = Vec::from_iter(contents.windows.iter().map(|window| WindowCheck { window, replay: None }));
-        let mut reader = Reader::new(self, contents.segments.names.clone());
+        let mut reader = SegmentReader::new(self, contents.segments.names.clone());
         let mut expected_number = 0;
         while let Some((name, segment)) = reader.next().await? {
             meter.add(1, 0, 0);

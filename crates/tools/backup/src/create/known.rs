@@ -26,7 +26,7 @@ const LAYERS_MAX: usize = 8;
 pub(super) struct KnownRecord {
     fingerprint: u64,
     partition: u32,
-    /// Indexes into [`Known::parts`] and into that part.
+    /// Indexes into [`KnownRecords::parts`] and into that part.
     part: usize,
     row: usize,
     /// An index into the group's datasets.
@@ -35,13 +35,13 @@ pub(super) struct KnownRecord {
 }
 
 #[derive(Default)]
-pub(super) struct Known {
+pub(super) struct KnownRecords {
     parts: Vec<Part>,
     /// By partition: the records that no page has confirmed yet.
     unconfirmed: HashMap<u32, Vec<KnownRecord>>,
 }
 
-impl Known {
+impl KnownRecords {
     /// Reads the digests of those records that belong to the named datasets.
     pub async fn read(writer: &Writer<'_>, layers: &[Layer], datasets: &[String]) -> Result<Self> {
         // Two segments that were joined can share a part.
@@ -78,7 +78,8 @@ impl Known {
         records.take(KNOWN_MAX).map(|record| record.fingerprint).collect()
     }
 
-    /// Removes and returns the records that a page confirms. Its request had the present [`Known::fingerprints`].
+    /// Removes and returns the records that a page confirms. Its request had the present
+    /// [`KnownRecords::fingerprints`].
     pub fn confirm(&mut self, partition: u32, page: &ScanResponse) -> Vec<KnownRecord> {
         let mut is_unchanged = (0..KNOWN_MAX).map(|index| page.is_unchanged(index));
         let Some(records) = self.unconfirmed.get_mut(&partition) else { return Vec::new() };

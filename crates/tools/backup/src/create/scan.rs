@@ -5,7 +5,7 @@ use dynamo_wire::v1::{Record, ScanRequest};
 use futures_util::future::try_join;
 
 use super::{
-    known::{Known, KnownRecord, bytes_of},
+    known::{KnownRecord, KnownRecords, bytes_of},
     source::{Members, Source},
     writer::Writer,
 };
@@ -25,7 +25,7 @@ pub(super) struct Scanner<'a> {
     meter: &'a Meter,
     group: &'a Group,
     members: Members,
-    known: Known,
+    known: KnownRecords,
     /// Where the next page begins, and where the old segment ends.
     next_point: Point,
     end: Point,
@@ -53,7 +53,7 @@ impl<'a> Scanner<'a> {
         old: &Segment,
     ) -> Result<Self> {
         let members = source.members(&group.name);
-        let known = Known::read(writer, &old.layers, &members.names).await?;
+        let known = KnownRecords::read(writer, &old.layers, &members.names).await?;
         let needs_split = writer.repository.limits.is_full(old.records() / 2, old.bytes() / 2);
         Ok(Self {
             source,

@@ -44,7 +44,7 @@ type Reasons<'a> = &'a (dyn Fn(&[(Summary, State)], Timestamp) -> Vec<Option<Str
 
 /// A backup that stays.
 #[derive(Debug, Clone, Serialize)]
-pub struct Kept {
+pub struct KeptBackup {
     /// Its ID.
     pub id: String,
     /// The rule that keeps it.
@@ -57,7 +57,7 @@ pub struct Pruned {
     /// The IDs of the removed backups.
     pub removed: Vec<String>,
     /// The other finished backups.
-    pub kept: Vec<Kept>,
+    pub kept: Vec<KeptBackup>,
     /// The IDs of the removed backups that never finished.
     pub abandoned: Vec<String>,
     /// The number of deleted objects that belonged to parts.
@@ -268,7 +268,7 @@ impl Pruned {
             let is_read = holders.any(|holder| holder.purpose == Purpose::Restore && holder.backup == *id);
             match reason.or_else(|| is_read.then(|| "a restore is reading it".to_owned())) {
                 Some(reason) => {
-                    self.kept.push(Kept { id: id.clone(), reason });
+                    self.kept.push(KeptBackup { id: id.clone(), reason });
                     kept.push(entry);
                 }
                 None => {

@@ -10,7 +10,7 @@ use dynamo_dynamodb_client::{
     types::{TableDescription, UpdateTable},
 };
 use dynamo_dynamodb_server::portable::settings;
-use dynamo_text::inert;
+use dynamo_text::escape_controls;
 use serde_json::Value;
 
 use super::{Goal, Run, TableCopy, TableState, end::STALE_MS};
@@ -98,7 +98,7 @@ impl Definitions {
         Err(Error::Usage(format!(
             "the target's table {} {}. Change that table, or accept the difference with --keep-definition",
             state.target,
-            inert(&conflicts.join(", and "))
+            escape_controls(&conflicts.join(", and "))
         )))
     }
 
@@ -106,7 +106,7 @@ impl Definitions {
     pub fn judge(&self, run: &Run, state: &TableState) -> Result<()> {
         self.refuse_conflicts(run, state)?;
         for conflict in self.conflicts(state) {
-            run.host.note(&format!("warning: the target's table {} {}", state.target, inert(&conflict)));
+            run.host.note(&format!("warning: the target's table {} {}", state.target, escape_controls(&conflict)));
         }
         Ok(())
     }
@@ -147,7 +147,7 @@ pub(super) async fn add_next_index(table: &TableCopy<'_>, found: &Definitions) -
     let request = UpdateTable::create_index(&table.target, &index);
 
     table.indexes_settle_ms.set(host.now_ms() + STALE_MS);
-    host.note(&format!("adding the index {} to the target's table {}", inert(name), table.target));
+    host.note(&format!("adding the index {} to the target's table {}", escape_controls(name), table.target));
     let has_index = async || Ok(target.describe(&table.target, "").await?.index(name).is_some());
     let added = target.unless_made(target.update_table(&request).await, has_index).await;
     added.map_err(|error| error.and("Delete the target's indexes that the source lacks, or add this one yourself"))
@@ -160,7 +160,7 @@ pub(super) async fn until_indexed(table: &TableCopy<'_>) -> Result<()> {
         host.sleep_until(table.indexes_settle_ms.get()).await;
         let found = table.check_ends().await?;
         let Some(index) = found.pending_index(table) else { return Ok(()) };
-        host.waiting(&format!("the index {} of {} is not ready at the target", inert(index), table.target));
+        host.waiting(&format!("the index {} of {} is not ready at the target", escape_controls(index), table.target));
         add_next_index(table, &found).await?;
         host.sleep(INDEX_PAUSE_MS).await;
     }
@@ -184,7 +184,7 @@ pub(super) async fn delete_unfit_index(table: &TableCopy<'_>, item: &Value) -> R
         host.note(&format!(
             "note: the item {} does not fit the index {}. The target gets that index after its items",
             table.items.show_key(item),
-            inert(name)
+            escape_controls(name)
         ));
         let request = UpdateTable::delete_index(&table.target, name);
         let is_deleted = async || Ok(Definition::of(&target.describe(&table.target, "").await?).index(name).is_none());

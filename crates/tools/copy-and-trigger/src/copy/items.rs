@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use dynamo_dynamodb_client::{Error, Result, types::TableDescription};
 use dynamo_dynamodb_server::portable::{ItemFormat, with_keys};
-use dynamo_text::inert;
+use dynamo_text::escape_controls;
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -87,7 +87,7 @@ impl Items {
 
     fn canonical(&self, item: &Value) -> Result<(Vec<u8>, Bytes)> {
         let (key, content) = self.format.from_json(format!(r#"{{"Item":{item}}}"#).as_bytes()).map_err(|error| {
-            let why = inert(error.message());
+            let why = escape_controls(error.message());
             Error::Usage(format!("the item {} of {} can't be read: {why}", self.show_key(item), self.table))
         })?;
         let lengths = [&key.partition_key, &key.sort_key].map(|part| (part.len() as u16).to_be_bytes());
@@ -120,7 +120,7 @@ impl Items {
             Some(digits) => format!("{}:{digits}", json!(name)),
             None => format!("{}:{}", json!(name), item[name].get("S").unwrap_or(&item[name]["B"])),
         };
-        inert(&format!("{{{}}}", Vec::from_iter(self.key_names.iter().map(attribute)).join(","))).into_owned()
+        escape_controls(&format!("{{{}}}", Vec::from_iter(self.key_names.iter().map(attribute)).join(","))).into_owned()
     }
 
     /// The item of each key, read consistently.

@@ -9,7 +9,7 @@ use dynamo_dynamodb_client::{
     json::{list, text},
     stream::time_ms,
 };
-use dynamo_text::inert;
+use dynamo_text::escape_controls;
 use serde_json::Value;
 
 use crate::host::{Function, Invocation};
@@ -176,7 +176,7 @@ fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_item
     }
     if let Some(message) = error {
         let message: String = text(message).chars().take(MESSAGE_CHARS).collect();
-        return failed(&format!("has failed: {}", inert(&message)));
+        return failed(&format!("has failed: {}", escape_controls(&message)));
     }
     if !(200..300).contains(&status) {
         return failed(&format!("answers with the status {status}"));

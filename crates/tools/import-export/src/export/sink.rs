@@ -15,7 +15,7 @@ use flate2::{Compression, write::GzEncoder};
 use super::{Export, Format, State, part::PartWriter};
 use crate::{
     check_local,
-    checkpoint::{Checkpoint, Pace},
+    checkpoint::{Checkpoint, Throttle},
     line, manifest,
     written::{Written, WrittenFile},
 };
@@ -144,7 +144,7 @@ struct Lines {
     partial: PathBuf,
     out: PartWriter,
     checkpoint: Checkpoint,
-    pace: Pace,
+    pace: Throttle,
     force: bool,
 }
 
@@ -173,7 +173,7 @@ impl Lines {
                 PartWriter::new(file).map_err(|error| unwritable(&partial, &error))?
             }
         };
-        let mut lines = Self { path, partial, out, checkpoint, pace: Pace::default(), force: export.force };
+        let mut lines = Self { path, partial, out, checkpoint, pace: Throttle::default(), force: export.force };
         if state.parts.is_empty() {
             lines.append(state.header.as_bytes()).map_err(|error| lines.failure(error))?;
         }

@@ -115,7 +115,7 @@ pub struct Imported {
     /// The keys that an earlier run has written.
     pub resumed_keys: u64,
     /// Whether it has reached the end of a whole input.
-    pub ended: Result<(), Failure>,
+    pub result: Result<(), Failure>,
 }
 
 impl Import {
@@ -240,7 +240,7 @@ impl Import {
         if self.dry_run || !source.is_stream() {
             let (counts, digest) = self.check(&source, batches, &target, progress).await.map_err(refusal)?;
             if self.dry_run {
-                return Ok(Imported { name: target.name, created: false, counts, resumed_keys: 0, ended: Ok(()) });
+                return Ok(Imported { name: target.name, created: false, counts, resumed_keys: 0, result: Ok(()) });
             }
             checked_digest = Some(digest);
             batches = source.read(declared, None);
@@ -256,7 +256,7 @@ impl Import {
         progress.stage(format!("importing {}", target.dataset.name()));
         let ended = self.write(&source, batches, &target, &mut writer, progress).await;
         let counts = writer.counts;
-        Ok(Imported { name: target.name, created, counts, resumed_keys, ended })
+        Ok(Imported { name: target.name, created, counts, resumed_keys, result: ended })
     }
 
     /// Reads everything and writes nothing. Returns what the input holds, and its digest.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Counts, Import, Winner, source::Source, target::Target};
-use crate::checkpoint::{Checkpoint, Pace};
+use crate::checkpoint::{Checkpoint, Throttle};
 
 const START_OVER: &str = "Nothing was written. To start over, leave out --resume";
 
@@ -28,7 +28,7 @@ pub struct State {
 pub struct Resume {
     pub state: State,
     checkpoint: Checkpoint,
-    pace: Pace,
+    pace: Throttle,
     is_writable: bool,
 }
 
@@ -70,7 +70,7 @@ impl Resume {
                 State { digest, flags, table_id, lines: 0, counts: Counts::default() }
             }
         };
-        Ok(Self { state, checkpoint, pace: Pace::default(), is_writable: true })
+        Ok(Self { state, checkpoint, pace: Throttle::default(), is_writable: true })
     }
 
     /// Saves the progress, at most once a second. An import from a read-only folder goes on without checkpoints.

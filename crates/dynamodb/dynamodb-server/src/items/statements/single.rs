@@ -9,7 +9,7 @@ use crate::{
     expression::{Condition, Operand, Operator, Path, Step},
     items::single::{Write, WriteKind},
     partiql::{Statement, Verb, keys},
-    program::{Wanted, Written},
+    program::{ReturnOptions, Written},
     schema::Schema,
     value::Document,
 };
@@ -108,6 +108,6 @@ pub(super) fn to_write<'a>(
         Verb::Update(update) => WriteKind::Update(update),
         Verb::Exists | Verb::Select { .. } => WriteKind::Check,
     };
-    let wanted = Wanted { values: returning, item_on_failure, units: true };
+    let wanted = ReturnOptions { values: returning, item_on_failure, units: true };
     Write { subject, kind, condition: Condition(steps), wanted }
 }

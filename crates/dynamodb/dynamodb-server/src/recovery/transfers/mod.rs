@@ -13,7 +13,7 @@ use dynamo_table_layer::{
         mailbox::{self, MailboxRecord},
         transfer::{Settled, Transfer, TransferState, Work, touches},
     },
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 use serde_json::Value as Json;
 use xxhash_rust::xxh3::xxh3_64;
@@ -110,7 +110,7 @@ impl Order {
             Some(token) => xxh3_64(format!("{is_export} {table} {token}").as_bytes()),
             None => context.backend.random(),
         };
-        let started_ms = about_now_ms(context.backend);
+        let started_ms = approximate_now_ms(context.backend);
         let id = format!("{started_ms:014}-{:08x}", hash as u32);
         Ok(Self { id, started_ms, parameters: parameters.to_string(), bucket: bucket.to_owned(), prefix, is_export })
     }

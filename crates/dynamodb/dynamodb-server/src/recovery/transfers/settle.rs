@@ -11,7 +11,7 @@ use dynamo_table_layer::{
         transfer::{Settled, Transfer, TransferOutcome, TransferState, Work},
     },
     definition::Definition,
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 
 use crate::{Backend, Database, definition::Table, error::Result, recovery::orders::store};
@@ -49,7 +49,7 @@ pub async fn settle_ended(
     tables: &[Arc<Table>],
 ) -> Result<Vec<Transfer>> {
     for table in tables {
-        let is_old = about_now_ms(backend).abs_diff(table.definition.created_ms) > ORPHAN_MS;
+        let is_old = approximate_now_ms(backend).abs_diff(table.definition.created_ms) > ORPHAN_MS;
         let has_import = transfers.iter().any(|(transfer, _)| transfer.table_id == table.id.0);
         if is_hidden(&table.definition) && is_old && !has_import {
             end_import(database, backend, &table.name, table.id.0, false).await?;
@@ -90,7 +90,7 @@ async fn settle(database: &Database, backend: &dyn Backend, transfer: Transfer) 
         let is_filled = transfer.state.outcome == Some(TransferOutcome::Finished);
         end_import(database, backend, &transfer.table, transfer.table_id, is_filled).await?;
     }
-    let settled = Settled { transfer, ended_ms: about_now_ms(backend) };
+    let settled = Settled { transfer, ended_ms: approximate_now_ms(backend) };
     mailbox::put(backend, &settled, Condition::Absent).await?;
     mailbox::delete(backend, &settled.transfer).await?;
 

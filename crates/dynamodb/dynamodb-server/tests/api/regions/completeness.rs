@@ -1,7 +1,7 @@
 //! What the status says about the writes that a region lacks.
 
 use dynamo_item::{Action, Error, Request, region::RegionStep, transaction::Step};
-use dynamo_table_layer::{regions::Completeness, streams::about_now_ms};
+use dynamo_table_layer::{regions::Completeness, streams::approximate_now_ms};
 
 use super::{DAY_MS, cut, in_regions, status};
 use crate::{
@@ -22,7 +22,7 @@ fn an_outage_shows_on_both_sides_through_restarts_and_until_the_copy_has_arrived
     in_regions(|[eu, us], faults, pass| {
         assert!(matches!(from_eu(us), Completeness::Current(_)));
         cut(faults);
-        let written_ms = about_now_ms(us.memory());
+        let written_ms = approximate_now_ms(us.memory());
         eu.put(item("old", 0, 2));
         pass(85);
         for name in ["eu", "us"] {
@@ -60,7 +60,7 @@ fn neither_the_senders_clock_nor_a_lock_makes_a_region_look_complete() {
         eu.state().sabotage = Some((unlocks, Error::NoMajority, false));
         let puts = ["old", "new"].map(|name| json!({"Put": {"TableName": "things", "Item": item(name, 0, 2)}}));
         eu.ok("TransactWriteItems", json!({"TransactItems": puts}));
-        let written_ms = about_now_ms(us.memory());
+        let written_ms = approximate_now_ms(us.memory());
         pass(30);
         assert_eq!(us.get(key("old", 0)), item("old", 0, 1));
         assert!(from_eu(us).until_ms().unwrap() <= written_ms);

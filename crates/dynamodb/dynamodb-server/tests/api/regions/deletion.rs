@@ -12,7 +12,7 @@ use crate::{
 
 pub(super) fn remove_by_force(node: &Node, region: &str) {
     let event = Event::Remove(region.to_owned());
-    node.run(|database, backend| regions::order(database, backend, "things", &event).boxed()).unwrap();
+    node.run(|database, backend| regions::apply_admin_event(database, backend, "things", &event).boxed()).unwrap();
 }
 
 #[test]

@@ -138,7 +138,7 @@ fn linked<const N: usize>(all: [Node; N], test: impl FnOnce([&Node; N], &Mutex<F
     let links = |own| NAMES[..N].iter().filter(move |name| **name != own).map(|&name| (name.into(), name.into()));
     let settings = sides.each_ref().map(|side| Settings::new(side.name.into(), links(side.name).collect()));
     let start = |at: usize| replicate(&settings[at], &sides[at]).boxed();
-    let mut loops: [_; N] = array::from_fn(|at| (start(at), all[at].api.database.keep_indexes(all[at].memory())));
+    let mut loops: [_; N] = array::from_fn(|at| (start(at), all[at].api.database.run_delivery(all[at].memory())));
     let mut pass = |seconds: u64| {
         for _ in 0..seconds * 4 {
             for (at, (replicator, indexes)) in loops.iter_mut().enumerate() {
@@ -282,7 +282,8 @@ fn a_comparison_waits_for_the_writes_of_a_third_region() {
         faults.lock().cuts = vec![("ap", "us")];
         ap.put(item("old", 0, 2));
         pass(2);
-        eu.run(|database, backend| regions::order(database, backend, "things", &Event::Check).boxed()).unwrap();
+        eu.run(|database, backend| regions::apply_admin_event(database, backend, "things", &Event::Check).boxed())
+            .unwrap();
         pass(50);
         assert_eq!(differences(), None);
         faults.lock().cuts.clear();
@@ -343,7 +344,7 @@ fn one_of_two_replicators_works_and_the_other_takes_over_when_it_stalls() {
     let side = Side { name: "eu", own: &all[0], all: &all, faults };
     let settings = [1, 2].map(|number| Settings { process: Some(number), ..Settings::new("eu".into(), [].into()) });
     let mut replicators = settings.each_ref().map(|settings| replicate(settings, &side).boxed());
-    let mut indexes = all[0].api.database.keep_indexes(all[0].memory());
+    let mut indexes = all[0].api.database.run_delivery(all[0].memory());
     // The processes that have reported in each of these seconds.
     let mut reporters = |running: &[usize], seconds: u64| {
         let mut seen = Vec::new();

@@ -20,7 +20,7 @@ fn with_standby(test: impl FnOnce(&[Node; 3], &[Mutex<Faults>; 2], &mut dyn FnMu
         replicator(2, &no_faults, None),
     ];
     let mut running = replicators.each_ref().map(|(settings, side)| replicate(settings, side).boxed());
-    let mut indexes = all.each_ref().map(|node| node.api.database.keep_indexes(node.memory()));
+    let mut indexes = all.each_ref().map(|node| node.api.database.run_delivery(node.memory()));
     let mut pass = |seconds: u64| {
         let mut reporters = Vec::new();
         for _ in 0..seconds * 4 {

@@ -307,7 +307,7 @@ impl WriteRequest {
         let Context { seen, latest, baselines } = if self.context.is_empty() {
             Context::default()
         } else {
-            let opened = node.contexts().open_whole(target.bucket.stored_name(), &self.key, &self.context);
+            let opened = node.contexts().open_with_baselines(target.bucket.stored_name(), &self.key, &self.context);
             opened.map_err(|error| bad_context(&error))?
         };
         if let Minting::Update(update, _) = minting

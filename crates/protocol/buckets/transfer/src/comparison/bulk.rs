@@ -87,7 +87,7 @@ impl Bulk {
         let Some(PendingRequest { reserved, .. }) = self.pending.take_if(|pending| pending.io_id == io_id) else {
             return Ok(false);
         };
-        let Page { records, damaged, go_on } = page;
+        let Page { records, damaged, resume_after: go_on } = page;
         if count_fitting(records.iter().map(Record::bytes), reserved) < records.len() {
             return Err(PeerError::TooMuch);
         }

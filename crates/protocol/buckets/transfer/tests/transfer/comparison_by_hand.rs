@@ -57,7 +57,7 @@ impl Asking {
                 ComparisonEffect::ReadLeaf(read) => self.leaf(&read),
                 ComparisonEffect::ReadRecords { io_id, keys, .. } => self.reads.push((io_id, keys)),
                 ComparisonEffect::Merge { io_id, records } => self.merges.push((io_id, records)),
-                ComparisonEffect::Hungry => self.hungry = true,
+                ComparisonEffect::NeedsBudget => self.hungry = true,
                 ComparisonEffect::Finished(outcome) => self.outcome = Some(outcome),
             }
         }
@@ -72,7 +72,7 @@ impl Asking {
     /// Answers the oldest request.
     fn reply(&mut self, reply: SyncResponseBody) {
         let SyncRequest { call, .. } = self.requests.remove(0);
-        let response = SyncResponse { call, epoch: EPOCH, sealed: false, whole: true, body: reply };
+        let response = SyncResponse { call, epoch: EPOCH, sealed: false, is_complete: true, body: reply };
         self.drive(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
     }
 
@@ -125,7 +125,7 @@ fn record(number: usize) -> Record {
 }
 
 fn page(numbers: impl IntoIterator<Item = usize>, go_on: Option<Key>) -> SyncResponseBody {
-    SyncResponseBody::Page(Page { records: numbers.into_iter().map(record).collect(), damaged: 0, go_on })
+    SyncResponseBody::Page(Page { records: numbers.into_iter().map(record).collect(), damaged: 0, resume_after: go_on })
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn pages_that_cannot_be_end_it() {
 #[test]
 fn what_was_damaged_in_a_page_makes_it_partial() {
     let mut asking = Asking::new(0, Purpose::Pull, 10_000);
-    asking.reply(SyncResponseBody::Page(Page { records: vec![record(1)], damaged: 2, go_on: None }));
+    asking.reply(SyncResponseBody::Page(Page { records: vec![record(1)], damaged: 2, resume_after: None }));
     asking.merged(Ok(()));
     asking.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0])));
     assert_eq!(asking.ended(), Some(Ended::Partial { keys: 2 }));
@@ -353,7 +353,7 @@ fn a_refusal_ends_it_and_so_does_an_answer_of_another_epoch() {
     let mut asking = Asking::new(1, Purpose::Pull, 10_000);
     let call = asking.requests[0].call;
     let reply = SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0]));
-    let response = SyncResponse { call, epoch: EPOCH + 1, sealed: true, whole: true, body: reply };
+    let response = SyncResponse { call, epoch: EPOCH + 1, sealed: true, is_complete: true, body: reply };
     asking.drive(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
     assert_eq!(asking.ended(), Some(Ended::Refused { epoch: EPOCH + 1, reason: Refused::Epoch }));
 }
@@ -367,7 +367,7 @@ fn answers_to_another_comparison_and_answers_that_come_twice_are_ignored() {
             call: stale,
             epoch: EPOCH,
             sealed: false,
-            whole: true,
+            is_complete: true,
             body: SyncResponseBody::Refused(Refused::Busy),
         };
         asking.drive(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
@@ -447,7 +447,7 @@ fn reply() -> impl Strategy<Value = SyncResponseBody> {
         3 => vec(diff, 1..3).prop_map(|diffs| SyncResponseBody::Tree(merkle::TreeResponseBody::Pages(diffs))),
         4 => vec(stored, 0..4).prop_map(SyncResponseBody::Fetched),
         2 => (0u32..3).prop_map(|refused| SyncResponseBody::Pushed { refused }),
-        4 => page.prop_map(|(records, damaged, go_on)| SyncResponseBody::Page(Page { records, damaged, go_on })),
+        4 => page.prop_map(|(records, damaged, go_on)| SyncResponseBody::Page(Page { records, damaged, resume_after: go_on })),
     ]
 }
 

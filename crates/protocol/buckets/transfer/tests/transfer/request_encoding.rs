@@ -62,14 +62,18 @@ fn answer() -> impl Strategy<Value = SyncResponse> {
         vec(any::<u16>(), 0..5).prop_map(|masks| SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(masks))),
         vec(stored(), 0..5).prop_map(SyncResponseBody::Fetched),
         any::<u32>().prop_map(|refused| SyncResponseBody::Pushed { refused }),
-        page.prop_map(|(records, damaged, go_on)| SyncResponseBody::Page(Page { records, damaged, go_on })),
+        page.prop_map(|(records, damaged, go_on)| SyncResponseBody::Page(Page {
+            records,
+            damaged,
+            resume_after: go_on
+        })),
         proptest::sample::select(refused.to_vec()).prop_map(SyncResponseBody::Refused),
     ];
     (call(), any::<u64>(), any::<[bool; 2]>(), reply).prop_map(|(call, epoch, [sealed, whole], reply)| SyncResponse {
         call,
         epoch,
         sealed,
-        whole,
+        is_complete: whole,
         body: reply,
     })
 }
@@ -179,8 +183,8 @@ fn format_1_is_as_it_was() {
     assert_eq!(fetch.encode(), [&[1, 2][..], &name, &[9, 5, 1, 1, b'k']].concat());
     let page = SyncRequest { call, epoch: 9, body: SyncRequestBody::Page { after: None, bytes_max: 5 } };
     assert_eq!(page.encode(), [&[1, 4][..], &name, &[9, 5, 0]].concat());
-    let page = SyncResponseBody::Page(Page { records: vec![record], damaged: 3, go_on: Some(Key::from(*b"l")) });
-    let response = |reply| SyncResponse { call, epoch: 9, sealed: true, whole: false, body: reply }.encode();
+    let page = SyncResponseBody::Page(Page { records: vec![record], damaged: 3, resume_after: Some(Key::from(*b"l")) });
+    let response = |reply| SyncResponse { call, epoch: 9, sealed: true, is_complete: false, body: reply }.encode();
     assert_eq!(response(page), [&[1, 8, 9, 1][..], &name, &[3, 1, b'l', 1], &record_bytes].concat());
     let fetched = SyncResponseBody::Fetched(vec![Stored::Absent, Stored::Damaged]);
     assert_eq!(response(fetched), [&[1, 6, 9, 1][..], &name, &[2, 0, 1]].concat());

@@ -37,7 +37,7 @@ fn store() -> Store {
 }
 
 fn view(tree: &Tree) -> PartitionView<'_> {
-    PartitionView { epoch: EPOCH, sealed: false, whole: true, tree: Some(tree) }
+    PartitionView { epoch: EPOCH, sealed: false, is_complete: true, tree: Some(tree) }
 }
 
 fn request(body: SyncRequestBody) -> SyncRequest {
@@ -90,7 +90,7 @@ fn another_epoch_is_refused_and_told_of_this_one() {
                 call: peer_request.call,
                 epoch: EPOCH,
                 sealed: false,
-                whole: true,
+                is_complete: true,
                 body: SyncResponseBody::Refused(Refused::Epoch),
             };
             assert_eq!(*reply(&effects), expected);
@@ -101,7 +101,7 @@ fn another_epoch_is_refused_and_told_of_this_one() {
 #[test]
 fn a_partition_that_is_not_served_to_the_peer_is_refused() {
     for request in [fetch(), push(), nodes(), pages(), page()] {
-        let view = PartitionView { epoch: EPOCH, sealed: false, whole: true, tree: None };
+        let view = PartitionView { epoch: EPOCH, sealed: false, is_complete: true, tree: None };
         let effects = ask(&mut SyncResponder::new(SETTINGS), 1, request, view);
         assert_eq!(reply(&effects).body, SyncResponseBody::Refused(Refused::NotServed));
     }
@@ -222,9 +222,9 @@ fn no_answer_is_larger_than_was_asked_for_or_than_this_node_allows() {
     let mut effects = ResponderEffects::new();
     let asked = request(SyncRequestBody::Page { after: None, bytes_max: 10 });
     ask(&mut responder, 1, asked, view(&store.tree));
-    let page = Page { records: (0..4).map(record).collect(), damaged: 0, go_on: None };
+    let page = Page { records: (0..4).map(record).collect(), damaged: 0, resume_after: None };
     responder.on_page(1, Ok(page), &mut effects);
-    let cut = Page { records: vec![record(0)], damaged: 0, go_on: Some(key(0)) };
+    let cut = Page { records: vec![record(0)], damaged: 0, resume_after: Some(key(0)) };
     assert_eq!(reply(&effects).body, SyncResponseBody::Page(cut));
 }
 

@@ -1,7 +1,7 @@
 //! Background work stays within its rate and yields to the foreground, and no class of it starves (§6.5).
 
 use dynamo_test_long::long;
-use dynamo_transfer::{CLASSES, Class, SliceSettings, Slices};
+use dynamo_transfer::{BackgroundBudget, CLASSES, Class, SliceSettings};
 use proptest::{collection::vec, option, prelude::*, sample::select};
 
 const TARGET: u64 = 10_000;
@@ -38,12 +38,12 @@ fn ops() -> impl Strategy<Value = Vec<(u64, Op)>> {
     vec((select(vec![0, 1, 10, 1_000, 30_000, 1_000_000]), op), 1..200)
 }
 
-fn rate(slices: &Slices, now: u64) -> u64 {
+fn rate(slices: &BackgroundBudget, now: u64) -> u64 {
     slices.state(now).rate_bytes_per_s
 }
 
 /// A sample at a moment when a class wants more than it may have.
-fn sample(slices: &mut Slices, p99: Option<u64>, busy: Option<u32>, now: u64) {
+fn sample(slices: &mut BackgroundBudget, p99: Option<u64>, busy: Option<u32>, now: u64) {
     while slices.take(Class::Transfers, REQUEST_BYTES, now) {}
     slices.on_sample(p99, busy, now);
 }
@@ -53,7 +53,7 @@ proptest! {
 
     #[test]
     fn in_no_span_of_time_more_is_taken_than_the_rate_and_the_burst_allow(ops in ops()) {
-        let mut slices = Slices::new(SETTINGS, 0);
+        let mut slices = BackgroundBudget::new(SETTINGS, 0);
 let mut now = 0;
         // In byte-microseconds: how much was taken beyond what the rate allowed so far, and the least that this ever
         // was. The rise from there is the worst of all spans that end now.
@@ -83,7 +83,7 @@ let mut taken = 0;
     fn the_rate_falls_while_the_foreground_suffers_and_rises_when_it_is_well(
         samples in vec((option::of(0..2 * TARGET), 0u32..1_000, 0u64..250_000), 1..30),
     ) {
-        let mut slices = Slices::new(SETTINGS, 0);
+        let mut slices = BackgroundBudget::new(SETTINGS, 0);
 let mut now = 0;
         let mut with_traffic = SETTINGS.rate_min_bytes_per_s;
 let mut changed_at = 0;
@@ -132,7 +132,7 @@ proptest! {
         p99 in option::of(Just(TARGET)),
     ) {
         let settings = SliceSettings { weights, rate_min_bytes_per_s: 100_000, ..SETTINGS };
-        let mut slices = Slices::new(settings, 0);
+        let mut slices = BackgroundBudget::new(settings, 0);
 let mut taken = [0u64; CLASSES];
 let mut next = [0u64; CLASSES];
         slices.on_sample(p99, None, settings.window_us);
@@ -168,7 +168,7 @@ let until = settings.window_us + 5_000_000;
 
 #[test]
 fn without_foreground_traffic_it_is_full_speed_and_afterwards_as_before() {
-    let mut slices = Slices::new(SETTINGS, 0);
+    let mut slices = BackgroundBudget::new(SETTINGS, 0);
     sample(&mut slices, Some(1), None, 100_000);
     assert_eq!(rate(&slices, 100_000), 51_000);
     sample(&mut slices, None, None, 110_000);
@@ -181,7 +181,7 @@ fn without_foreground_traffic_it_is_full_speed_and_afterwards_as_before() {
 
 #[test]
 fn one_bad_moment_within_a_window_counts() {
-    let mut slices = Slices::new(SETTINGS, 0);
+    let mut slices = BackgroundBudget::new(SETTINGS, 0);
     sample(&mut slices, Some(1), None, 100_000);
     sample(&mut slices, Some(TARGET + 1), None, 150_000);
     sample(&mut slices, Some(1), None, 200_000);
@@ -190,7 +190,7 @@ fn one_bad_moment_within_a_window_counts() {
 
 #[test]
 fn a_class_that_is_told_when_it_may_may_then() {
-    let mut slices = Slices::new(SETTINGS, 0);
+    let mut slices = BackgroundBudget::new(SETTINGS, 0);
     assert!(slices.take(Class::Scrub, 1_000_000, 0), "a request goes whole, however large");
     assert!(!slices.take(Class::Scrub, 1, 10));
     let at = slices.allowed_at(Class::Scrub, 10);
@@ -201,8 +201,8 @@ fn a_class_that_is_told_when_it_may_may_then() {
 }
 
 /// Takes all reserves, one class after the other.
-fn drained(now: u64) -> Slices {
-    let mut slices = Slices::new(SETTINGS, now);
+fn drained(now: u64) -> BackgroundBudget {
+    let mut slices = BackgroundBudget::new(SETTINGS, now);
     for (class, reserve) in Class::ALL.into_iter().zip([10_000, 5_000, 2_500, 2_500, 25, 25]) {
         assert!(slices.take(class, reserve, now) && !slices.take(class, 1, now));
         // The class asked and wants nothing any more. Giving something back ends its waiting.
@@ -251,7 +251,7 @@ fn with_others_waiting_it_takes_longer_and_is_told_so() {
 
 #[test]
 fn the_rate_stops_at_its_greatest() {
-    let mut slices = Slices::new(SETTINGS, 0);
+    let mut slices = BackgroundBudget::new(SETTINGS, 0);
     for window in 1..30 {
         sample(&mut slices, Some(1), None, window * SETTINGS.window_us);
     }
@@ -260,7 +260,7 @@ fn the_rate_stops_at_its_greatest() {
 
 #[test]
 fn a_class_with_a_rate_of_its_own_is_told_its_part_and_counts_like_the_others() {
-    let mut slices = Slices::new(SETTINGS, 1_000);
+    let mut slices = BackgroundBudget::new(SETTINGS, 1_000);
     let alone = slices.paced(Class::Hints, 0, 1_000);
     assert_eq!(alone, rate(&slices, 1_000), "nobody else wants anything");
     slices.take(Class::Scrub, 1, 1_000);
@@ -274,7 +274,7 @@ fn a_class_with_a_rate_of_its_own_is_told_its_part_and_counts_like_the_others() 
 
 #[test]
 fn what_was_not_moved_can_be_given_back() {
-    let mut slices = Slices::new(SETTINGS, 0);
+    let mut slices = BackgroundBudget::new(SETTINGS, 0);
     assert!(slices.take(Class::Hints, 10_000, 0));
     assert!(!slices.take(Class::Hints, 1, 0));
     slices.give_back(Class::Hints, 9_000);
@@ -286,7 +286,7 @@ fn what_was_not_moved_can_be_given_back() {
 
 #[test]
 fn what_could_not_wait_is_paid_off_before_anything_else() {
-    let mut slices = Slices::new(SETTINGS, 0);
+    let mut slices = BackgroundBudget::new(SETTINGS, 0);
     assert!(slices.take(Class::Transfers, 5_000, 0), "all of its part of the burst");
     slices.owe(Class::Transfers, 2_000, 0);
     assert_eq!(slices.state(0).classes[1].taken_bytes, 7_000);
@@ -297,7 +297,7 @@ fn what_could_not_wait_is_paid_off_before_anything_else() {
 
 #[test]
 fn the_state_says_who_has_what_part_of_the_rate() {
-    let mut slices = Slices::new(SETTINGS, 0);
+    let mut slices = BackgroundBudget::new(SETTINGS, 0);
     slices.on_sample(None, None, 0);
     slices.take(Class::Hints, 1, 0);
     slices.take(Class::Scrub, 1, 0);
@@ -317,7 +317,7 @@ fn senseless_settings_are_made_sense_of() {
         decrease_to_percent: 200,
         ..SETTINGS
     };
-    let mut slices = Slices::new(senseless, 0);
+    let mut slices = BackgroundBudget::new(senseless, 0);
     slices.on_sample(Some(u64::MAX), None, u64::MAX);
     assert_eq!(rate(&slices, u64::MAX), 1);
     assert!(slices.take(Class::Scrub, u64::MAX, u64::MAX) && !slices.take(Class::Scrub, 1, u64::MAX));
@@ -326,7 +326,7 @@ fn senseless_settings_are_made_sense_of() {
 
 #[test]
 fn a_rate_that_nobody_would_have_used_does_not_grow() {
-    let mut slices = Slices::new(SETTINGS, 0);
+    let mut slices = BackgroundBudget::new(SETTINGS, 0);
     for window in 1..30 {
         slices.on_sample(Some(1), None, window * SETTINGS.window_us);
     }
@@ -335,7 +335,7 @@ fn a_rate_that_nobody_would_have_used_does_not_grow() {
 
 #[test]
 fn late_merges_hold_the_rate_below_its_minimum_until_they_end() {
-    let mut slices = Slices::new(SliceSettings { rate_max_bytes_per_s: 128 << 20, ..SETTINGS }, 0);
+    let mut slices = BackgroundBudget::new(SliceSettings { rate_max_bytes_per_s: 128 << 20, ..SETTINGS }, 0);
     slices.require(22 << 20, 0);
     for (are_late, mib) in [(false, 22), (true, 1), (false, 22)] {
         slices.on_merges(are_late, 0);

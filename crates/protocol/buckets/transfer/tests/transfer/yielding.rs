@@ -1,7 +1,7 @@
 //! The controller with a simulated foreground that suffers from background work (§6.5).
 
 use dynamo_test_long::long;
-use dynamo_transfer::{Class, SliceSettings, Slices};
+use dynamo_transfer::{BackgroundBudget, Class, SliceSettings};
 use proptest::prelude::*;
 
 const MIB: u64 = 1 << 20;
@@ -23,7 +23,7 @@ const SETTINGS: SliceSettings = SliceSettings {
 /// A machine whose foreground has a percentile of `quiet_us`. The percentile doubles with each `bears` bytes per second
 /// of background work.
 struct Machine {
-    slices: Slices,
+    slices: BackgroundBudget,
     now: u64,
     quiet_us: u64,
     bears: u64,
@@ -34,7 +34,14 @@ struct Machine {
 
 impl Machine {
     fn new(quiet_us: u64, bears: u64) -> Machine {
-        Machine { slices: Slices::new(SETTINGS, 0), now: 0, quiet_us, bears, sample_s: 1, moved_since_sample: 0 }
+        Machine {
+            slices: BackgroundBudget::new(SETTINGS, 0),
+            now: 0,
+            quiet_us,
+            bears,
+            sample_s: 1,
+            moved_since_sample: 0,
+        }
     }
 
     /// Runs one second. If there is work, as much is moved as is allowed. Returns how much that was.

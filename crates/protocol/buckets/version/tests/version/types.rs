@@ -167,7 +167,7 @@ fn a_counter_that_is_deleted_again_and_again_neither_grows_nor_overflows() {
 fn the_context_of_a_counter_has_its_shares() {
     let codec = ContextCodec::new(b"sixteen bytes ok", "shop");
     let set = by(1, &SiblingSet::new(), &increment(-2), NO_LIMIT).unwrap();
-    let open = |context: Vec<u8>| codec.open_whole("visits", b"k", &context).unwrap();
+    let open = |context: Vec<u8>| codec.open_with_baselines("visits", b"k", &context).unwrap();
     let opened = open(codec.seal_counter("visits", b"k", &set));
     assert_eq!(opened.baselines, Some(vec![Baseline { share: dot(1, 1), total: -2 }]));
     assert_eq!(open(codec.seal("visits", b"k", set.causality(), Timestamp(9))), Context { baselines: None, ..opened });

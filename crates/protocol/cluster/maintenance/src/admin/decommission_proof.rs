@@ -3,7 +3,7 @@
 use dynamo_gossip::PeerState;
 use dynamo_ring::ring_config::{Gone, RingConfig};
 
-use super::edits::Known;
+use super::edits::KnownNode;
 
 /// What a node still has.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -29,7 +29,7 @@ pub struct DecommissionProof {
 
 impl DecommissionProof {
     /// The proof of decommission of a node, from what the register (at this version) and gossip know.
-    pub fn of(ring_config: &RingConfig, version: u64, known: &Known) -> DecommissionProof {
+    pub fn of(ring_config: &RingConfig, version: u64, known: &KnownNode) -> DecommissionProof {
         let ring = ring_config.ring();
         let id = known.info.id;
         let tokens = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id).count();
@@ -66,7 +66,7 @@ impl DecommissionProof {
     }
 
     /// Why the node may not be removed. `last_gone` is its last incarnation that has left, or 0.
-    fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known, last_gone: u64) -> Vec<String> {
+    fn missing(&self, ring_config: &RingConfig, version: u64, known: &KnownNode, last_gone: u64) -> Vec<String> {
         let DecommissionProof { tokens, replicas, handed_off, hints, incarnation, left, .. } = *self;
         let id = known.info.id;
         let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));

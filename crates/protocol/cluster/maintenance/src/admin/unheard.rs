@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use dynamo_gossip::{Gossip, NodeInfo, PeerState};
 use dynamo_ring::{Member, NodeId, Ring};
 
-use super::edits::Known;
+use super::edits::KnownNode;
 
 /// Remembers since when each such member is missing. All times are in microseconds.
 #[derive(Debug)]
@@ -32,12 +32,12 @@ impl Unheard {
     }
 
     /// The missing members, with what the ring says about each.
-    pub fn members(&self, ring: &Ring, gossip: &Gossip, now: u64) -> Vec<Known> {
+    pub fn members(&self, ring: &Ring, gossip: &Gossip, now: u64) -> Vec<KnownNode> {
         let known = |member: &Member| {
             let Member { id, name, zone, weight } = member.clone();
             let is_overdue = self.since_us.get(&id).is_some_and(|since| now >= since + self.down_after_us);
             let state = if is_overdue { PeerState::Down } else { PeerState::Unknown };
-            Known { info: NodeInfo { id, name, zone, weight, ..NodeInfo::default() }, state }
+            KnownNode { info: NodeInfo { id, name, zone, weight, ..NodeInfo::default() }, state }
         };
         missing(ring, gossip).map(known).collect()
     }

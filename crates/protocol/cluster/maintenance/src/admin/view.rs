@@ -8,7 +8,7 @@ use dynamo_ring::{
     ring_config::{self, RingConfig},
 };
 
-use super::edits::Known;
+use super::edits::KnownNode;
 
 /// The sources of the view.
 #[derive(Clone, Copy)]
@@ -18,7 +18,7 @@ pub struct View<'a> {
     /// The ring configuration of that version.
     pub ring_config: &'a RingConfig,
     /// Every node that gossip knows.
-    pub known: &'a [Known],
+    pub known: &'a [KnownNode],
 }
 
 /// The nodes that come and go with the present change.
@@ -43,13 +43,16 @@ impl View<'_> {
 
     /// The members of the ring, and those before and after the change under way.
     fn registered(&self) -> impl Iterator<Item = &Member> {
-        let moving =
-            self.ring_config.change().into_iter().flat_map(|change| change.members.iter().chain(&change.origin));
+        let moving = self
+            .ring_config
+            .change()
+            .into_iter()
+            .flat_map(|change| change.members.iter().chain(&change.original_members));
         self.ring_config.ring().members().iter().chain(moving)
     }
 
     /// What gossip knows about a node.
-    pub fn known(&self, id: NodeId) -> Option<&Known> {
+    pub fn known(&self, id: NodeId) -> Option<&KnownNode> {
         self.known.iter().find(|known| known.info.id == id)
     }
 
@@ -88,8 +91,8 @@ impl View<'_> {
         let only = |these: &[Member], others: &[Member]| -> Vec<NodeId> {
             these.iter().map(|member| member.id).filter(|id| absent(others, *id)).collect()
         };
-        let joins = only(&change.members, &change.origin);
-        let leaves = only(&change.origin, &change.members);
+        let joins = only(&change.members, &change.original_members);
+        let leaves = only(&change.original_members, &change.members);
 
         let mut removes = Vec::new();
         let mut replaces = Vec::new();

@@ -284,7 +284,7 @@ impl Jobs {
         let serves = exists && is_allowed && ring.is_replica(Partition(partition), node.me);
 
         // Without a tree, the responder refuses the request.
-        let view = PartitionView { epoch: ring.epoch(), sealed, whole: complete, tree: None };
+        let view = PartitionView { epoch: ring.epoch(), sealed, is_complete: complete, tree: None };
         let mut out = Vec::new();
         if serves {
             with_tree(trees, partition, |tree| {
@@ -308,13 +308,13 @@ impl Jobs {
         let mut out = ResponderEffects::new();
         let epoch = view.epoch;
         let sealed = view.sealed;
-        let complete = view.whole;
+        let complete = view.is_complete;
         let sync_call = request.call;
         if self.responder.on_request(from, call, request, view, &mut out).is_err() {
             // The request makes no sense, so nothing is done. The asking side gives up the comparison.
             let reply = dynamo_transfer::SyncResponseBody::Refused(dynamo_transfer::Refused::Failed);
             let response =
-                dynamo_transfer::SyncResponse { call: sync_call, epoch, sealed, whole: complete, body: reply };
+                dynamo_transfer::SyncResponse { call: sync_call, epoch, sealed, is_complete: complete, body: reply };
             effects.push(JobEffect::Response { call, response });
         }
         carry_out_responder(out, effects);
@@ -414,7 +414,7 @@ impl Jobs {
                     let owner = Owner::Initiator { job: id, kind: IoKind::Merge, io_id };
                     effects.push(JobEffect::Store { owner, what });
                 }
-                ComparisonEffect::Hungry => running.awaiting_grant = true,
+                ComparisonEffect::NeedsBudget => running.awaiting_grant = true,
                 ComparisonEffect::Finished(outcome) => {
                     let job = running.job;
                     let left = running.comparison.budget_left();

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use dynamo_ring::Partition;
-use dynamo_transfer::{Class, Slices};
+use dynamo_transfer::{BackgroundBudget, Class};
 
 use crate::{
     cluster::NodeView,
@@ -60,7 +60,7 @@ impl Scrub {
     pub(crate) fn read_next_page(
         &mut self,
         node: &NodeView,
-        slices: &mut Slices,
+        slices: &mut BackgroundBudget,
         context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
@@ -86,7 +86,7 @@ impl Scrub {
     pub(crate) fn on_page(
         &mut self,
         node: &NodeView,
-        slices: &mut Slices,
+        slices: &mut BackgroundBudget,
         done: StoreDone,
         context: &DriverContext<'_>,
     ) -> Vec<Bytes> {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use dynamo_ring::NodeId;
-use dynamo_transfer::{Class, Refused, Slices, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody};
+use dynamo_transfer::{BackgroundBudget, Class, Refused, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody};
 
 use crate::{
     cluster::NodeView,
@@ -73,7 +73,7 @@ impl PeerRequestQueue {
         &mut self,
         node: &NodeView,
         handover: &Handover,
-        slices: &mut Slices,
+        slices: &mut BackgroundBudget,
         incoming: Incoming,
         now: u64,
         out: &mut Outbox,
@@ -101,7 +101,7 @@ impl PeerRequestQueue {
         &mut self,
         node: &NodeView,
         handover: &Handover,
-        slices: &mut Slices,
+        slices: &mut BackgroundBudget,
         pass: &mut Pass,
         now: u64,
         out: &mut Outbox,
@@ -125,7 +125,7 @@ impl PeerRequestQueue {
 }
 
 /// What a peer pushes counts like this node's own work.
-pub(crate) fn charge_push(slices: &mut Slices, handover: &Handover, incoming: &Incoming, now: u64) {
+pub(crate) fn charge_push(slices: &mut BackgroundBudget, handover: &Handover, incoming: &Incoming, now: u64) {
     if let SyncRequestBody::Push(records) = &incoming.request.body {
         let bytes = records.iter().map(|record| record.bytes()).sum();
         slices.owe(handover.class_of(incoming.partition()), bytes, now);
@@ -133,7 +133,7 @@ pub(crate) fn charge_push(slices: &mut Slices, handover: &Handover, incoming: &I
 }
 
 /// What was read for a peer counts like this node's own work. What the peer pushed was counted when it came.
-pub(crate) fn charge_response(slices: &mut Slices, handover: &Handover, response: &SyncResponse, now: u64) {
+pub(crate) fn charge_response(slices: &mut BackgroundBudget, handover: &Handover, response: &SyncResponse, now: u64) {
     let bytes: u64 = match &response.body {
         SyncResponseBody::Fetched(found) => found.iter().map(|stored| stored.set_bytes()).sum(),
         SyncResponseBody::Page(page) => page.records.iter().map(|record| record.bytes()).sum(),
@@ -146,7 +146,7 @@ pub(crate) fn charge_response(slices: &mut Slices, handover: &Handover, response
 
 /// Lets comparisons without budget move what their class may. Comparisons for which old replicas are sealed do not
 /// wait, because clients do.
-pub(crate) fn grant(slices: &mut Slices, jobs: &mut Jobs, sealing: bool, now: u64) -> Vec<JobEffect> {
+pub(crate) fn grant(slices: &mut BackgroundBudget, jobs: &mut Jobs, sealing: bool, now: u64) -> Vec<JobEffect> {
     let awaiting_grant = jobs.awaiting_grant();
     if awaiting_grant.is_empty() {
         return Vec::new();
@@ -172,7 +172,7 @@ fn refuse(node: &NodeView, incoming: &Incoming, out: &mut Outbox) {
         call: incoming.request.call,
         epoch,
         sealed: false,
-        whole: false,
+        is_complete: false,
         body: reply,
     });
     out.push(Effect::Response { call: incoming.call, response });

@@ -220,11 +220,11 @@ impl Maintenance {
     /// The store has done what [`Effect::Store`] asked for.
     pub fn on_stored(&mut self, io_id: u64, done: StoreDone, context: &DriverContext<'_>, effects: &mut Effects) {
         let Some(owner) = self.outbox.close_io(io_id) else { return };
-        let is_durable = done == StoreDone::Kept;
+        let is_durable = done == StoreDone::Durable;
         match owner {
             PendingIo::Registry(write) => {
                 let mut out = Vec::new();
-                self.registry.on_kept(write, is_durable, context.now, &mut out);
+                self.registry.on_stored(write, is_durable, context.now, &mut out);
                 self.carry_out_registry(out, context);
             }
             PendingIo::LearntFence => self.adoption.on_fenced(is_durable, context.now, &mut self.outbox),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dynamo_gossip::Founding;
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
-use dynamo_transfer::{SliceState, Slices, Watch};
+use dynamo_transfer::{BackgroundBudget, SliceState, Watch};
 
 use crate::{
     cluster::{NodeView, Peers},
@@ -44,9 +44,9 @@ use crate::{
 
 /// What the disk holds for maintenance.
 #[derive(Debug, Clone, Default)]
-pub struct Kept {
+pub struct StoredState {
     /// For the register.
-    pub register: registry::Kept,
+    pub register: registry::StoredRegister,
     /// The value under [`COMPLETE_KEY`](crate::COMPLETE_KEY).
     pub complete: Option<Bytes>,
     /// By partition: the oldest epoch that the store accepts.
@@ -60,7 +60,7 @@ pub struct Maintenance {
     peers: Peers,
     outbox: Outbox,
     /// The rate that all background work shares.
-    slices: Slices,
+    slices: BackgroundBudget,
 
     // Consensus.
     registry: Registry,
@@ -103,7 +103,7 @@ impl Maintenance {
         me: NodeId,
         incarnation: u64,
         first: &RingConfig,
-        kept: &Kept,
+        kept: &StoredState,
         settings: Settings,
         (now, random): (u64, u64),
     ) -> Result<Maintenance, String> {
@@ -115,7 +115,7 @@ impl Maintenance {
             incarnation,
             peers: Peers::new(ring),
             outbox: Outbox::new(random),
-            slices: Slices::new(settings.slices, now),
+            slices: BackgroundBudget::new(settings.slices, now),
             registry,
             adoption: Adoption::new(&kept.fences),
             spread: Spread::default(),

@@ -12,7 +12,7 @@ use crate::{StoreDone, tombstones::Item};
 /// The result of a task that is one operation.
 pub(crate) fn of_single_operation(kind: &TaskKind, outcome: OpOutcome) -> StoreDone {
     match (kind, outcome) {
-        (_, OpOutcome::MetaSet | OpOutcome::Fenced | OpOutcome::Mended(_)) => StoreDone::Kept,
+        (_, OpOutcome::MetaSet | OpOutcome::Fenced | OpOutcome::Mended(_)) => StoreDone::Durable,
         (_, OpOutcome::Forgot { left }) => StoreDone::Forgot { left },
         (_, OpOutcome::Leaf { entries, end }) => {
             let entry = |(key, digest): (Bytes, u64)| Entry { key: key.to_vec().into(), digest };
@@ -22,7 +22,7 @@ pub(crate) fn of_single_operation(kind: &TaskKind, outcome: OpOutcome) -> StoreD
             StoreDone::Records(found.into_iter().map(|(_, found)| stored(found)).collect())
         }
         (_, OpOutcome::Digests(digests)) => StoreDone::Digests(digests),
-        (_, OpOutcome::Hinted(Hinted { kept, held })) => StoreDone::Hinted {
+        (_, OpOutcome::Hinted(Hinted { stored_counts: kept, held })) => StoreDone::Hinted {
             kept: kept.into_iter().map(|(partition, kept)| (partition.0, kept)).collect(),
             held: held.into_iter().map(|partition| partition.0).collect(),
         },
@@ -63,7 +63,7 @@ fn resume_after(entries: &[ScanEntry], end: bool) -> Option<Bytes> {
 fn page(after: Option<Bytes>, entries: Vec<ScanEntry>, end: bool) -> Page {
     // If a page has no record and is not the last one, the next page begins where this one began.
     let go_on = if end { None } else { resume_after(&entries, end).or(after) };
-    let mut page = Page { go_on: go_on.map(|key| key.to_vec().into()), ..Page::default() };
+    let mut page = Page { resume_after: go_on.map(|key| key.to_vec().into()), ..Page::default() };
     for ScanEntry { key, state } in entries {
         match state {
             Ok((set, digest)) => page.records.push(Record { key: key.as_bytes().to_vec().into(), set, digest }),

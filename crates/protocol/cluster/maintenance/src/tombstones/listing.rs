@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
-use dynamo_transfer::{Class, Slices};
+use dynamo_transfer::{BackgroundBudget, Class};
 
 use crate::{
     cluster::NodeView,
@@ -95,7 +95,7 @@ impl Listing {
     pub(crate) fn read_next_page(
         &mut self,
         node: &NodeView,
-        slices: &mut Slices,
+        slices: &mut BackgroundBudget,
         context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
@@ -175,7 +175,7 @@ pub(crate) struct Page {
 }
 
 /// Takes the store's result for a page, and gives back the share that the read did not use.
-pub(crate) fn page(done: StoreDone, slices: &mut Slices) -> Page {
+pub(crate) fn page(done: StoreDone, slices: &mut BackgroundBudget) -> Page {
     let (items, go_on, bytes) = match done {
         StoreDone::Spent { items, go_on, bytes } => (items, go_on, bytes),
         // This partition waits for the next round.

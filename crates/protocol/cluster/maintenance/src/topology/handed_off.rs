@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_ring::{NodeId, Partition};
-use dynamo_transfer::{Class, Ended, Purpose, Slices};
+use dynamo_transfer::{BackgroundBudget, Class, Ended, Purpose};
 
 use crate::{
     cluster::{NodeView, Peers},
@@ -163,7 +163,7 @@ impl HandedOffPartitions {
         &mut self,
         node: &NodeView,
         peers: &Peers,
-        slices: &mut Slices,
+        slices: &mut BackgroundBudget,
         context: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<u16> {

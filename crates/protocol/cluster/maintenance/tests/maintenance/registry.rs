@@ -1,7 +1,9 @@
 //! Which nodes may vote as first members, and what a failing disk does to votes and changes.
 
 use dynamo_maintenance::ChangeError;
-use dynamo_maintenance::consensus::registry::{INCARNATIONS_KEY, Kept, Registry, RegistryEffect, STATE_KEY, Write};
+use dynamo_maintenance::consensus::registry::{
+    INCARNATIONS_KEY, Registry, RegistryEffect, STATE_KEY, StoredRegister, Write,
+};
 use dynamo_ring::register::{Ballot, PaxosRequest, PaxosResponse, RegisterRequest, Voter};
 use dynamo_ring::ring_config::RingConfig;
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
@@ -14,7 +16,7 @@ fn first(nodes: u128) -> RingConfig {
     RingConfig::first(Ring::bootstrap(3, PartitionCount::try_from(8).unwrap(), members).unwrap())
 }
 
-fn registry(nodes: u128, kept: &Kept) -> Registry {
+fn registry(nodes: u128, kept: &StoredRegister) -> Registry {
     Registry::new(NodeId(1), 70, &first(nodes), kept).unwrap()
 }
 
@@ -44,7 +46,7 @@ const FOUNDER: Voter = Voter { id: NodeId(1), incarnation: 0 };
 
 #[test]
 fn a_first_member_votes_once_a_majority_of_the_others_noted_its_disk_first() {
-    let mut registry = registry(5, &Kept::default());
+    let mut registry = registry(5, &StoredRegister::default());
     let asked = effects(|effects| registry.on_time(S, 1, effects));
     let asked: Vec<_> = asked.iter().filter(|effect| matches!(effect, RegistryEffect::Attest(_))).collect();
     assert_eq!((asked.len(), registry.votes()), (4, false));
@@ -60,19 +62,19 @@ fn a_first_member_votes_once_a_majority_of_the_others_noted_its_disk_first() {
     assert!(registry.votes());
     // The node finds this on its disk after a restart.
     let incarnations = put(&emitted, INCARNATIONS_KEY).map(|(_, value)| value);
-    let again = self::registry(5, &Kept { incarnations, ..Kept::default() });
+    let again = self::registry(5, &StoredRegister { incarnations, ..StoredRegister::default() });
     assert!(again.votes() && again.to_admit().is_none());
 }
 
 #[test]
 fn a_new_incarnation_of_a_disk_has_neither_the_vote_nor_the_promises_of_the_old_one() {
-    let mut old = registry(3, &Kept::default());
+    let mut old = registry(3, &StoredRegister::default());
     effects(|effects| old.on_attested(NodeId(2), 70, effects));
     let incarnations =
         put(&effects(|effects| old.on_attested(NodeId(3), 70, effects)), INCARNATIONS_KEY).map(|(_, value)| value);
     let state =
         put(&effects(|effects| old.on_vote(1, prepare(FOUNDER, 9), effects)), STATE_KEY).map(|(_, value)| value);
-    let kept = Kept { incarnations, state, ..Kept::default() };
+    let kept = StoredRegister { incarnations, state, ..StoredRegister::default() };
     assert!(registry(3, &kept).votes());
     let mut new = Registry::new(NodeId(1), 71, &first(3), &kept).unwrap();
     assert!(!new.votes());
@@ -84,7 +86,10 @@ fn a_new_incarnation_of_a_disk_has_neither_the_vote_nor_the_promises_of_the_old_
     assert!(matches!(reply.body, PaxosResponse::Elsewhere { me } if me.incarnation == 71));
     // What the node noted about others is valid for each incarnation of its own disk.
     let noted = effects(|effects| old.on_attest(NodeId(2), 8, 41, effects));
-    let kept = Kept { incarnations: put(&noted, INCARNATIONS_KEY).map(|(_, value)| value), ..Kept::default() };
+    let kept = StoredRegister {
+        incarnations: put(&noted, INCARNATIONS_KEY).map(|(_, value)| value),
+        ..StoredRegister::default()
+    };
     let mut new = Registry::new(NodeId(1), 71, &first(3), &kept).unwrap();
     let emitted = effects(|effects| new.on_attest(NodeId(2), 3, 42, effects));
     assert_eq!(emitted, [RegistryEffect::Attested { call: 3, incarnation: 41 }]);
@@ -92,7 +97,7 @@ fn a_new_incarnation_of_a_disk_has_neither_the_vote_nor_the_promises_of_the_old_
 
 #[test]
 fn a_later_incarnation_never_votes_as_the_first_and_asks_to_be_admitted() {
-    let mut registry = registry(3, &Kept::default());
+    let mut registry = registry(3, &StoredRegister::default());
     effects(|effects| registry.on_attested(NodeId(2), 70, effects));
     effects(|effects| registry.on_attested(NodeId(3), 69, effects));
     effects(|effects| registry.on_attested(NodeId(2), 70, effects));
@@ -105,56 +110,57 @@ fn a_later_incarnation_never_votes_as_the_first_and_asks_to_be_admitted() {
 
 #[test]
 fn a_node_notes_one_incarnation_of_another_and_says_so_once_its_disk_does() {
-    let mut registry = registry(3, &Kept::default());
+    let mut registry = registry(3, &StoredRegister::default());
     let emitted = effects(|effects| registry.on_attest(NodeId(2), 8, 41, effects));
     let (write, incarnations) = put(&emitted, INCARNATIONS_KEY).unwrap();
     assert_eq!(emitted.len(), 1);
     // The next incarnation of that disk asks meanwhile.
     assert!(effects(|effects| registry.on_attest(NodeId(2), 9, 42, effects)).is_empty());
-    let emitted = effects(|effects| registry.on_kept(write, true, S, effects));
+    let emitted = effects(|effects| registry.on_stored(write, true, S, effects));
     let attested = |call| RegistryEffect::Attested { call, incarnation: 41 };
     assert_eq!(emitted, [attested(8), attested(9)]);
     // This holds after a restart, too.
-    let mut again = self::registry(3, &Kept { incarnations: Some(incarnations), ..Kept::default() });
+    let mut again =
+        self::registry(3, &StoredRegister { incarnations: Some(incarnations), ..StoredRegister::default() });
     assert_eq!(effects(|effects| again.on_attest(NodeId(2), 1, 43, effects)), [attested(1)]);
 }
 
 #[test]
 fn a_single_node_needs_no_attestation() {
-    let mut registry = registry(1, &Kept::default());
+    let mut registry = registry(1, &StoredRegister::default());
     effects(|effects| registry.on_time(S, 1, effects));
     assert!(registry.votes());
 }
 
 #[test]
 fn a_promise_is_sent_only_once_it_is_durable() {
-    let mut registry = registry(1, &Kept::default());
+    let mut registry = registry(1, &StoredRegister::default());
     effects(|effects| registry.on_time(S, 1, effects));
     let emitted = effects(|effects| registry.on_vote(1, prepare(FOUNDER, 5), effects));
     let (write, _) = put(&emitted, STATE_KEY).unwrap();
     assert_eq!(emitted.len(), 1);
-    assert!(effects(|effects| registry.on_kept(write, false, S, effects)).is_empty());
+    assert!(effects(|effects| registry.on_stored(write, false, S, effects)).is_empty());
     // The voter may take part in an earlier attempt, because no proposer heard of the later one.
     let emitted = effects(|effects| registry.on_vote(2, prepare(FOUNDER, 4), effects));
     let (write, _) = put(&emitted, STATE_KEY).unwrap();
-    let emitted = effects(|effects| registry.on_kept(write, true, S, effects));
+    let emitted = effects(|effects| registry.on_stored(write, true, S, effects));
     let [RegistryEffect::Voted { call: 2, reply }] = &emitted[..] else { panic!("{emitted:?}") };
     assert_eq!(reply.body, PaxosResponse::Promised { accepted: None });
 }
 
 #[test]
 fn a_change_ends_with_a_reason_when_the_disk_or_the_others_fail() {
-    let mut registry = registry(3, &Kept::default());
+    let mut registry = registry(3, &StoredRegister::default());
     let ring_config = first(3).admit(NodeId(2), None, 9).unwrap();
     let emitted = effects(|effects| registry.change(4, 1, ring_config.clone(), S, effects));
     let (write, _) = put(&emitted, STATE_KEY).unwrap();
-    let emitted = effects(|effects| registry.on_kept(write, false, S, effects));
+    let emitted = effects(|effects| registry.on_stored(write, false, S, effects));
     assert!(matches!(&emitted[..], [RegistryEffect::Done { request: 4, result: Err(ChangeError::Unable(_)) }]));
     // No voter answers.
     let emitted = effects(|effects| registry.change(5, 1, ring_config, S, effects));
     let (mut write, _) = put(&emitted, STATE_KEY).unwrap();
     for second in 1..40 {
-        let mut emitted = effects(|effects| registry.on_kept(write, true, second * S, effects));
+        let mut emitted = effects(|effects| registry.on_stored(write, true, second * S, effects));
         registry.on_time(second * S, 3, &mut emitted);
         let done = emitted.iter().find_map(|effect| match effect {
             RegistryEffect::Done { request: 5, result } => Some(result),
@@ -174,9 +180,9 @@ fn a_change_ends_with_a_reason_when_the_disk_or_the_others_fail() {
 fn damaged_values_on_the_disk_are_reported_and_nothing_is_voted_on() {
     let damage = Some(bytes::Bytes::from_static(b"rubbish"));
     for kept in [
-        Kept { state: damage.clone(), ..Kept::default() },
-        Kept { known: damage.clone(), ..Kept::default() },
-        Kept { incarnations: damage.clone(), ..Kept::default() },
+        StoredRegister { state: damage.clone(), ..StoredRegister::default() },
+        StoredRegister { known: damage.clone(), ..StoredRegister::default() },
+        StoredRegister { incarnations: damage.clone(), ..StoredRegister::default() },
     ] {
         let error = Registry::new(NodeId(1), 70, &first(3), &kept).err().expect("it is damaged");
         assert!(error.contains("nothing was changed"), "{error}");

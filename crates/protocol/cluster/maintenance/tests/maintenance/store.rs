@@ -95,7 +95,9 @@ fn a_page_goes_on_after_its_last_record_and_counts_what_is_damaged() {
         let (mut task, operations) = Task::begin(request.clone(), false, mode).unwrap();
         assert_eq!(operations.len(), 1);
         match task.done(Ok(OpOutcome::Scan { entries, end })) {
-            Some(StoreDone::Page(page)) => (page.go_on.map(|key| key.to_vec()), page.records.len(), page.damaged),
+            Some(StoreDone::Page(page)) => {
+                (page.resume_after.map(|key| key.to_vec()), page.records.len(), page.damaged)
+            }
             other => panic!("{other:?}"),
         }
     };

@@ -190,10 +190,10 @@ fn open(bytes: &[u8]) -> Result<(u8, Input<'_>), RingConfigError> {
 
 fn put_change(out: &mut Vec<u8>, change: &RingChange) {
     out.extend_from_slice(&change.id.to_be_bytes());
-    let what = &change.what.as_bytes()[..change.what.floor_char_boundary(usize::from(u16::MAX))];
+    let what = &change.description.as_bytes()[..change.description.floor_char_boundary(usize::from(u16::MAX))];
     out.extend_from_slice(&(what.len() as u16).to_be_bytes());
     out.extend_from_slice(what);
-    for members in [&change.members, &change.origin] {
+    for members in [&change.members, &change.original_members] {
         out.extend_from_slice(&(members.len() as u16).to_be_bytes());
         for member in members {
             put_member(out, member);
@@ -240,7 +240,18 @@ fn read_change(input: &mut Input<'_>, format: u8) -> Result<RingChange, RingConf
         _ => return Err(RingConfigError::Malformed("neither taken back nor not")),
     };
     let accept_loss = if format >= FORMAT_TABLES { input.u8()? == 1 } else { format == FORMAT_ACCEPT_LOSS };
-    Ok(RingChange { id, what, members, steps, undo, origin, lost, accept_loss, incarnations, cancelled })
+    Ok(RingChange {
+        id,
+        description: what,
+        members,
+        steps,
+        undo,
+        original_members: origin,
+        lost,
+        accept_loss,
+        incarnations,
+        cancelled,
+    })
 }
 
 fn put_incarnations(out: &mut Vec<u8>, incarnations: &BTreeMap<NodeId, u64>) {

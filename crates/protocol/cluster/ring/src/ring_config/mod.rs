@@ -64,7 +64,7 @@ pub struct Barrier {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
     /// A description for people: "node-6 joins".
-    pub what: String,
+    pub description: String,
     /// The members after the change.
     pub members: Vec<Member>,
     /// The steps, in order.
@@ -83,7 +83,7 @@ pub struct RingChange {
     /// The register's version at which the change began.
     pub id: u64,
     /// A description for people: "node-6 joins".
-    pub what: String,
+    pub description: String,
     /// The members after the change.
     pub members: Vec<Member>,
     /// The steps that are left, the next one first. There is at least one.
@@ -91,7 +91,7 @@ pub struct RingChange {
     /// The steps that undo what was done, the last one first.
     pub undo: Vec<Moves>,
     /// The members before the change began.
-    pub origin: Vec<Member>,
+    pub original_members: Vec<Member>,
     /// Members that are down for good.
     pub lost: Vec<NodeId>,
     /// An administrator has accepted the loss of writes that only those members, or incomplete replicas, had.
@@ -296,8 +296,9 @@ impl RingConfig {
     /// Whether a node is or was a member, on this disk or a later one.
     pub fn remembers(&self, Voter { id, incarnation }: Voter) -> bool {
         // The members that a cancelled change restores were members before it began.
-        let was_member =
-            |change: &RingChange| contains(&change.origin, id) || (change.cancelled && contains(&change.members, id));
+        let was_member = |change: &RingChange| {
+            contains(&change.original_members, id) || (change.cancelled && contains(&change.members, id))
+        };
         self.ring.member(id).is_some()
             || self.change.as_ref().is_some_and(was_member)
             || self.gone.iter().any(|gone| gone.id == id && gone.incarnation >= incarnation)
@@ -320,9 +321,9 @@ impl RingConfig {
     /// A change is under way, nothing would change, or a step makes no ring.
     pub fn begin(&self, version: u64, proposed: Proposed) -> Result<RingConfig, RingConfigError> {
         if let Some(change) = &self.change {
-            return Err(RingConfigError::UnderWay { id: change.id, what: change.what.clone() });
+            return Err(RingConfigError::UnderWay { id: change.id, what: change.description.clone() });
         }
-        let Proposed { what, mut members, steps, lost, accept_loss, incarnations } = proposed;
+        let Proposed { description: what, mut members, steps, lost, accept_loss, incarnations } = proposed;
         members.sort_by_key(|member| member.id);
         if steps.is_empty() {
             return Err(RingConfigError::Nothing);
@@ -336,11 +337,11 @@ impl RingConfig {
 
         let change = RingChange {
             id: version,
-            what,
+            description: what,
             members,
             steps,
             undo: Vec::new(),
-            origin: self.ring.members().to_vec(),
+            original_members: self.ring.members().to_vec(),
             lost,
             accept_loss,
             incarnations,
@@ -370,7 +371,7 @@ impl RingConfig {
     pub fn with_incarnations(mut self, newest: impl Fn(NodeId) -> u64) -> Result<RingConfig, RingConfigError> {
         let Some(change) = &mut self.change else { return Ok(self) };
         for (id, incarnation) in &mut change.incarnations {
-            let member = change.members.iter().chain(&change.origin).find(|member| member.id == *id);
+            let member = change.members.iter().chain(&change.original_members).find(|member| member.id == *id);
             let name = || member.map_or_else(|| id.to_string(), |member| member.name.clone());
             if *incarnation == 0 {
                 *incarnation = newest(*id);
@@ -399,7 +400,7 @@ impl RingConfig {
 
         // A node may own nothing between two steps. If the change is taken back, it votes again under the incarnation
         // that it had.
-        let original_members = if change.cancelled { &change.members } else { &change.origin };
+        let original_members = if change.cancelled { &change.members } else { &change.original_members };
         let may_return = |id: NodeId| !is_last_step && contains(original_members, id);
         next.incarnations.retain(|id, _| next.ring.member(*id).is_some() || may_return(*id));
 
@@ -424,7 +425,7 @@ impl RingConfig {
 
     /// Bars the disks of the members that a finished change has taken out. Those that are not lost become leavers.
     fn record_departures(&mut self, change: &RingChange, old_incarnations: &BTreeMap<NodeId, u64>) {
-        for &Member { id, .. } in &change.origin {
+        for &Member { id, .. } in &change.original_members {
             if contains(&change.members, id) {
                 continue;
             }
@@ -460,11 +461,11 @@ impl RingConfig {
             return Err(RingConfigError::Cancelled(change.id));
         }
         let reversal = RingChange {
-            what: format!("{} (taken back)", change.what),
-            members: change.origin.clone(),
+            description: format!("{} (taken back)", change.description),
+            members: change.original_members.clone(),
             steps: change.undo.clone(),
             undo: Vec::new(),
-            origin: self.ring.members().to_vec(),
+            original_members: self.ring.members().to_vec(),
             cancelled: true,
             ..change.clone()
         };

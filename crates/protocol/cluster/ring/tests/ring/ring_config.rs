@@ -28,7 +28,7 @@ fn join(ring_config: &RingConfig, tokens: &[u16], at_once: usize) -> Proposed {
     let moves: Vec<Move> = tokens.iter().map(|at| Move { partition: Partition(*at), to: newcomer.id }).collect();
     let steps = moves.chunks(at_once).map(<[Move]>::to_vec).collect();
     let incarnations = BTreeMap::from([(newcomer.id, 70)]);
-    Proposed { what: "node-99 joins".into(), members, steps, lost: vec![], accept_loss: false, incarnations }
+    Proposed { description: "node-99 joins".into(), members, steps, lost: vec![], accept_loss: false, incarnations }
 }
 
 fn owners(ring_config: &RingConfig) -> Vec<NodeId> {
@@ -63,7 +63,7 @@ fn a_leave_ends_with_the_incarnation_of_the_node_among_those_gone_and_it_may_not
     let moves = moves.map(|partition| Move { partition, to: NodeId(u128::from(partition.0 % 3) + 1) }).collect();
     let incarnations = BTreeMap::from([(leaves, 44)]);
     let proposed = Proposed {
-        what: "node-4 leaves".into(),
+        description: "node-4 leaves".into(),
         members,
         steps: vec![moves],
         lost: vec![],
@@ -110,7 +110,7 @@ fn a_node_that_owned_nothing_for_a_while_votes_under_its_old_incarnation_when_it
         let incarnations = BTreeMap::from([(leaves, 44.max(incarnation))]);
         let what = "node-4 leaves".into();
         let begun = ring_config
-            .begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, incarnations })
+            .begin(2, Proposed { description: what, members, steps, lost: vec![], accept_loss: false, incarnations })
             .unwrap();
         let between = kept(&begun.switch_epoch().unwrap());
         assert!(between.change().is_some() && between.voter(leaves).is_none());
@@ -133,7 +133,7 @@ fn disks_that_are_emptied_during_a_change_vote_under_their_new_incarnations() {
     let members = vec![member(1), member(3)];
     let incarnations = [(leaves, 20), (joins, 30)].into();
     let begun = ring_config
-        .begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, incarnations })
+        .begin(2, Proposed { description: what, members, steps, lost: vec![], accept_loss: false, incarnations })
         .unwrap();
     assert_eq!(
         [(joins, 30), (leaves, 21), (NodeId(4), 40)].map(|(id, disk)| begun.with_joiner(id, disk)),
@@ -167,7 +167,10 @@ fn incarnations_that_the_planner_does_not_know_are_filled_in_or_the_change_is_re
         let incarnations = BTreeMap::from([(leaves, 0)]);
         let what = "node-4 leaves".into();
         ring_config
-            .begin(2, Proposed { what, members, steps: vec![moves], lost, accept_loss: false, incarnations })
+            .begin(
+                2,
+                Proposed { description: what, members, steps: vec![moves], lost, accept_loss: false, incarnations },
+            )
             .unwrap()
     };
     assert_eq!(leave(vec![]).with_incarnations(|_| 0), Err(RingConfigError::UnknownIncarnation("node-4".into())));
@@ -222,7 +225,7 @@ fn a_node_that_left_is_awaited_until_released_and_other_outsiders_are_refused() 
     let moves = moves.map(|partition| Move { partition, to: NodeId(u128::from(partition.0 % 3) + 1) }).collect();
     let incarnations = BTreeMap::from([(leaves, 44), (dies, 55)]);
     let proposed = Proposed {
-        what: "two go".into(),
+        description: "two go".into(),
         members,
         steps: vec![moves],
         lost: vec![dies],

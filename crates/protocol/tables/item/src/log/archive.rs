@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::{CURSORS, Copying, Cursor, HEAD, LogState, write::load_state};
-use crate::{Draft, Key, Reader, TableId, draft::DraftExt, enum_codec, struct_codec};
+use crate::{ConsumerKind, Draft, Key, TableId, draft::DraftExt, enum_codec, struct_codec};
 
 /// The key of the partition's clock, in [`TableId::CLOCKS`].
 pub const CLOCK: Key = Key { partition_key: Bytes::from_static(b"clock"), sort_key: Bytes::new() };
@@ -153,7 +153,7 @@ fn change_cursor<D: Draft>(draft: &mut D, request: &WindowRequest) -> Result<Res
     let last = state.head.last;
     match step {
         CursorStep::Begin if !is_dropped && before.cursor(window).is_none() => {
-            cursors.retain(|cursor| !cursor.consumer.is(Reader::RecoveryWindow));
+            cursors.retain(|cursor| !cursor.consumer.is(ConsumerKind::RecoveryWindow));
             cursors.push(Cursor { consumer: window, position: last, copying: Copying::Ended(last) });
             // Only windows rely on the log's clock, and the new one has no entry yet.
             if draft.clock().is_far_behind(state.head.clock_us) {

@@ -19,7 +19,7 @@ pub(crate) mod write;
 use bytes::Bytes;
 
 use crate::{
-    Ballot, Error, Item, Key, Reader, TableId, codec::Codec, enum_codec, region::WriteTimestamp, struct_codec,
+    Ballot, ConsumerKind, Error, Item, Key, TableId, codec::Codec, enum_codec, region::WriteTimestamp, struct_codec,
 };
 
 /// The leader refuses writes to a table while an index or a stream lacks this much of its log in the partition.
@@ -261,7 +261,7 @@ impl LogState {
 
     /// The cursors of the archive.
     pub fn windows(&self) -> impl Iterator<Item = &Cursor> {
-        self.cursors.list.iter().filter(|cursor| cursor.consumer.is(Reader::RecoveryWindow))
+        self.cursors.list.iter().filter(|cursor| cursor.consumer.is(ConsumerKind::RecoveryWindow))
     }
 }
 
@@ -274,9 +274,9 @@ impl Cursors {
 }
 
 impl Cursor {
-    /// See [`Reader::is_fed`].
+    /// See [`ConsumerKind::is_fed`].
     pub fn is_fed(&self) -> bool {
-        self.consumer.reader().is_some_and(Reader::is_fed)
+        self.consumer.reader().is_some_and(ConsumerKind::is_fed)
     }
 
     /// Moves it forward. A late or repeated request never moves it back.

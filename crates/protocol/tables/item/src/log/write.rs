@@ -4,7 +4,7 @@ use super::{
     BYTES_MAX, CURSORS, Change, Copying, Cursor, Cursors, Entry, HEAD, Head, LogAction, LogState, archive, entry_key,
 };
 use crate::{
-    Draft, Error, IfDamaged, Reader, TableId,
+    ConsumerKind, Draft, Error, IfDamaged, TableId,
     draft::DraftExt,
     region::{self, Fence},
 };
@@ -78,7 +78,8 @@ impl Appender {
     /// Whether the archive reads this log.
     pub fn is_archived<D: Draft>(&self, draft: &mut D) -> Result<bool, D::Failure> {
         let cursors: Option<Cursors> = draft.load(self.log, &CURSORS)?;
-        Ok(cursors.is_some_and(|cursors| cursors.list.iter().any(|cursor| cursor.consumer.is(Reader::RecoveryWindow))))
+        Ok(cursors
+            .is_some_and(|cursors| cursors.list.iter().any(|cursor| cursor.consumer.is(ConsumerKind::RecoveryWindow))))
     }
 
     /// The time for a change or a lock: the cluster's time, but above the log's clock and the partition's.
@@ -175,7 +176,7 @@ fn subscribe(state: &mut LogState, consumers: &[(TableId, bool)], table_has_item
         let cursor = if is_as_old_as_table && state.cursors.is_new {
             // The log has every write of the table, so the consumer needs no copy.
             Cursor { consumer, position: 0, copying: Copying::Ended(0) }
-        } else if table_has_items && !consumer.is(Reader::Stream) {
+        } else if table_has_items && !consumer.is(ConsumerKind::Stream) {
             Cursor { consumer, position: last, copying: Copying::After(None) }
         } else {
             // There is nothing to copy, or the consumer is a stream, which shows only later changes.

@@ -33,7 +33,7 @@ pub struct Fence {
     /// The partition takes only writes that were read under this generation.
     pub generation: Generation,
     /// The log's last position when the generation began.
-    pub noted: u64,
+    pub start_position: u64,
     /// Each new write gets a later write timestamp. Only rounds raise it, so a lower one shows that the disks are
     /// older.
     pub closed_us: u64,
@@ -122,7 +122,7 @@ pub enum RegionStep {
 }
 
 struct_codec!(Generation { size, hash });
-struct_codec!(Fence { generation, noted, closed_us, low_watermark_us, forgotten_us, is_closed });
+struct_codec!(Fence { generation, start_position, closed_us, low_watermark_us, forgotten_us, is_closed });
 struct_codec!(WriteTimestamp { us, kept_us });
 struct_codec!(Version { key, write_timestamp, value });
 struct_codec!(Round { generation, links, closed_timestamp_us, low_watermark_us, closes });

@@ -3,7 +3,7 @@
 
 use super::{FENCE, Fence, Generation, RegionStep, Round, RoundResponse, Version, WriteTimestamp};
 use crate::{
-    Draft, Error, IfDamaged, IndexKey, Item, Key, Reader, Response, TableId,
+    ConsumerKind, Draft, Error, IfDamaged, IndexKey, Item, Key, Response, TableId,
     clock::AGREE_US,
     draft::DraftExt,
     log::{
@@ -107,7 +107,7 @@ fn apply_round<D: Draft>(draft: &mut D, table: TableId, round: &Round) -> Result
 
     for cursor in &mut state.cursors.list {
         if round.links.iter().any(|progress| progress.link == cursor.consumer && progress.is_copied) {
-            cursor.copying = Copying::Ended(found.noted);
+            cursor.copying = Copying::Ended(found.start_position);
         }
     }
     let positions: Vec<_> = round.links.iter().map(|progress| (progress.link, progress.position)).collect();
@@ -149,13 +149,13 @@ fn begin_generation(state: &mut LogState, round: &Round, older: Option<Fence>) -
         let position = state.cursor(progress.link).map_or(last, |cursor| cursor.position);
         link_cursors.push(Cursor { consumer: progress.link, position, copying: Copying::After(None) });
     }
-    state.cursors.list.retain(|cursor| !cursor.consumer.is(Reader::Link));
+    state.cursors.list.retain(|cursor| !cursor.consumer.is(ConsumerKind::Link));
     state.cursors.list.extend(link_cursors);
     state.head.last = last;
     state.head.is_on = state.cursors.need_entries();
 
     let forgotten_us = older.map_or(0, |fence| fence.forgotten_us);
-    Fence { generation: round.generation, noted: last, forgotten_us, ..Fence::default() }
+    Fence { generation: round.generation, start_position: last, forgotten_us, ..Fence::default() }
 }
 
 /// What a partition does with another region's version.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_item::{
-    Action, Key, Reader, Response, TableId,
+    Action, ConsumerKind, Key, Response, TableId,
     log::{Change, Entry, LogState, Shipment},
     partition_of,
 };
@@ -52,7 +52,7 @@ impl<S: TableSchema> Packer<'_, S> {
     /// What an entry means for the consumer, with the target of each shipment.
     pub fn pack(&self, position: u64, entry: &Entry) -> impl Iterator<Item = (Target, Shipment)> + use<S> {
         let shipments = match entry {
-            _ if !self.consumer.id.is(Reader::Stream) => self.for_index(position, entry),
+            _ if !self.consumer.id.is(ConsumerKind::Stream) => self.for_index(position, entry),
             // Only the other regions need a write that has changed nothing.
             Entry::Changed(change) if change.write_timestamp.is_some() && change.old == change.new => [None, None],
             Entry::Changed(change) => [Some(self.for_stream(position, change)), None],

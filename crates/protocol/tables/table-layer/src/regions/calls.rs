@@ -72,7 +72,7 @@ pub enum LocalCall {
         since: (u64, u64),
     },
     /// Gets an optional [`Run`] for each. There is none if the response is full, or the partition has failed.
-    Read(Vec<Wanted>),
+    Read(Vec<MissingEntries>),
     /// Gets a page of versions, and whether it is the last one.
     Scan {
         /// The table.
@@ -161,7 +161,7 @@ pub type Grown = ((TableId, u16), u64);
 
 /// Entries of a log that a link has not sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Wanted {
+pub struct MissingEntries {
     /// The log's table.
     pub table: TableId,
     /// Its partition.
@@ -173,13 +173,13 @@ pub struct Wanted {
     /// They end here.
     pub last: u64,
     /// For the entries up to here, the node reads the present state of their items. See
-    /// [`Fence::noted`](dynamo_item::region::Fence::noted).
+    /// [`Fence::start_position`](dynamo_item::region::Fence::start_position).
     pub noted: u64,
     /// Whether it leaves these out, because the copy waits.
     pub skips_noted: bool,
 }
 
-/// This region's own writes among the first [`Wanted`] entries.
+/// This region's own writes among the first [`MissingEntries`] entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Run {
     /// The last position that it covers.
@@ -327,7 +327,8 @@ pub enum Found {
     /// No table.
     Nothing,
     /// Another table of this name, or one that the region can't create. The text says which.
-    Stranger(String),
+    #[serde(rename = "Stranger")]
+    SeparateTable(String),
     /// It can't tell at present, for this reason.
     Failure(String),
 }
@@ -342,7 +343,7 @@ impl Found {
     }
 }
 
-struct_codec!(Wanted { table, partition, link, after, last, noted, skips_noted });
+struct_codec!(MissingEntries { table, partition, link, after, last, noted, skips_noted });
 struct_codec!(Run { last, versions, age_ms, has_gap });
 struct_codec!(Batch { table, generation, versions });
 enum_codec!(LocalCall {

@@ -11,13 +11,13 @@ use dynamo_item::{
 use futures_util::{StreamExt, TryStreamExt, stream};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::calls::{Listed, Run, Wanted};
+use super::calls::{Listed, MissingEntries, Run};
 use crate::{
     Backend, DatabaseError,
     backend::{CONCURRENCY, ResponseExt},
     delivery::access::{LogAccess, LogRoute, PAGE_BYTES},
     error::Result,
-    streams::about_now_ms,
+    streams::approximate_now_ms,
     tasks::TaskBackend,
     transactions::{lock_times_us, outlast_locks},
 };
@@ -66,9 +66,9 @@ pub async fn last_after_locks(backend: &dyn Backend, table: TableId, partition: 
 }
 
 /// See [`LocalCall::Read`](super::calls::LocalCall::Read).
-pub async fn read(backend: &dyn TaskBackend, wanted: Vec<Wanted>) -> Vec<Option<Run>> {
+pub async fn read(backend: &dyn TaskBackend, wanted: Vec<MissingEntries>) -> Vec<Option<Run>> {
     let response_bytes = &AtomicUsize::new(0);
-    let read = |wanted: Wanted| async move {
+    let read = |wanted: MissingEntries| async move {
         if response_bytes.load(Ordering::Relaxed) >= RESPONSE_BYTES {
             return None;
         }
@@ -90,7 +90,7 @@ pub async fn read(backend: &dyn TaskBackend, wanted: Vec<Wanted>) -> Vec<Option<
 }
 
 /// Reads a run through the partition's leader. It passes over a gap whose entries another replicator has sent.
-async fn run_or_skip(backend: &dyn Backend, wanted: Wanted) -> Result<Run> {
+async fn run_or_skip(backend: &dyn Backend, wanted: MissingEntries) -> Result<Run> {
     let run = read_run(backend, LogRoute::ViaLeader(backend), wanted).await?;
     if !run.has_gap {
         return Ok(run);
@@ -103,8 +103,8 @@ async fn run_or_skip(backend: &dyn Backend, wanted: Wanted) -> Result<Run> {
 }
 
 /// This region's own writes in one page of the wanted entries.
-async fn read_run(backend: &dyn Backend, route: LogRoute<'_>, wanted: Wanted) -> Result<Run> {
-    let Wanted { table, partition, link, after, last, noted, skips_noted } = wanted;
+async fn read_run(backend: &dyn Backend, route: LogRoute<'_>, wanted: MissingEntries) -> Result<Run> {
+    let MissingEntries { table, partition, link, after, last, noted, skips_noted } = wanted;
     // Entries up to the noted position are from before this generation. The copy covers them, so a gap does no harm.
     let is_noted = after < noted;
     if is_noted && skips_noted {
@@ -124,7 +124,7 @@ async fn read_run(backend: &dyn Backend, route: LogRoute<'_>, wanted: Wanted) ->
             continue;
         };
         if run.versions.is_empty() && time_us > 0 {
-            run.age_ms = about_now_ms(backend).saturating_sub(time_us / 1000);
+            run.age_ms = approximate_now_ms(backend).saturating_sub(time_us / 1000);
         }
         if is_noted {
             run.versions.extend(present(backend, table, partition, key).await?);

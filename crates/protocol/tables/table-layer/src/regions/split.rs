@@ -9,7 +9,7 @@ use super::{Event, Global, Stage};
 use crate::{
     Backend,
     definition::Definition,
-    streams::{View, about_now_ms},
+    streams::{View, approximate_now_ms},
 };
 
 /// Why a table has split.
@@ -124,7 +124,7 @@ impl Definition {
         global.separate(backend.random());
         global.is_filled = matches!(cause, SplitCause::Removed | SplitCause::Restored);
         self.billing.replica.is_dismissed = false;
-        self.billing.replica.split = Some(Split { cause, since_ms: about_now_ms(backend), regions, view: None });
+        self.billing.replica.split = Some(Split { cause, since_ms: approximate_now_ms(backend), regions, view: None });
         assert!(self.split().is_some(), "a separate table counts as split");
     }
 

@@ -19,7 +19,7 @@ const PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
 /// A stream, with what its readers need to know of its table.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Readable {
+pub struct ReadableStream {
     /// The table's name.
     pub table: String,
     /// See [`Definition::keys`](crate::definition::Definition::keys).
@@ -28,12 +28,12 @@ pub struct Readable {
     pub stream: Stream,
 }
 
-impl Readable {
-    fn of<S>(table: &Table<S>, stream: Stream) -> Readable {
-        Readable { table: table.name.to_string(), keys: table.definition.keys(), stream }
+impl ReadableStream {
+    fn of<S>(table: &Table<S>, stream: Stream) -> ReadableStream {
+        ReadableStream { table: table.name.to_string(), keys: table.definition.keys(), stream }
     }
 
-    fn open(record: &Item) -> Result<Readable, Error> {
+    fn open(record: &Item) -> Result<ReadableStream, Error> {
         serde_json::from_slice(&record.value).map_err(|_| Error::NewerFormat)
     }
 
@@ -58,13 +58,14 @@ async fn request(backend: &dyn Backend, action: Action) -> Result<Response, Erro
 
 pub(super) async fn add<S: TableSchema>(backend: &dyn Backend, table: &Table<S>, stream: Stream) -> Result<()> {
     let key = key(&table.name, stream.created_ms);
-    let value = serde_json::to_vec(&Readable::of(table, stream)).expect("a stream has only strings as keys").into();
+    let value =
+        serde_json::to_vec(&ReadableStream::of(table, stream)).expect("a stream has only strings as keys").into();
     request(backend, Action::Write { key, mutation: Mutation::Put { condition: Condition::Always, value } }).await?;
     Ok(())
 }
 
 /// Has a stream's records purged in all partitions, and then forgets the stream.
-pub(crate) async fn remove(backend: &dyn Backend, ended: &Readable) -> Result<()> {
+pub(crate) async fn remove(backend: &dyn Backend, ended: &ReadableStream) -> Result<()> {
     catalog::write_drop_markers(backend, vec![ended.stream.table()]).await?;
     let key = key(&ended.table, ended.stream.created_ms);
     request(backend, Action::Write { key, mutation: Mutation::Delete(Condition::Always) }).await?;
@@ -72,14 +73,14 @@ pub(crate) async fn remove(backend: &dyn Backend, ended: &Readable) -> Result<()
 }
 
 /// Some ended streams after a [sort key](Readable::sort_key), of one table or of all. Empty at the end.
-pub async fn page(backend: &dyn Backend, table: Option<&str>, after: &[u8]) -> Result<Vec<Readable>> {
+pub async fn page(backend: &dyn Backend, table: Option<&str>, after: &[u8]) -> Result<Vec<ReadableStream>> {
     let Key { partition_key, sort_key: first } = key(table.unwrap_or_default(), 0);
     let from = first.max([after, &[0]].concat().into());
     // All keys of a table have a zero byte after its name.
     let until = table.map(|table| [table.as_bytes(), &[1]].concat().into());
     let query = Query { partition_key, index: None, from, until, backward: false, size: PAGE };
     let (items, _) = request(backend, Action::Query(query)).await.page()?;
-    Ok(items.iter().map(|(_, record)| Readable::open(record)).collect::<Result<_, _>>()?)
+    Ok(items.iter().map(|(_, record)| ReadableStream::open(record)).collect::<Result<_, _>>()?)
 }
 
 /// The stream that a table of this name has begun at this time, whether or not it has ended. Unless it has to be the
@@ -89,10 +90,10 @@ pub async fn find<S: TableSchema>(
     backend: &dyn Backend,
     (name, created_ms): (&str, u64),
     is_newest: bool,
-) -> Result<Option<Readable>> {
+) -> Result<Option<ReadableStream>> {
     let in_definition = |table: &Table<S>| {
         let stream = table.definition.streams.iter().find(|stream| stream.created_ms == created_ms)?;
-        Some(Readable::of(table, stream.clone()))
+        Some(ReadableStream::of(table, stream.clone()))
     };
     let cached = if is_newest { None } else { catalog.cached(name, backend.now_ms()) };
     let cached = cached.and_then(|table| in_definition(&table));
@@ -104,5 +105,5 @@ pub async fn find<S: TableSchema>(
     }
     // The definition comes first, because a stream is stored as ended before it leaves the definition.
     let record = request(backend, Action::Get(key(name, created_ms))).await.item()?;
-    Ok(record.as_ref().map(Readable::open).transpose()?)
+    Ok(record.as_ref().map(ReadableStream::open).transpose()?)
 }

@@ -70,7 +70,7 @@ pub fn blocks_deletions(backend: &dyn Backend, stream: &Stream) -> bool {
 }
 
 /// The time for names and for ages whose error does no harm.
-pub fn about_now_ms(backend: &dyn Backend) -> u64 {
+pub fn approximate_now_ms(backend: &dyn Backend) -> u64 {
     backend.wall_clock().us / 1000
 }
 

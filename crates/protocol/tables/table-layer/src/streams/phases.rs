@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dynamo_item::{Error, TableId, stream::ShardAction};
 use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 
-use super::{Phase, ShardEnd, ShardName, Stream, View, about_now_ms, ended, late_now_ms, shards};
+use super::{Phase, ShardEnd, ShardName, Stream, View, approximate_now_ms, ended, late_now_ms, shards};
 use crate::{
     Backend, DatabaseError, TableSchema,
     backend::CONCURRENCY,
@@ -24,7 +24,7 @@ type NewestTable<S> = Result<Option<Arc<Table<S>>>>;
 /// A new stream, whose first shard is stored. No definition has it yet.
 pub async fn prepare(backend: &dyn Backend, view: View) -> Result<Stream> {
     let id = TableId::of_stream(backend.random());
-    let created_ms = about_now_ms(backend);
+    let created_ms = approximate_now_ms(backend);
     let name = ShardName { created_ms, number: 0 };
     let first = shards::create(backend, id, name, 0..backend.partitions().get(), Vec::new()).await?;
     Ok(Stream {

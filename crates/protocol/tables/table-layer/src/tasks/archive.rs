@@ -16,7 +16,7 @@ use crate::{
     catalog::MARKER_MS,
     delivery::access::LogAccess,
     error::Result,
-    streams::about_now_ms,
+    streams::approximate_now_ms,
 };
 
 const POLL_MS: u64 = 2000;
@@ -40,7 +40,7 @@ impl<S: TableSchema> Task<S> for ArchiveAge {
         Box::pin(async {
             let state = mailbox::get::<ArchiverState>(context.backend, "").await?.map(|(state, _)| state);
             let has_recovery = || !context.catalog.pick(|table| table.definition.recovery_days.is_some()).is_empty();
-            let now_ms = about_now_ms(context.backend);
+            let now_ms = approximate_now_ms(context.backend);
             let until_ms = match state {
                 Some(ArchiverState { until_us: Some(until_us), .. }) => until_us / 1000,
                 // The archiver follows no table although it should, so its last report counts.

@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 pub(crate) use self::expiry::EXPIRY_AGE_MAX_SECONDS;
 pub use self::task::{Progress, TaskBackend, TaskKind};
 use self::{
-    survey::{Census, TaskId, Wanted},
+    survey::{Census, DesiredTask, TaskId},
     task::{Next, Step, StepContext, Task},
 };
 use crate::{
@@ -85,7 +85,7 @@ struct ScheduledTask<S> {
     task: Option<Box<dyn Task<S>>>,
     /// Its table's name.
     name: Arc<str>,
-    /// See [`Wanted::setting`].
+    /// See [`DesiredTask::setting`].
     setting: Option<String>,
     /// See [`StepContext::items`].
     items: u64,
@@ -106,7 +106,7 @@ struct BegunStep<'a, S> {
 
 /// What [`Tasks::step`] has done.
 #[derive(Debug, Default)]
-pub struct Worked {
+pub struct StepOutcome {
     /// How long to wait before the next step.
     pub pause_ms: u64,
     /// What the step counts for in the rate of background work. The caller also waits until that rate has covered it.
@@ -179,10 +179,10 @@ impl<S: TableSchema> Tasks<S> {
         catalog: &'a Catalog<S>,
         delivery: &'a Delivery<S>,
         backend: &'a dyn TaskBackend,
-    ) -> BoxFuture<'a, Worked> {
+    ) -> BoxFuture<'a, StepOutcome> {
         Box::pin(async move {
             let surveyed = backend.now_ms() >= self.0.lock().survey_at_ms;
-            let mut worked = Worked { surveyed, ..Worked::default() };
+            let mut worked = StepOutcome { surveyed, ..StepOutcome::default() };
             if surveyed {
                 self.survey(catalog, delivery, backend).await;
             } else {
@@ -197,7 +197,7 @@ impl<S: TableSchema> Tasks<S> {
             let schedule = self.0.lock();
             let next_ms = schedule.due.first().map_or(u64::MAX, |step| step.at_ms).min(schedule.survey_at_ms);
             let rate_limit_ms = (worked.bytes / (BYTES_PER_MS_MAX * backend.processors().max(2))) as u64;
-            Worked { pause_ms: next_ms.saturating_sub(backend.now_ms()).max(rate_limit_ms), ..worked }
+            StepOutcome { pause_ms: next_ms.saturating_sub(backend.now_ms()).max(rate_limit_ms), ..worked }
         })
     }
 
@@ -248,7 +248,7 @@ fn names_of<S>(table: &Table<S>) -> impl Iterator<Item = (TableId, Arc<str>)> {
 
 impl<S: TableSchema> Schedule<S> {
     /// Ends the tasks that are not wanted, and begins the missing ones.
-    fn adopt(&mut self, wanted: Vec<Wanted<S>>, mut names: BTreeMap<TableId, Arc<str>>, now_ms: u64) {
+    fn adopt(&mut self, wanted: Vec<DesiredTask<S>>, mut names: BTreeMap<TableId, Arc<str>>, now_ms: u64) {
         let mut previous = std::mem::take(&mut self.tasks);
         // The tasks of a deleted table keep its name.
         for (id, scheduled) in &previous {
@@ -257,7 +257,7 @@ impl<S: TableSchema> Schedule<S> {
 
         let mut begun = BTreeSet::new();
         self.units.clear();
-        for Wanted { id, count, setting, task } in wanted {
+        for DesiredTask { id, count, setting, task } in wanted {
             let mut scheduled = match previous.remove(&id) {
                 Some(scheduled) if scheduled.setting == setting && scheduled.task.is_some() => scheduled,
                 _ => {
@@ -347,7 +347,7 @@ impl<S: TableSchema> Schedule<S> {
     }
 
     /// Notes a step's result, and queues the task's next step.
-    fn end_step(&mut self, id: TaskId, task: Box<dyn Task<S>>, result: Result<Step>, now_ms: u64) -> Worked {
+    fn end_step(&mut self, id: TaskId, task: Box<dyn Task<S>>, result: Result<Step>, now_ms: u64) -> StepOutcome {
         let scheduled = self.tasks.get_mut(&id).expect("no survey runs during a step");
         let undeleted = task.undeleted();
         scheduled.lag_ms = task.lag_ms();
@@ -358,7 +358,7 @@ impl<S: TableSchema> Schedule<S> {
             let progress = scheduled.progress.get_or_insert_default();
             progress.backlog = progress.backlog.max(undeleted);
             self.queue(id, now_ms + RETRY_MS);
-            return Worked::default();
+            return StepOutcome::default();
         };
 
         if id.kind.is_bulk() && (bytes > 0 || expired > 0) {
@@ -378,6 +378,6 @@ impl<S: TableSchema> Schedule<S> {
                 self.tasks.remove(&id);
             }
         }
-        Worked { bytes, expired, dropped, ..Worked::default() }
+        StepOutcome { bytes, expired, dropped, ..StepOutcome::default() }
     }
 }

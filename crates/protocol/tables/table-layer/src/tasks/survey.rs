@@ -36,7 +36,7 @@ pub(super) struct TaskId {
 }
 
 /// A task that the node should have.
-pub(super) struct Wanted<S> {
+pub(super) struct DesiredTask<S> {
     pub id: TaskId,
     /// The table's items in the partition.
     pub count: Count,
@@ -65,7 +65,11 @@ pub(super) async fn census(backend: &dyn TaskBackend, last: Census) -> Census {
 }
 
 /// All tasks that the node should have now.
-pub(super) fn wanted<S: TableSchema>(backend: &dyn TaskBackend, tables: &Tables<S>, census: &Census) -> Vec<Wanted<S>> {
+pub(super) fn wanted<S: TableSchema>(
+    backend: &dyn TaskBackend,
+    tables: &Tables<S>,
+    census: &Census,
+) -> Vec<DesiredTask<S>> {
     let mut planner = Planner::new(backend, tables, census);
     let mut wanted = Vec::new();
     for (leadership, counts) in census {
@@ -85,7 +89,7 @@ pub(super) fn wanted<S: TableSchema>(backend: &dyn TaskBackend, tables: &Tables<
 struct PartitionTasks<'a, S> {
     leadership: &'a Leadership,
     counts: &'a BTreeMap<TableId, Count>,
-    wanted: &'a mut Vec<Wanted<S>>,
+    wanted: &'a mut Vec<DesiredTask<S>>,
 }
 
 impl<S> PartitionTasks<'_, S> {
@@ -96,7 +100,7 @@ impl<S> PartitionTasks<'_, S> {
     fn add(&mut self, kind: TaskKind, table: TableId, setting: Option<String>, task: impl Task<S> + 'static) {
         let id = TaskId { kind, table, partition: self.leadership.partition, ballot: self.leadership.chosen.ballot };
         let count = self.counts.get(&table).copied().unwrap_or_default();
-        self.wanted.push(Wanted { id, count, setting, task: Box::new(task) });
+        self.wanted.push(DesiredTask { id, count, setting, task: Box::new(task) });
     }
 }
 

@@ -34,7 +34,7 @@ const NAMES_MAX: u16 = 4096;
 
 /// The outcome of a transaction that writes.
 #[derive(Debug)]
-pub enum Ending {
+pub enum WriteOutcome {
     /// All its changes have happened. With the response of each mutation, unless an earlier call has made them.
     Committed(Option<Vec<Bytes>>),
     /// None has. With a reason for each item.
@@ -54,7 +54,7 @@ pub enum Snapshot {
 
 /// What tells a repeated call from a new one.
 #[derive(Debug, Clone, Copy)]
-pub struct Identity<'a> {
+pub struct CallIdentity<'a> {
     /// The client's token.
     pub token: Option<&'a [u8]>,
     /// A hash of what the call asks for.
@@ -64,8 +64,8 @@ pub struct Identity<'a> {
 }
 
 /// Starts an attempt. Its name is the key of its decision, and comes from the client's token if there is one.
-async fn begin(backend: &dyn Backend, identity: Identity<'_>) -> Result<Attempt> {
-    let Identity { token, request_hash, arrived_ms } = identity;
+async fn begin(backend: &dyn Backend, identity: CallIdentity<'_>) -> Result<Attempt> {
+    let CallIdentity { token, request_hash, arrived_ms } = identity;
 
     // A decision is forgotten by its attempt's time, so that must be the cluster's time (rule 8).
     let until_ms = backend.now_ms() + CLOCK_WAIT_MS;
@@ -140,7 +140,7 @@ fn reasons(locks: &Locks<'_>, mut bytes_left: usize) -> Vec<Reason> {
 /// # Errors
 /// After [`Error::MayBeWritten`] and [`DatabaseError::TooOld`] the outcome is unknown. Otherwise this call has written
 /// nothing. [`Error::Invalid`] says that the items are too large.
-pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<Intent>) -> Result<Ending> {
+pub async fn write(backend: &dyn Backend, identity: CallIdentity<'_>, intents: Vec<Intent>) -> Result<WriteOutcome> {
     if intents.iter().map(Intent::bytes).sum::<usize>() > BYTES_MAX {
         return Err(Error::Invalid.into());
     }
@@ -156,7 +156,7 @@ pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<I
     match locks.try_at_once().await {
         // The leader has locked, decided and unlocked in one write.
         Ok(Response::Locked { number: Some(_), findings, .. }) if findings.len() == item_count => {
-            Ok(Ending::Committed(Some(mutation_responses(&locks))))
+            Ok(WriteOutcome::Committed(Some(mutation_responses(&locks))))
         }
         Ok(Response::Decided(Some(decided))) => Ok(ending_of(*decided, &locks.attempt, item_count)),
         Ok(Response::Decided(None)) => Err(DatabaseError::TooOld),
@@ -174,7 +174,7 @@ pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<I
 }
 
 /// Locks, decides and unlocks.
-async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, item_count: usize) -> Result<Ending> {
+async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, item_count: usize) -> Result<WriteOutcome> {
     let verdict = match locks.take().await {
         Ok(Some(numbers)) => Verdict::Commit(numbers),
         Ok(None) => Verdict::Abort(reasons(&locks, KEPT_RESPONSE_BYTES)),
@@ -198,21 +198,21 @@ async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, item_count
         return Ok(ending_of(decided, &proposed.attempt, item_count));
     }
     Ok(match decided.verdict {
-        Verdict::Commit(_) => Ending::Committed(Some(mutation_responses(&locks))),
-        Verdict::Abort(_) => Ending::Cancelled(reasons(&locks, SHOWN_RESPONSE_BYTES)),
+        Verdict::Commit(_) => WriteOutcome::Committed(Some(mutation_responses(&locks))),
+        Verdict::Abort(_) => WriteOutcome::Cancelled(reasons(&locks, SHOWN_RESPONSE_BYTES)),
     })
 }
 
 /// The outcome for an attempt that finds the decision of a resolver, or of another attempt.
-fn ending_of(decided: Decided, attempt: &Attempt, item_count: usize) -> Ending {
+fn ending_of(decided: Decided, attempt: &Attempt, item_count: usize) -> WriteOutcome {
     if decided.attempt.request_hash != attempt.request_hash {
-        return Ending::OtherRequest;
+        return WriteOutcome::OtherRequest;
     }
     match decided.verdict {
-        Verdict::Commit(_) => Ending::Committed(None),
-        Verdict::Abort(reasons) if reasons.len() == item_count => Ending::Cancelled(reasons),
+        Verdict::Commit(_) => WriteOutcome::Committed(None),
+        Verdict::Abort(reasons) if reasons.len() == item_count => WriteOutcome::Cancelled(reasons),
         // A resolver's abort has no reasons.
-        Verdict::Abort(_) => Ending::Cancelled(vec![Reason::Conflict; item_count]),
+        Verdict::Abort(_) => WriteOutcome::Cancelled(vec![Reason::Conflict; item_count]),
     }
 }
 
@@ -222,7 +222,7 @@ async fn find_earlier_decision(
     locks: Locks<'_>,
     item_count: usize,
     error: DatabaseError,
-) -> Result<Ending> {
+) -> Result<WriteOutcome> {
     let attempt = locks.attempt.clone();
     let error = give_up(locks, error).await;
     // If this read fails, its error replaces `error`: clients repeat a call after it, but not after every `error`.
@@ -254,7 +254,7 @@ pub async fn read(backend: &dyn Backend, keys: Vec<(TableId, Key)>) -> Result<Sn
     }
 
     let intents = keys.iter().map(|(table, key)| Intent { table: *table, key: key.clone(), mutation: None }).collect();
-    let identity = Identity { token: None, request_hash: 0, arrived_ms: backend.now_ms() };
+    let identity = CallIdentity { token: None, request_hash: 0, arrived_ms: backend.now_ms() };
     let mut locks = Locks::new(backend, begin(backend, identity).await?, intents);
     let items = match locks.take().await {
         Ok(Some(_)) => read_once(backend, &keys).await,

@@ -16,6 +16,6 @@ mod waiting;
 
 pub(crate) use self::waiting::{lock_times_us, locks_of, outlast_locks, resolve};
 pub use self::{
-    coordinator::{Ending, Identity, Snapshot, read, write},
+    coordinator::{CallIdentity, Snapshot, WriteOutcome, read, write},
     waiting::request_past_locks,
 };

@@ -13,7 +13,7 @@ use dynamo_item::{
     Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, PartitionRun, Request, Response, TableId,
     codec::Codec, log::Logged,
 };
-use dynamo_maintenance::{DriverContext, Kept, Limits, Maintenance, Trees};
+use dynamo_maintenance::{DriverContext, Limits, Maintenance, StoredState, Trees};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::RingConfig};
@@ -170,7 +170,7 @@ pub fn delete(name: &str) -> Action {
 
 fn maintenance(node: usize, config: &RingConfig) -> Maintenance {
     let settings = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
-    Maintenance::new(id(node), 0, config, &Kept::default(), settings, (0, 0)).unwrap()
+    Maintenance::new(id(node), 0, config, &StoredState::default(), settings, (0, 0)).unwrap()
 }
 
 impl Node {
@@ -200,7 +200,7 @@ impl Node {
             is_deletion: |_| false,
             clock_jump_us: 0,
         };
-        let (mut core, _) = Core::open(engine.clone(), store, OpenFacts::NothingKept).unwrap();
+        let (mut core, _) = Core::open(engine.clone(), store, OpenFacts::NoFile).unwrap();
         core.keep_history_in(history.clone());
         Node {
             lacks_history: false,
@@ -461,7 +461,7 @@ impl Cluster {
         }
         for (io_id, op) in operations {
             let node = &mut self.nodes[at];
-            let fits = op.needs() <= node.room;
+            let fits = op.room_needed() <= node.room;
             let result =
                 if fits { Ok(node.core.apply(vec![op]).remove(0).unwrap()) } else { Err(StoreError::DiskFull) };
             if let Ok(OpOutcome::Table(outcome)) = &result {

@@ -17,7 +17,7 @@ fn replacing(config: &RingConfig, lost: Vec<NodeId>) -> RingConfig {
     let steps = vec![owned.map(|partition| Move { partition, to: id(spare) }).collect()];
     let (what, accept_loss, incarnations) = Default::default();
     let members = (1..=spare).map(member).collect();
-    config.begin(1, Proposed { what, members, steps, lost, accept_loss, incarnations }).unwrap()
+    config.begin(1, Proposed { description: what, members, steps, lost, accept_loss, incarnations }).unwrap()
 }
 
 fn changing(n: usize) -> (Cluster, RingConfig) {

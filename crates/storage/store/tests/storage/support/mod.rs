@@ -158,7 +158,7 @@ pub fn request(key: RecordKey, hints: &[NodeId]) -> Read {
 /// Reads a record from the store, and checks that the response from memory is the same.
 pub fn state(store: &Store<Notifier>, key: RecordKey) -> Option<(Bytes, u64)> {
     let peer_request = request(key, &[]);
-    let at_hand = store.at_hand(&peer_request).map(|response| state_in(response.unwrap()));
+    let at_hand = store.read_from_memory(&peer_request).map(|response| state_in(response.unwrap()));
     let found = state_in(store.read_now(&peer_request).unwrap());
     assert!(at_hand.is_none_or(|at_hand| at_hand == found));
     found

@@ -15,7 +15,7 @@ use std::{
 use bytes::Bytes;
 use dynamo_dynamodb_server::{Api, ApiError, BoxFuture, Call, CallEnvironment, CallOutcome, Operation, Rights};
 use dynamo_item::{
-    Action, Error, Reader, Response, WallClock,
+    Action, ConsumerKind, Error, Response, WallClock,
     log::{LogAction, Logged},
     region::RegionStep,
     stream::ShardAction,
@@ -23,7 +23,7 @@ use dynamo_item::{
 };
 use dynamo_table_layer::{
     DatabaseError,
-    tasks::{TaskKind, Worked},
+    tasks::{StepOutcome, TaskKind},
 };
 use parking_lot::Mutex;
 
@@ -66,7 +66,7 @@ enum Output {
     Call(usize, CallOutcome),
     Archiver(u64, Result<ArchiveResponse, ApiError>),
     Region(u64, Result<Bytes, ApiError>),
-    Tasks(Worked),
+    Tasks(StepOutcome),
 }
 
 /// The API of a node, and its futures.
@@ -182,7 +182,7 @@ impl Node {
             let api = self.api.api.clone();
             let backend = self.api.backend.clone();
             let future = async move {
-                api.database.keep_indexes(&backend).await;
+                api.database.run_delivery(&backend).await;
                 unreachable!("the work for indexes never ends")
             };
             self.api.futures.insert(Owner::Indexes, Box::pin(future));
@@ -282,7 +282,7 @@ impl Node {
         }
     }
 
-    fn observe_tasks(&self, worked: &Worked, kernel: &mut Kernel) {
+    fn observe_tasks(&self, worked: &StepOutcome, kernel: &mut Kernel) {
         if let Some((table, items)) = &worked.expired {
             say!(kernel, "node-{} deletes {items} expired items of {table}", self.me);
             cover!("task.expired");
@@ -305,7 +305,7 @@ impl Node {
 fn count(action: &Action, wall_us: u64) {
     match action {
         Action::Deliver { shipments, .. } if shipments.is_empty() => cover!("index.probed"),
-        Action::Deliver { shipments, .. } if shipments[0].index.is(Reader::Stream) => cover!("stream.delivered"),
+        Action::Deliver { shipments, .. } if shipments[0].index.is(ConsumerKind::Stream) => cover!("stream.delivered"),
         Action::Deliver { .. } => cover!("index.delivered"),
         Action::Shard { change: ShardAction::Close, .. } => cover!("stream.shard_closed"),
         Action::Log(action) if matches!(**action, LogAction::Copy { .. }) => cover!("index.copied"),

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use dynamo_dynamodb_server::evaluate;
 use dynamo_item::{
-    Action, Condition, Decision, Error, Item, Key, LogPosition, Mutation, Read, Reader, Request, Response, TableId,
+    Action, Condition, ConsumerKind, Decision, Error, Item, Key, LogPosition, Mutation, Read, Request, Response,
+    TableId,
     codec::Codec,
     log::{self, Change, Entry, LogAction},
     region::WriteTimestamp,
@@ -80,7 +81,7 @@ impl Tamper {
                 shipments.iter_mut().zip(now_us << 16..).for_each(|(shipment, position)| shipment.position = position);
             }
             (BadTable::StreamTakesRepeats, Action::Deliver { shipments, .. }) => {
-                let records = shipments.iter_mut().filter(|shipment| shipment.index.is(Reader::Stream));
+                let records = shipments.iter_mut().filter(|shipment| shipment.index.is(ConsumerKind::Stream));
                 records.zip(now_us << 16..).for_each(|(shipment, position)| shipment.position = position);
             }
             (BadTable::StreamChildInheritsNothing, Action::Shard { change: ShardAction::Create(sources), .. }) => {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_bucket_requests::Refused;
 use dynamo_item::{Error, Response, TableId, codec::Codec};
 use dynamo_ring::NodeId;
-use dynamo_scan::{BucketScan, Limits, NodeScanRequest, NodeScanResponse, Served, Step, TableScan, Wanted};
+use dynamo_scan::{BucketScan, Limits, NodeScanRequest, NodeScanResponse, ScanRequestKind, Served, Step, TableScan};
 use dynamo_wire::v1::ScanResponse;
 
 use super::{BackupEvent, Job, TIMEOUT_US, Work, tamper::Tamper};
@@ -71,8 +71,8 @@ impl World {
             let from = job.coordinator.node;
             let to = index_of(to);
             match request.wanted {
-                Wanted::Held(_) => cover!("backup.holder_read"),
-                Wanted::Fetch(_) => cover!("backup.fetched"),
+                ScanRequestKind::Held(_) => cover!("backup.holder_read"),
+                ScanRequestKind::Fetch(_) => cover!("backup.fetched"),
                 _ => {}
             }
             say!(self.kernel, "backup {}: node-{from} asks node-{to}: {request:?}", job.backup.id);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_scan::{Found, NodeScanRequest, NodeScanResponse, Range, Served, Wanted};
+use dynamo_scan::{Found, NodeScanRequest, NodeScanResponse, Range, ScanRequestKind, Served};
 use dynamo_version::SiblingSet;
 
 use crate::{
@@ -16,7 +16,7 @@ const HOLDERS_LATER_US: u64 = 500_000;
 
 pub(super) struct Tamper {
     variant: Option<BadBackup>,
-    wanted: Wanted,
+    wanted: ScanRequestKind,
     /// What the nodes had as replicas before the holders were read.
     early: BTreeMap<u8, NodeScanResponse>,
 }
@@ -24,16 +24,16 @@ pub(super) struct Tamper {
 impl Tamper {
     pub fn new(known_bad: Option<KnownBad>) -> Self {
         let variant = if let Some(KnownBad::Backup(variant)) = known_bad { Some(variant) } else { None };
-        Self { variant, wanted: Wanted::Survey, early: BTreeMap::new() }
+        Self { variant, wanted: ScanRequestKind::Survey, early: BTreeMap::new() }
     }
 
     /// Sees the request of a step. Returns by how much it is delayed.
     pub fn before(&mut self, request: &NodeScanRequest, world: &mut World) -> u64 {
         let Some(variant) = self.variant else { return 0 };
         self.wanted = request.wanted.clone();
-        let (BadBackup::ReplicasFirst, Wanted::Held(range)) = (variant, &request.wanted) else { return 0 };
+        let (BadBackup::ReplicasFirst, ScanRequestKind::Held(range)) = (variant, &request.wanted) else { return 0 };
         let peer_request =
-            NodeScanRequest { wanted: Wanted::States(Range { bytes: u32::MAX, ..range.clone() }), ..*request };
+            NodeScanRequest { wanted: ScanRequestKind::States(Range { bytes: u32::MAX, ..range.clone() }), ..*request };
         for node in world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
             if let Served::Read(read, reading) = node.serve_scan(peer_request.clone(), &mut world.kernel) {
                 let result = node.read_now(&read);
@@ -47,9 +47,9 @@ impl Tamper {
     pub fn answer(&mut self, from: u8, response: Option<NodeScanResponse>) -> Option<NodeScanResponse> {
         let Some(variant) = self.variant else { return response };
         Some(match (variant, &self.wanted, response) {
-            (BadBackup::OneReplica, Wanted::Digests { .. }, _) => NodeScanResponse::Same,
-            (BadBackup::HintsIgnored, Wanted::Survey, Some(_)) => NodeScanResponse::Holds(Vec::new()),
-            (BadBackup::ReplicasFirst, Wanted::States(_) | Wanted::Digests { .. }, Some(late)) => {
+            (BadBackup::OneReplica, ScanRequestKind::Digests { .. }, _) => NodeScanResponse::Same,
+            (BadBackup::HintsIgnored, ScanRequestKind::Survey, Some(_)) => NodeScanResponse::Holds(Vec::new()),
+            (BadBackup::ReplicasFirst, ScanRequestKind::States(_) | ScanRequestKind::Digests { .. }, Some(late)) => {
                 self.early.remove(&from).unwrap_or(late)
             }
             (BadBackup::IncompleteCounted, _, Some(NodeScanResponse::Found(found))) => {

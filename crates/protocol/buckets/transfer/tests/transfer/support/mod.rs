@@ -101,10 +101,10 @@ impl Store {
             } else {
                 page.records.push(Record { key: key.clone(), set: set.clone(), digest: hash(set) });
             }
-            page.go_on = Some(key.clone());
+            page.resume_after = Some(key.clone());
         }
         if beyond.next().is_none() {
-            page.go_on = None;
+            page.resume_after = None;
         }
         page
     }
@@ -294,7 +294,7 @@ impl World {
             Event::Request(bytes) => {
                 let request = SyncRequest::decode(&bytes).expect("was one");
                 let tree = Some(&self.theirs.tree);
-                let view = PartitionView { epoch: self.their_epoch, sealed: self.sealed, whole: true, tree };
+                let view = PartitionView { epoch: self.their_epoch, sealed: self.sealed, is_complete: true, tree };
                 let mut effects = ResponderEffects::new();
                 self.responder.on_request(PEER, 5, request, view, &mut effects).expect("an honest peer");
                 self.answer(effects);
@@ -331,7 +331,7 @@ impl World {
                 let merged = self.mine.take(&records);
                 self.ask(|comparison, tree, now, effects| comparison.on_merged(io_id, merged, tree, now, effects));
             }
-            ComparisonEffect::Request(_) | ComparisonEffect::Hungry | ComparisonEffect::Finished(_) => {
+            ComparisonEffect::Request(_) | ComparisonEffect::NeedsBudget | ComparisonEffect::Finished(_) => {
                 unreachable!("seen")
             }
         }
@@ -369,7 +369,7 @@ impl World {
                     self.check_request(&request);
                     self.events.push(Event::Request(request.encode().into()));
                 }
-                ComparisonEffect::Hungry => {
+                ComparisonEffect::NeedsBudget => {
                     assert!(!self.hungry, "said once, until it is granted something");
                     self.hungry = true;
                 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use dynamo_gossip::PeerState;
 use dynamo_ring::{Member, NodeId, ring_config::Gone};
 
-use super::{EditError, Edits, Known};
+use super::{EditError, Edits, KnownNode};
 use crate::topology::step::sources_needed;
 
 impl Edits<'_> {
@@ -65,7 +65,7 @@ impl Edits<'_> {
     }
 
     /// The node with this name.
-    pub(super) fn named(&self, name: &str) -> Result<&Known, EditError> {
+    pub(super) fn named(&self, name: &str) -> Result<&KnownNode, EditError> {
         self.known.iter().find(|known| known.info.name == name).ok_or_else(|| {
             let mut names: Vec<&str> = self.known.iter().map(|known| known.info.name.as_str()).collect();
             names.sort_unstable();
@@ -78,7 +78,7 @@ impl Edits<'_> {
     }
 
     /// The node with this name, which must be a member.
-    pub(super) fn member(&self, name: &str) -> Result<&Known, EditError> {
+    pub(super) fn member(&self, name: &str) -> Result<&KnownNode, EditError> {
         let known = self.named(name)?;
         if self.ring_config.ring().member(known.info.id).is_none() {
             return Err(EditError::Unfit(format!(
@@ -89,7 +89,7 @@ impl Edits<'_> {
     }
 
     /// The node with this name, which must be fit to join.
-    pub(super) fn newcomer(&self, name: &str) -> Result<&Known, EditError> {
+    pub(super) fn newcomer(&self, name: &str) -> Result<&KnownNode, EditError> {
         let known = self.named(name)?;
         if self.ring_config.ring().member(known.info.id).is_some() {
             return Err(EditError::Unfit(format!("{name} is a member of the ring already: nothing was changed")));
@@ -112,14 +112,14 @@ impl Edits<'_> {
     }
 
     /// A new node that speaks another protocol version than the members could not exchange anything with them.
-    fn check_protocol(&self, newcomer: &Known) -> Result<(), EditError> {
+    fn check_protocol(&self, newcomer: &KnownNode) -> Result<(), EditError> {
         let members = self.known.iter().filter(|known| self.ring_config.ring().member(known.info.id).is_some());
         let mut why = members.filter_map(|member| (self.mismatch)(&newcomer.info, &member.info));
         why.next().map_or(Ok(()), |why| Err(EditError::Unfit(why)))
     }
 
     /// The node with this name, which must be a member that is down.
-    pub(super) fn dead(&self, name: &str) -> Result<&Known, EditError> {
+    pub(super) fn dead(&self, name: &str) -> Result<&KnownNode, EditError> {
         let known = self.member(name)?;
         not_alive(known)?;
         Ok(known)
@@ -127,7 +127,7 @@ impl Edits<'_> {
 }
 
 /// A node that has just started does not know yet which others are up.
-pub(super) fn state_is_known(known: &Known) -> Result<(), EditError> {
+pub(super) fn state_is_known(known: &KnownNode) -> Result<(), EditError> {
     if known.state == PeerState::Unknown {
         return Err(EditError::Unfit(format!(
             "the asked node does not know yet whether {} is up: nothing was changed; try again in a few seconds",
@@ -137,7 +137,7 @@ pub(super) fn state_is_known(known: &Known) -> Result<(), EditError> {
     Ok(())
 }
 
-pub(super) fn not_alive(known: &Known) -> Result<(), EditError> {
+pub(super) fn not_alive(known: &KnownNode) -> Result<(), EditError> {
     state_is_known(known)?;
     if matches!(known.state, PeerState::Up | PeerState::Suspect) {
         let name = &known.info.name;

@@ -90,7 +90,7 @@ pub enum Next {
 
 /// A node, as this one knows it.
 #[derive(Debug, Clone)]
-pub struct Known {
+pub struct KnownNode {
     /// What it says about itself.
     pub info: NodeInfo,
     /// Whether it answers this node.
@@ -98,7 +98,7 @@ pub struct Known {
 }
 
 /// The change that edits lead to.
-pub struct Wanted {
+pub struct PlannedChange {
     /// The change.
     pub proposed: Proposed,
     /// The ring after it.
@@ -120,7 +120,7 @@ pub struct Edits<'a> {
     /// The ring configuration.
     pub ring_config: &'a RingConfig,
     /// All nodes that are known.
-    pub known: &'a [Known],
+    pub known: &'a [KnownNode],
     /// Whether the administrator accepts fewer than N nodes or zones.
     pub allow_fewer: bool,
     /// Whether the administrator accepts the loss of writes that only nodes which are down for good, or incomplete
@@ -139,7 +139,7 @@ impl Edits<'_> {
     ///
     /// # Errors
     /// The edits do not fit. The sentence says why, and what to do.
-    pub fn wanted(&self, edits: &[Edit]) -> Result<Wanted, EditError> {
+    pub fn wanted(&self, edits: &[Edit]) -> Result<PlannedChange, EditError> {
         if edits.is_empty() {
             return Err(EditError::Invalid(
                 "no edit is given: say which node is to join, leave, be replaced or removed".to_owned(),
@@ -213,7 +213,7 @@ pub fn is_blocked(what: &str) -> EditError {
 pub fn under_way(ring_config: &RingConfig) -> Option<String> {
     let change = ring_config.change()?;
     let id = change.id;
-    let what = &change.what;
+    let what = &change.description;
     Some(format!("change {id} is under way ({what}): wait for its end, or take it back with `dynamo ring cancel`"))
 }
 

@@ -10,7 +10,7 @@ use dynamo_ring::{
 };
 
 use super::{
-    Edit, EditError, Edits, Known, Wanted,
+    Edit, EditError, Edits, KnownNode, PlannedChange,
     checks::{not_alive, state_is_known},
     under_way,
 };
@@ -35,7 +35,7 @@ enum Role {
     Replaces,
 }
 
-/// How much a change moves. See [`Wanted`].
+/// How much a change moves. See [`PlannedChange`].
 struct Moved {
     replicas: usize,
     replicas_least: usize,
@@ -43,7 +43,7 @@ struct Moved {
 }
 
 impl Change {
-    fn add(&mut self, known: &Known, role: Role) {
+    fn add(&mut self, known: &KnownNode, role: Role) {
         let (in_description, in_plan) = match role {
             Role::Joins => ("joins", "joins"),
             Role::Leaves => ("leaves", "leaves"),
@@ -61,7 +61,7 @@ impl Change {
 impl Edits<'_> {
     /// If all edits remove nodes that have already left, the cluster stops waiting for these. Nothing moves, and `lost`
     /// names the nodes. None for other edits.
-    pub(super) fn given_up(&self, edits: &[Edit]) -> Result<Option<Wanted>, EditError> {
+    pub(super) fn given_up(&self, edits: &[Edit]) -> Result<Option<PlannedChange>, EditError> {
         let mut lost = Vec::new();
         let mut warnings = Vec::new();
         for edit in edits {
@@ -84,14 +84,14 @@ impl Edits<'_> {
 
         let ring = self.ring_config.ring();
         let proposed = Proposed {
-            what: "nodes that left are given up".to_owned(),
+            description: "nodes that left are given up".to_owned(),
             members: ring.members().to_vec(),
             steps: vec![],
             lost,
             accept_loss: false,
             incarnations: BTreeMap::new(),
         };
-        Ok(Some(Wanted {
+        Ok(Some(PlannedChange {
             proposed,
             after: ring.clone(),
             replicas: (0, 0),
@@ -108,7 +108,7 @@ impl Edits<'_> {
     }
 
     /// Lets the planner spread the tokens over the members that the edits leave.
-    pub(super) fn planned(&self, edits: &[Edit]) -> Result<Wanted, EditError> {
+    pub(super) fn planned(&self, edits: &[Edit]) -> Result<PlannedChange, EditError> {
         let ring = self.ring_config.ring();
         let mut members: BTreeMap<NodeId, Member> =
             ring.members().iter().map(|member| (member.id, member.clone())).collect();
@@ -178,7 +178,7 @@ impl Edits<'_> {
 
     /// The tokens of a node that is down go to one other node. So only the copies of the node that is down are made
     /// again.
-    pub(super) fn replaced(&self, pairs: &[(&str, &str)]) -> Result<Wanted, EditError> {
+    pub(super) fn replaced(&self, pairs: &[(&str, &str)]) -> Result<PlannedChange, EditError> {
         let ring = self.ring_config.ring();
         let mut members = ring.members().to_vec();
         let mut change = Change::default();
@@ -233,14 +233,15 @@ impl Edits<'_> {
         after: Ring,
         moved: Moved,
         change: Change,
-    ) -> Result<Wanted, EditError> {
+    ) -> Result<PlannedChange, EditError> {
         let mut warnings = self.member_warnings(&change.lost);
         warnings.extend(self.check_sources(&change.lost)?);
 
         let Change { what, lost, incarnations, roles } = change;
         let what = what.join(", ") + if self.accept_loss { " (a loss is accepted)" } else { "" };
-        let proposed = Proposed { what, members, steps, lost, accept_loss: self.accept_loss, incarnations };
-        Ok(Wanted {
+        let proposed =
+            Proposed { description: what, members, steps, lost, accept_loss: self.accept_loss, incarnations };
+        Ok(PlannedChange {
             proposed,
             after,
             replicas: (moved.replicas, moved.replicas_least),
@@ -254,7 +255,7 @@ impl Edits<'_> {
     /// Warns about the members that are down, and then about those that are being refilled. Neither is a source for
     /// what moves.
     fn member_warnings(&self, lost: &[NodeId]) -> Vec<String> {
-        let is_member = |known: &&Known| self.ring_config.ring().member(known.info.id).is_some();
+        let is_member = |known: &&KnownNode| self.ring_config.ring().member(known.info.id).is_some();
         let members = || self.known.iter().filter(is_member).filter(|known| !lost.contains(&known.info.id));
         let mut warnings = Vec::new();
         for known in members().filter(|known| known.state == PeerState::Down) {

@@ -60,7 +60,7 @@ pub enum RegistryEffect {
         /// The first incarnation that this node heard of.
         incarnation: u64,
     },
-    /// Store this, then call [`Registry::on_kept`] with the write.
+    /// Store this, then call [`Registry::on_stored`] with the write.
     Put {
         /// The write.
         write: Write,
@@ -98,7 +98,7 @@ pub enum Write {
 
 /// What the disk holds for the register.
 #[derive(Debug, Clone, Default)]
-pub struct Kept {
+pub struct StoredRegister {
     /// The value under [`STATE_KEY`].
     pub state: Option<Bytes>,
     /// The value under [`KNOWN_KEY`].
@@ -142,7 +142,7 @@ impl Registry {
     ///
     /// # Errors
     /// What the disk holds is damaged, or belongs to a newer version. The text says so.
-    pub fn new(me: NodeId, incarnation: u64, first: &RingConfig, kept: &Kept) -> Result<Registry, String> {
+    pub fn new(me: NodeId, incarnation: u64, first: &RingConfig, kept: &StoredRegister) -> Result<Registry, String> {
         let damaged = |what: &str, error: &dyn std::fmt::Display| {
             format!(
                 "{what} on this disk can't be read ({error}): nothing was changed; run the version that wrote it, or \
@@ -276,7 +276,7 @@ impl Registry {
     }
 
     /// A write is durable, or has failed.
-    pub fn on_kept(&mut self, write: Write, kept: bool, now: u64, effects: &mut Vec<RegistryEffect>) {
+    pub fn on_stored(&mut self, write: Write, kept: bool, now: u64, effects: &mut Vec<RegistryEffect>) {
         match (write, kept) {
             (Write::State(io_id), true) => {
                 // This state replaces all earlier ones.

@@ -1,7 +1,7 @@
 //! A cluster as one node knows it: the register, and what gossip has heard about each node.
 
 use dynamo_gossip::{NodeInfo, PeerState};
-use dynamo_maintenance::admin::edits::{Edit, EditError, Edits, Known, Next, Wanted};
+use dynamo_maintenance::admin::edits::{Edit, EditError, Edits, KnownNode, Next, PlannedChange};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring, ring_config::RingConfig};
 
 pub const Q: u32 = 32;
@@ -27,7 +27,7 @@ pub fn incarnation_of(number: u128) -> u64 {
 }
 
 /// A node that answers and is well.
-pub fn known(number: u128) -> Known {
+pub fn known(number: u128) -> KnownNode {
     let Member { id, name, zone, weight } = member(number);
     let info = NodeInfo {
         id,
@@ -38,7 +38,7 @@ pub fn known(number: u128) -> Known {
         ring_version: 1,
         ..NodeInfo::default()
     };
-    Known { info, state: PeerState::Up }
+    KnownNode { info, state: PeerState::Up }
 }
 
 pub fn join(number: u128) -> Edit {
@@ -64,7 +64,7 @@ pub fn update(number: u128, weight: u32, zone: &str) -> Edit {
 /// What edits are checked against.
 pub struct Cluster {
     pub ring_config: RingConfig,
-    pub known: Vec<Known>,
+    pub known: Vec<KnownNode>,
     pub allow_fewer: bool,
     pub accept_loss: bool,
     pub needed: usize,
@@ -92,7 +92,7 @@ impl Cluster {
         self
     }
 
-    pub fn node(&mut self, number: u128) -> &mut Known {
+    pub fn node(&mut self, number: u128) -> &mut KnownNode {
         self.known.iter_mut().find(|known| known.info.id == id(number)).expect("it is known")
     }
 
@@ -108,7 +108,7 @@ impl Cluster {
         }
     }
 
-    pub fn wanted(&self, edits: &[Edit]) -> Result<Wanted, EditError> {
+    pub fn wanted(&self, edits: &[Edit]) -> Result<PlannedChange, EditError> {
         self.edits().wanted(edits)
     }
 
@@ -116,7 +116,7 @@ impl Cluster {
     pub fn refused(&self, edits: &[Edit]) -> EditError {
         match self.wanted(edits) {
             Err(error) => error,
-            Ok(wanted) => panic!("{edits:?} make {:?}", wanted.proposed.what),
+            Ok(wanted) => panic!("{edits:?} make {:?}", wanted.proposed.description),
         }
     }
 

@@ -147,7 +147,7 @@ fn a_change_that_may_lose_data_needs_accept_loss() {
         expect(&cluster.refused(&edits), EditError::Unfit, "without node-1 and node-2 too few homes are left of");
         cluster.accept_loss = true;
         let wanted = cluster.wanted(&edits).unwrap();
-        assert!(wanted.proposed.accept_loss && wanted.proposed.what.ends_with("(a loss is accepted)"));
+        assert!(wanted.proposed.accept_loss && wanted.proposed.description.ends_with("(a loss is accepted)"));
         assert!(
             wanted.warnings.iter().any(|warning| warning.starts_with("a loss is accepted")),
             "{:?}",

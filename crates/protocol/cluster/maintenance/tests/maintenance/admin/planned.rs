@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_gossip::PeerState;
-use dynamo_maintenance::admin::edits::{Edit, Next, Wanted, tokens_at_once};
+use dynamo_maintenance::admin::edits::{Edit, Next, PlannedChange, tokens_at_once};
 use dynamo_ring::{
     NodeId,
     ring_config::{Gone, RingConfig},
@@ -18,7 +18,7 @@ fn ids(ring_config: &RingConfig) -> BTreeSet<NodeId> {
 }
 
 /// Takes all steps of the change that is wanted.
-fn made(cluster: &Cluster, wanted: Wanted) -> RingConfig {
+fn made(cluster: &Cluster, wanted: PlannedChange) -> RingConfig {
     let mut ring_config = cluster.ring_config.begin(2, wanted.proposed).unwrap();
     while let Some(next) = ring_config.switch_epoch() {
         ring_config = next;
@@ -159,7 +159,7 @@ fn a_join_begins_at_the_next_version_with_the_weight_that_is_given_or_that_the_n
             panic!("a newcomer joins")
         };
         let change = ring_config.change().unwrap();
-        assert_eq!((change.id, change.what.as_str(), change.steps.len()), (7, "node-5 joins", steps));
+        assert_eq!((change.id, change.description.as_str(), change.steps.len()), (7, "node-5 joins", steps));
         assert_eq!(change.members.iter().find(|member| member.id == id(5)).unwrap().weight, taken);
     }
 }

@@ -86,7 +86,7 @@ impl World {
         let what = "a change".into();
         let accept_loss = self.accept_loss;
         let planned = moves.len() as u64;
-        let proposed = Proposed { what, members, steps: moves, lost, accept_loss, incarnations };
+        let proposed = Proposed { description: what, members, steps: moves, lost, accept_loss, incarnations };
         self.change(by, request, |ring_config, version| ring_config.begin(version, proposed).ok());
         planned
     }

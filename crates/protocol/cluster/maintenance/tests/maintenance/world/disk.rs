@@ -101,7 +101,7 @@ impl World {
             StoreRequest::Put { key, value } => {
                 disk.commits += 1;
                 disk.meta.insert(key, value);
-                StoreDone::Kept
+                StoreDone::Durable
             }
             StoreRequest::Fence { .. } if self.full.contains(&node) => {
                 self.fences_refused += 1;
@@ -114,7 +114,7 @@ impl World {
                     let fence = &mut disk.fences[usize::from(partition)];
                     *fence = epoch.max(*fence);
                 }
-                StoreDone::Kept
+                StoreDone::Durable
             }
             StoreRequest::Merge { partition, epoch, records } => {
                 if epoch < disk.fence(partition) {
@@ -153,13 +153,13 @@ impl World {
                     .map(|(key, bits)| Record { key: key.clone().into(), set: bits.encode(), digest: digest(*bits) })
                     .collect();
                 let go_on = rest.next().and(page.last().map(|last| last.key.clone()));
-                StoreDone::Page(Page { records: page, damaged: 0, go_on })
+                StoreDone::Page(Page { records: page, damaged: 0, resume_after: go_on })
             }
             StoreRequest::Scrub { .. } => StoreDone::Scrubbed { go_on: None, damaged: vec![], bytes: 0 },
             StoreRequest::Mend { key } => {
                 let partition = u16::from_be_bytes([key[0], key[1]]);
                 disk.put(partition, &key[2..], None);
-                StoreDone::Kept
+                StoreDone::Durable
             }
             StoreRequest::Forget { partition, epoch, limit } => {
                 if disk.fence(partition) < epoch {

@@ -23,7 +23,7 @@ use clients::{Read, Write};
 use disk::digest;
 use dynamo_gossip::{Gossip, NodeInfo, Settings as GossipSettings};
 use dynamo_maintenance::{
-    Found, Kept, Maintenance, Settings, Started, StoreDone, Superseded,
+    Found, Maintenance, Settings, Started, StoreDone, StoredState, Superseded,
     consensus::registry,
     start::{Start, Verdict},
 };
@@ -281,8 +281,8 @@ impl World {
         entry.kept.clear();
         let meta = entry.disk.meta.clone();
         let get = |key: &'static str| meta.get(key).cloned();
-        let kept = Kept {
-            register: registry::Kept {
+        let kept = StoredState {
+            register: registry::StoredRegister {
                 state: get(registry::STATE_KEY),
                 known: get(registry::KNOWN_KEY),
                 incarnations: get(registry::INCARNATIONS_KEY),

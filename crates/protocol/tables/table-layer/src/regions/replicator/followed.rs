@@ -53,7 +53,7 @@ pub(super) struct Followed {
 pub(super) struct PartitionState {
     /// Its closed timestamp before this replicator came. `None` until it is known to have the generation.
     pub found_us: Option<u64>,
-    /// See [`Fence::noted`](dynamo_item::region::Fence::noted).
+    /// See [`Fence::start_position`](dynamo_item::region::Fence::start_position).
     pub noted: u64,
     /// The last position that its log is known to have.
     pub last: u64,
@@ -250,7 +250,7 @@ impl Followed {
 
         let is_first = state.found_us.is_none();
         state.found_us.get_or_insert(found.closed_us);
-        state.noted = found.noted;
+        state.noted = found.start_position;
         state.round_position = log.head.last;
         state.closed_us = found.closed_us.max(round.closed_timestamp_us);
         // A closed partition still gets the writes of its locks.

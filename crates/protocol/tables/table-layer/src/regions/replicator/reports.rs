@@ -48,11 +48,11 @@ impl Followed {
         let flow = self.flows.get_mut(region)?;
         flow.is_agreed = false;
         flow.confirms_leaving = false;
-        flow.is_split = matches!(found, Some(Found::Stranger(_)));
+        flow.is_split = matches!(found, Some(Found::SeparateTable(_)));
         flow.refusal = None;
         match found? {
             Found::Member(theirs, held) => self.on_member(region, theirs, held),
-            Found::Stranger(why) => self.on_table_missing(region, why),
+            Found::SeparateTable(why) => self.on_table_missing(region, why),
             Found::Nothing => {
                 let why = format!(
                     "{region} has no such table, and this region can't fill one: unless a third region does, remove \

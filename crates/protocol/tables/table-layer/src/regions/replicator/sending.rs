@@ -16,7 +16,7 @@ use super::{
     FollowedId, LANES, Replicator, Route,
     flow::{CopyPage, CopyState, Since},
 };
-use crate::regions::calls::{Batch, Grown, LinkCall, LocalCall, Run, Wanted};
+use crate::regions::calls::{Batch, Grown, LinkCall, LocalCall, MissingEntries, Run};
 
 /// The most entries of a batch.
 const BATCH_ENTRIES: u64 = 2048;
@@ -33,7 +33,7 @@ const WATCH_PAUSE_MS: u64 = 40;
 /// Entries of one log that a lane has to send.
 struct LogRange {
     id: FollowedId,
-    wanted: Wanted,
+    wanted: MissingEntries,
 }
 
 /// A lane's next batch.
@@ -145,7 +145,7 @@ impl Replicator<'_> {
 
     /// The region has a run, which was read in a batch that began at `began_ms`.
     fn on_sent(&self, region: &str, range: &LogRange, run: &Run, began_ms: u64) {
-        let Wanted { partition, after, last, .. } = range.wanted;
+        let MissingEntries { partition, after, last, .. } = range.wanted;
         self.with_table(range.id, |table| {
             let log_last = table.partitions[usize::from(partition)].last;
             let Some(flow) = table.flows.get_mut(region) else { return };
@@ -175,7 +175,7 @@ impl Replicator<'_> {
                 if sent.position >= log.last || !table.may_send(partition) {
                     continue;
                 }
-                let wanted = Wanted {
+                let wanted = MissingEntries {
                     table: table.id(),
                     partition,
                     link: flow.link,

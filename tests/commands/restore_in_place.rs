@@ -77,7 +77,7 @@ fn asked(user: &User) -> (Running, File) {
     unlockpt(&terminal).unwrap();
     let input = File::open(ptsname(&terminal, Vec::new()).unwrap().to_str().unwrap()).unwrap();
     let mut restore = Running::start(user.program(dynamo()).args(RESTORE.split(' ')).stdin(input));
-    restore.until_it_says("Which state wins?");
+    restore.wait_for_output("Which state wins?");
     (restore, terminal.into())
 }
 

@@ -12,7 +12,7 @@ use std::{
 use dynamo_test_cluster::{
     cluster::{Cluster, dynamo},
     nodes::Nodes,
-    released::strangers::nothing_is_written_to_another_cluster,
+    released::other_cluster::nothing_is_written_to_another_cluster,
 };
 use dynamo_version::text;
 use dynamo_wire::{

@@ -7,7 +7,7 @@ use serde_json::json;
 
 #[test]
 fn a_node_that_reaches_nobody_is_ready_all_the_same_on_a_new_disk_and_on_its_own() {
-    let nodes = Nodes::put_down_only(3);
+    let nodes = Nodes::prepare(3);
     nodes.restart("node-1");
     // It can't do what takes two of three nodes, and says so to a client that asks only this node.
     let refused = nodes.run(&["put", "k", "v"]);
@@ -31,7 +31,7 @@ fn a_node_that_nobody_answers_yet_takes_no_requests_before_somebody_does() {
     // A node suspects itself for `down_after_ms`, and for five seconds at most. With this long setting, the test has
     // all of the five seconds for its checks, even on a slow machine.
     let gossip = json!({ "interval_ms": 100, "down_after_ms": 86_400_000 });
-    let nodes = Nodes::put_down_with(3, &json!({ "gossip": gossip, "timeouts": { "connect_ms": 100 } }));
+    let nodes = Nodes::prepare_with(3, &json!({ "gossip": gossip, "timeouts": { "connect_ms": 100 } }));
     nodes.launch_with("node-1", &[]);
     nodes.until("node-1 sees that it is alone", || nodes.log("node-1").contains("no peer answers this node yet"));
     let get = |path: &str| http::get(&nodes.http_address("node-1"), path).unwrap();

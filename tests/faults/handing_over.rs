@@ -29,7 +29,7 @@ fn hints_are_delivered_and_others_are_preferred_before_the_node_is_told_to_stop(
     (0..60).for_each(|number| drop(nodes.ok(&["put", &format!("key-{number}"), "v"])));
     let holder = ["node-1", "node-2", "node-4"].into_iter().find(|name| hints(&nodes, name) > 0).expect("a hint");
     nodes.restart("node-3");
-    let output = nodes.run_beside(holder, &["prestop"]);
+    let output = nodes.run_node_command(holder, &["prestop"]);
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success() && said.contains("0 hints are held still"), "{said}");
     assert_eq!(hints(&nodes, holder), 0);
@@ -52,14 +52,14 @@ fn hints_for_who_is_down_are_not_waited_for_and_time_is_no_failure() {
     nodes.kill("node-3");
     (0..60).for_each(|number| drop(nodes.ok(&["put", &format!("key-{number}"), "v"])));
     let holder = ["node-1", "node-2", "node-4"].into_iter().find(|name| hints(&nodes, name) > 0).expect("a hint");
-    let output = nodes.run_beside(holder, &["prestop", "--seconds", "600"]);
+    let output = nodes.run_node_command(holder, &["prestop", "--seconds", "600"]);
     assert!(output.status.success(), "{output:?}");
     assert!(hints(&nodes, holder) > 0);
-    let output = nodes.run_beside(holder, &["prestop", "--seconds", "0"]);
+    let output = nodes.run_node_command(holder, &["prestop", "--seconds", "0"]);
     assert!(output.status.success(), "{output:?}");
     assert!(nodes.terminate(holder).0.success());
     // The node does not run, so the command can't ask it.
-    let output = nodes.run_beside(holder, &["prestop"]);
+    let output = nodes.run_node_command(holder, &["prestop"]);
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.code() == Some(1) && said.contains("node.http_listen"), "{said}");
     // The node still has its hints, and delivers them when it is back.
@@ -101,7 +101,7 @@ fn each_node_is_handed_over_and_restarted_in_turn_and_no_write_is_refused() {
         })
         .collect();
     for name in ["node-1", "node-2", "node-3", "node-4"] {
-        assert!(nodes.run_beside(name, &["prestop"]).status.success());
+        assert!(nodes.run_node_command(name, &["prestop"]).status.success());
         assert!(nodes.terminate(name).0.success());
         nodes.restart(name);
         nodes.until("it is up for the others", || {

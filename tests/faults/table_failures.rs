@@ -91,7 +91,7 @@ fn no_request_fails_in_a_rolling_restart() {
     for name in nodes.names() {
         // Kubernetes runs `prestop` first. Other supervisors only send the signal. The command uses all its time
         // here, because one client keeps to its node.
-        assert!(name == "node-2" || nodes.run_beside(&name, &["prestop", "--seconds", "1"]).status.success());
+        assert!(name == "node-2" || nodes.run_node_command(&name, &["prestop", "--seconds", "1"]).status.success());
         assert!(nodes.terminate(&name).0.success());
         counters.go_on(&nodes, "while a node is stopped");
         nodes.restart(&name);

@@ -9,7 +9,7 @@ use serde_json::json;
 const NO_MAJORITY: &str = "a table needs a majority of the item's replicas";
 
 fn start_with_replicas(founders: usize, flag: &str) -> Nodes {
-    let nodes = Nodes::put_down_only(founders);
+    let nodes = Nodes::prepare(founders);
     nodes.names().iter().for_each(|name| nodes.launch_with(name, &["--set", flag]));
     nodes.until_settled();
     create(&nodes);

@@ -135,14 +135,14 @@ fn health(nodes: &Nodes, name: &str) -> Vec<i32> {
 #[test]
 fn load_balancers_that_ask_over_grpc_send_nothing_to_a_node_that_starts_or_stops() {
     let gossip = json!({ "interval_ms": 100, "down_after_ms": 86_400_000 });
-    let nodes = Nodes::put_down_with(3, &json!({ "gossip": gossip, "timeouts": { "connect_ms": 100 } }));
+    let nodes = Nodes::prepare_with(3, &json!({ "gossip": gossip, "timeouts": { "connect_ms": 100 } }));
     nodes.launch_with("node-1", &[]);
     nodes.until("node-1 sees that it is alone", || nodes.log("node-1").contains("no peer answers this node yet"));
     assert_eq!(health(&nodes, "node-1"), [2; 5]);
     nodes.restart("node-2");
     nodes.until("node-1 is ready", || nodes.is_ready("node-1"));
     assert_eq!(health(&nodes, "node-1"), [1; 5]);
-    assert!(nodes.run_beside("node-1", &["prestop", "--seconds", "1"]).status.success());
+    assert!(nodes.run_node_command("node-1", &["prestop", "--seconds", "1"]).status.success());
     assert_eq!(health(&nodes, "node-1"), [2; 5]);
 }
 

@@ -6,14 +6,14 @@ use dynamo_test_cluster::{
     cluster::dynamo,
     ledger::{self, Group},
     nodes::{Nodes, zone},
-    released::{api::Api, patient_settings, sample::Caller},
+    released::{api::Api, long_timeout_settings, sample::Caller},
     tables,
 };
 use serde_json::json;
 
 #[test]
 fn transactions_reach_index_stream_and_restore_once_although_a_node_is_killed_and_another_joins() {
-    let settings = json!({ "dynamodb": patient_settings()["dynamodb"], "gossip": { "interval_ms": 200 } });
+    let settings = json!({ "dynamodb": long_timeout_settings()["dynamodb"], "gossip": { "interval_ms": 200 } });
     let files = tempfile::tempdir().unwrap();
     let nodes = Nodes::start_with(3, &settings);
     let caller = Caller { program: dynamo().as_ref(), endpoints: nodes.endpoints(), dir: files.path().to_owned() };

@@ -15,7 +15,7 @@ use dynamo_test_cluster::{
         api::Api,
         fixtures::{Clock, RecordedLedger},
         folders::caller,
-        patient_settings,
+        long_timeout_settings,
         sample::Caller,
     },
     tables,
@@ -32,7 +32,7 @@ fn with_clock(dir: &Path, clock: &Clock) -> PathBuf {
 }
 
 fn open_transactions_end_whole_and_the_index_the_stream_and_the_archive_go_on(release: &str) {
-    let nodes = Nodes::put_down_with(4, &json!({ "dynamodb": patient_settings()["dynamodb"] }));
+    let nodes = Nodes::prepare_with(4, &json!({ "dynamodb": long_timeout_settings()["dynamodb"] }));
     let dir = nodes.data_dir("node-1").ancestors().nth(2).unwrap().to_owned();
     let RecordedLedger { killed_at, mut groups, .. } = RecordedLedger::unpack(release, &dir);
     let clock = Clock::from(&*killed_at);

@@ -8,7 +8,7 @@ use dynamo_test_cluster::{
         api::Api,
         fixtures::{self, Clock},
         handler::key_and_text,
-        patient_settings,
+        long_timeout_settings,
     },
     tables,
     user::User,
@@ -65,9 +65,9 @@ impl Recording {
     }
 
     fn prepare(&self, name: &str, size: usize) -> Site {
-        let mut settings = patient_settings();
+        let mut settings = long_timeout_settings();
         settings["dynamodb"]["open_s3_folders"] = json!(["s3://lake"]);
-        let mut nodes = Nodes::put_down_with(size, &settings);
+        let mut nodes = Nodes::prepare_with(size, &settings);
         nodes.replace_with(name);
         let mut variables = self.clock.variables();
         variables.push(("DYNAMO_NODE__CLUSTER__REPLICATION", size.to_string()));

@@ -9,7 +9,7 @@ use dynamo_test_cluster::{
         api::Api,
         fixtures,
         folders::{caller, open_fixture},
-        patient_settings,
+        long_timeout_settings,
         sample::{self, Caller},
         types,
     },
@@ -25,7 +25,7 @@ crate::for_releases!(
 
 #[test]
 fn nodes_with_their_own_configuration_convert_the_disks_of_0_2_0_at_their_start_and_continue_its_backups() {
-    let nodes = fixtures::nodes_of_0_2_0(&patient_settings());
+    let nodes = fixtures::nodes_of_0_2_0(&long_timeout_settings());
     let formats = || Vec::from_iter(nodes.names().iter().map(|name| nodes.storage_format(name)));
     assert_eq!(formats(), [3; 3]);
     nodes.start_all();

@@ -50,7 +50,7 @@ fn transfers_of_0_5_0_stay_described_and_the_interrupted_ones_resume() {
     let mut command = shop.user.program("python3");
     command.arg(fixtures::path("", "s3.py")).args(["s3", &address.port().to_string(), written, "halted/1.json"]);
     let mut server = Running::start(&mut command);
-    server.until_it_says("listening");
+    server.wait_for_output("listening");
     let user = shop.user.with_s3(&format!("http://{address}"));
     let mut archiver = user.start("backup archive --to archived --every 1s --all-tables");
 

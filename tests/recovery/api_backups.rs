@@ -74,7 +74,7 @@ fn a_backup_before_a_deletion_has_the_items_with_recovery_and_without() {
         "orders",
         json!({ "PointInTimeRecoverySpecification": { "PointInTimeRecoveryEnabled": false } }),
     );
-    archiver.until_it_says("recovery was switched off");
+    archiver.wait_for_output("recovery was switched off");
     drop(archiver);
     let id = backup["BackupArn"].as_str().unwrap().rsplit('/').next().unwrap();
     site.user().ok("backup verify b");

@@ -155,7 +155,7 @@ fn logs_that_wrong_clocks_have_put_ahead_are_set_back_and_their_times_are_refuse
     site.nodes.until("the metric shows it", || site.nodes.names().iter().map(ahead).sum::<u64>() > 3600);
     site.put("orders", &items(40..60));
     let mut archiver = site.archiver("--all-tables");
-    archiver.until_it_says("the cluster's time went back");
+    archiver.wait_for_output("the cluster's time went back");
     let after = site.archived(&mut archiver);
     site.put("orders", &items(60..80));
     let last = site.archived(&mut archiver);

@@ -159,7 +159,7 @@ fn a_table_whose_recovery_has_ended_after_the_backup_does_not_fall_back_to_that(
     site.put("ended", &items(["new"]));
     site.archived(&mut archiver);
     set_recovery(&site, "ended", false);
-    archiver.until_it_says("recovery was switched off");
+    archiver.wait_for_output("recovery was switched off");
     site.put("orders", &items(["new"]));
     archiver.signal(Signal::TERM);
     archiver.ends(0, "");
@@ -198,7 +198,7 @@ fn a_rollback_of_all_disks_begins_a_new_history() {
     // The logs pass the positions that the archive has.
     site.put("orders", &items(200..400));
     let mut archiver = site.archiver("--all-tables");
-    archiver.until_it_says("the cluster went back to older disks");
+    archiver.wait_for_output("the cluster went back to older disks");
     site.put("orders", &items(400..410));
     site.archived(&mut archiver);
     drop(archiver);
@@ -245,7 +245,7 @@ fn without_a_time_only_a_new_cluster_gets_the_newer_archive_and_a_restore_names_
 
     // As the operator does with a declared table.
     site.call("DeleteTable", "orders", json!({}));
-    archiver.until_it_says("the table was deleted");
+    archiver.wait_for_output("the table was deleted");
     site.create("orders");
     site.archived(&mut archiver);
     user.start("backup restore --from b --at latest --table orders --as copy --dry-run").ends(0, "has replaced one");

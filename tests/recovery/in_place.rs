@@ -33,7 +33,7 @@ fn a_restore_to_a_moment_ago_streams_only_the_difference_and_deletes_only_on_req
     user.ok("backup create --to b");
     // With its default of 10 seconds, the archiver does not have a time that has just passed.
     let mut archiver = user.start("backup archive --to b --all-tables");
-    archiver.until_it_says("can be restored from");
+    archiver.wait_for_output("can be restored from");
     site.put("orders", &Items::from_iter((10..40).map(|key| (key.to_string(), 1))));
     site.delete("orders", &items(0..5));
     user.ok("put late value");

@@ -7,7 +7,7 @@ use std::{
 
 use dynamo_test_cluster::{
     nodes::Nodes,
-    released::{api::Api, patient_settings},
+    released::{api::Api, long_timeout_settings},
     tables,
     user::{Running, User},
 };
@@ -47,8 +47,8 @@ impl Site {
     }
 
     pub fn put_down(name: &str, nodes: usize, replica: User) -> Self {
-        let settings = json!({ "dynamodb": patient_settings()["dynamodb"], "gossip": { "interval_ms": 200 } });
-        let mut nodes = Nodes::put_down_with(nodes, &settings);
+        let settings = json!({ "dynamodb": long_timeout_settings()["dynamodb"], "gossip": { "interval_ms": 200 } });
+        let mut nodes = Nodes::prepare_with(nodes, &settings);
         nodes.replace_with(name);
         if let [only] = &nodes.names()[..] {
             nodes.set_variables(only, &[("DYNAMO_NODE__CLUSTER__REPLICATION", "1".to_owned())]);
@@ -127,7 +127,7 @@ impl Site {
 
     pub fn archiver(&self, flags: &str) -> Running {
         let mut archiver = self.user().start(&format!("backup archive --to b --every 500ms {flags}"));
-        archiver.until_it_says("archiving the cluster");
+        archiver.wait_for_output("archiving the cluster");
         archiver
     }
 

@@ -30,7 +30,7 @@ fn the_first_change_after_an_upgrade_needs_all_members_and_keeps_the_buckets_of_
     };
     release.ok("bucket create carts");
     release.ok("put old deleted --bucket carts");
-    release.insist("bucket delete carts --yes");
+    release.retry("bucket delete carts --yes");
     release.ok("bucket create carts");
     release.ok("put cart book --bucket carts -w 3");
     release.ok("backup create --to backups --id before");
@@ -52,7 +52,7 @@ fn the_first_change_after_an_upgrade_needs_all_members_and_keeps_the_buckets_of_
     until_refused("bucket create lonely --mode set", "no answer from node-3");
     nodes.set_program("node-3", new);
     nodes.restart("node-3");
-    build.insist("bucket create later");
+    build.retry("bucket create later");
     until_refused("bucket create lonely --mode set", "exists with other settings");
     assert_eq!(build.ok("get k --bucket lonely"), "kept");
     assert_eq!(build.ok("list --bucket carts"), "cart");
@@ -83,7 +83,7 @@ fn a_counter_of_the_release_is_deleted_exactly_once_all_nodes_are_upgraded() {
     let build = Caller { program: new, endpoints: vec![nodes.endpoint("node-1")], dir: files.path().to_owned() };
     let ok = |line: &str| build.ok(&format!("{line} --bucket visits --via-endpoint"));
     let context = || ok("get k -r 3 -o json").parse::<Value>().unwrap()["context"].as_str().unwrap().to_owned();
-    build.insist("bucket create visits --mode counter");
+    build.retry("bucket create visits --mode counter");
     restart_as(&nodes, "node-1", new, None);
     ok("update k --increment 100 -w 3");
     // The nodes of the release can read what this deletion leaves.

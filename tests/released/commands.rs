@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, path::Path};
 use dynamo_test_cluster::{
     cluster::dynamo,
     nodes::Nodes,
-    released::{self, patient_settings},
+    released::{self, long_timeout_settings},
 };
 use serde_json::json;
 
@@ -41,7 +41,7 @@ fn every_command_and_flag_of_the_release_is_there() {
 fn every_configuration_key_of_the_release_is_known() {
     let old = released::program();
     let nodes = Nodes::start_as(&old, 1, &json!({}), None);
-    let printed = nodes.run_beside("node-1", &["--print-config"]);
+    let printed = nodes.run_node_command("node-1", &["--print-config"]);
     assert!(printed.status.success(), "{}", text(&printed));
     let file = tempfile::NamedTempFile::new().unwrap();
     // Secrets are printed as `(hidden)`, which is not a valid secret.
@@ -117,7 +117,7 @@ const LINES: &[(&str, i32)] = &[
 fn commands_and_nodes_of_the_release_and_of_this_build_understand_each_other() {
     let old = &*released::program();
     let new = Path::new(dynamo());
-    let start = |program| Nodes::start_as(program, 4, &patient_settings(), None);
+    let start = |program| Nodes::start_as(program, 4, &long_timeout_settings(), None);
     let lines = Vec::from_iter(LINES.iter().map(|(line, code)| Transcript::new(line, *code)));
     // The release with itself gives the expected answers.
     let nodes = start(old);
@@ -135,5 +135,5 @@ fn commands_and_nodes_of_the_release_and_of_this_build_understand_each_other() {
 
 #[test]
 fn a_client_notices_another_cluster_whose_nodes_are_of_the_release() {
-    released::strangers::nothing_is_written_to_another_cluster(&released::program());
+    released::other_cluster::nothing_is_written_to_another_cluster(&released::program());
 }

@@ -8,7 +8,7 @@ use dynamo_test_cluster::{
     released::{
         self,
         api::Api,
-        patient_settings,
+        long_timeout_settings,
         sample::{self, Caller},
     },
 };
@@ -28,7 +28,7 @@ fn compact_as_large_tree(data_dir: &Path) {
 fn the_last_release_opens_its_stores_after_this_build_has_made_them_large_trees() {
     let old = released::program();
     let files = tempfile::tempdir().unwrap();
-    let nodes = Nodes::start_as(&old, 3, &patient_settings(), None);
+    let nodes = Nodes::start_as(&old, 3, &long_timeout_settings(), None);
     let release = Caller { program: &old, endpoints: nodes.endpoints(), dir: files.path().to_owned() };
     sample::write(&release, &Api::of_nodes(&nodes));
     for name in nodes.names() {

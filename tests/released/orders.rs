@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use dynamo_test_cluster::{
     nodes::Nodes,
-    released::{api::Api, handler::key_and_text, patient_settings, sample::indexed_table},
+    released::{api::Api, handler::key_and_text, long_timeout_settings, sample::indexed_table},
     user::User,
 };
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ pub struct Shop {
 impl Shop {
     /// Starts a cluster without the table.
     pub fn start(name: &str, program: &Path, size: usize) -> Self {
-        let mut nodes = Nodes::put_down_with(size, &patient_settings());
+        let mut nodes = Nodes::prepare_with(size, &long_timeout_settings());
         nodes.replace_with(name);
         nodes.names().iter().for_each(|node| nodes.set_program(node, program));
         nodes.start_all();

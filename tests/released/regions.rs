@@ -81,7 +81,7 @@ fn a_global_table_replicates_both_ways_while_its_regions_are_upgraded_and_taken_
     let mut from_eu = table.replicate("eu", old);
     let mut from_us = table.replicate("us", old);
     for (replicator, shop) in [(&mut from_eu, &table.eu), (&mut from_us, &table.us)] {
-        replicator.until_it_says("This cluster is the region");
+        replicator.wait_for_output("This cluster is the region");
         replicator.until("the link is up", || shop.user.json("region status")["links"][0]["up"] == true);
     }
     table.eu.user.start_as(old, "region add us --table Orders").ends(0, "");

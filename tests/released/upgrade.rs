@@ -17,7 +17,7 @@ use dynamo_test_cluster::{
     released::{
         self,
         api::Api,
-        patient_settings,
+        long_timeout_settings,
         sample::{self, Caller},
     },
     tables,
@@ -30,7 +30,7 @@ use crate::load::{Load, PAUSE};
 /// Hands over, stops the node, and starts it with another program, as an operator or an administrator would.
 pub fn restart_as(nodes: &Nodes, name: &str, program: &Path, load: Option<&Load>) {
     // The command uses all its time here, because some clients keep to their node.
-    assert!(nodes.run_beside(name, &["prestop", "--seconds", "1"]).status.success());
+    assert!(nodes.run_node_command(name, &["prestop", "--seconds", "1"]).status.success());
     assert!(nodes.terminate(name).0.success());
     nodes.set_program(name, program);
     let openings = || nodes.log(name).matches("store opened").count();
@@ -84,14 +84,14 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
     let old = &*released::program();
     let new = Path::new(dynamo());
     let files = tempfile::tempdir().unwrap();
-    let nodes = Nodes::start_as(old, 4, &patient_settings(), None);
+    let nodes = Nodes::start_as(old, 4, &long_timeout_settings(), None);
     let caller = |program| Caller { program, endpoints: nodes.endpoints(), dir: files.path().to_owned() };
     let release = caller(old);
     let build = caller(new);
     let api = Api::of_nodes(&nodes);
     tables::create(&nodes);
     sample::write(&release, &api);
-    release.insist("bucket create maps --mode map");
+    release.retry("bucket create maps --mode map");
     let archiver = ledger::create(&nodes, &api, &release);
     release.ok("backup create --to backups --id before");
 
@@ -192,7 +192,7 @@ fn abandon_transactions(nodes: &Nodes, api: &Api, groups: &mut [Group]) {
 fn transactions_that_stay_open_through_an_upgrade_or_the_way_back_end_whole() {
     let old = &*released::program();
     let new = Path::new(dynamo());
-    let settings = json!({ "dynamodb": patient_settings()["dynamodb"] });
+    let settings = json!({ "dynamodb": long_timeout_settings()["dynamodb"] });
     let files = tempfile::tempdir().unwrap();
     let nodes = Nodes::start_as(old, 4, &settings, None);
     let caller = |program| Caller { program, endpoints: nodes.endpoints(), dir: files.path().to_owned() };

@@ -20,7 +20,7 @@ fn a_failed_restore_makes_the_archiver_replace_a_base_that_is_gone_or_lacks_a_pi
         let user = User::new().at(&cluster);
         user.ok("table create Orders --partition-key id:S");
         let mut archiver = user.start("backup archive --to backups --all-tables --every 200ms");
-        archiver.until_it_says("can be restored from");
+        archiver.wait_for_output("can be restored from");
         let pieces = objects(&user, "pieces").len();
         archiver.until("it has stored more pieces", || objects(&user, "pieces").len() > pieces + 20);
 
@@ -29,7 +29,7 @@ fn a_failed_restore_makes_the_archiver_replace_a_base_that_is_gone_or_lacks_a_pi
         let bases = objects(&user, "manifests").len();
         user.ok(r#"put --table Orders later {"state":"paid"}"#);
         let _failing = user.start("table restore Orders --to Failing --at latest");
-        archiver.until_it_says("the archive of the table Orders has lost objects");
+        archiver.wait_for_output("the archive of the table Orders has lost objects");
         archiver.until("it has made a new base", || objects(&user, "manifests").len() > bases);
         let is_whole = |period: &serde_json::Value| period["ending"].is_null();
         let periods = || user.json("backup list backups")["archive"]["periods"].take();

@@ -60,7 +60,7 @@ fn a_backup_waits_for_a_server_that_was_killed() {
     let mut backup = scene.midway("");
     scene.server.kill();
     scene.proxy.pass();
-    backup.until_it_says("does not answer");
+    backup.wait_for_output("does not answer");
     scene.server.restart();
     backup.ends(0, "");
     scene.check();
@@ -139,7 +139,7 @@ fn keys_that_expire_midway_are_read_again() {
     let mut backup = scene.midway("--s3-credentials keys");
     // Real keys last for at least 15 minutes, so the proxy ends them.
     scene.proxy.only(move |head| head.contains(&old[0]), Fate::Answer(400, "ExpiredToken"));
-    backup.until_it_says("renew the keys");
+    backup.wait_for_output("renew the keys");
     scene.user.write("keys", credentials_file(&scene.server.temporary_keys(&RIGHTS)));
     backup.ends(0, "");
     scene.check();
@@ -154,7 +154,7 @@ fn in_kubernetes_a_backup_waits_until_it_reaches_a_node() {
     user.start("backup create --to backups").ends(3, "");
 
     let mut backup = user.with("KUBERNETES_SERVICE_HOST", "127.0.0.1").start("backup create --to backups");
-    backup.until_it_says("waiting");
+    backup.wait_for_output("waiting");
     cluster.restart("node-1");
     backup.ends(0, "");
 }

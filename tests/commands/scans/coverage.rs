@@ -7,8 +7,8 @@ use dynamo_ring::Partition;
 use dynamo_test_cluster::{
     nodes::Nodes,
     scans::{
-        bucket, connect, connect_to, contents, endpoint, first_page, impatient, in_first_partition, numbered, refused,
-        scan_all, store,
+        bucket, connect, connect_to, contents, endpoint, first_page, in_first_partition, numbered, refused, scan_all,
+        store, without_retries,
     },
 };
 use dynamo_wire::v1::{
@@ -65,7 +65,7 @@ async fn with_too_many_nodes_down_a_scan_waits_or_is_refused_and_best_effort_say
     let client = connect(&nodes).await;
     let default = bucket("default");
     let patient = client.records();
-    let records = impatient(&client);
+    let records = without_retries(&client);
     let written = in_first_partition(&client, 5, 10);
     store(&patient, &default, &written).await;
     let page = |coverage: Coverage| ScanRequest { coverage: coverage.into(), ..first_page(&default) };

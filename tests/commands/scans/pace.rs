@@ -55,7 +55,7 @@ async fn a_node_that_drains_ends_a_slow_listing_and_another_node_goes_on_with_it
 
     let mut listing = connect(&nodes).await.records().list_keys("default", Bytes::new());
     let mut keys = listing.next().await.unwrap().unwrap().keys;
-    assert!(nodes.run_beside("node-1", &["prestop"]).status.success());
+    assert!(nodes.run_node_command("node-1", &["prestop"]).status.success());
     keys.extend(timeout(TIMEOUT, rest_of(listing)).await.unwrap().unwrap());
     keys.sort();
     assert_eq!(keys, Vec::from_iter(contents(&written).into_keys()));

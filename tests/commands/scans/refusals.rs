@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_client::{Code, Records, Stored};
 use dynamo_test_cluster::{
     nodes::Nodes,
-    scans::{bucket, connect, connect_to, endpoint, first_page, impatient, record, refused, rest_of},
+    scans::{bucket, connect, connect_to, endpoint, first_page, record, refused, rest_of, without_retries},
 };
 use dynamo_wire::{
     CLUSTER_METADATA, KNOWN_MAX, NODE_METADATA, PEER_PROTOCOL, PROTOCOL_METADATA, TARGET_METADATA,
@@ -122,7 +122,7 @@ async fn too_many_listings(nodes: &Nodes) {
         assert!(paused.len() < 100, "the node takes any number of listings");
     }
     let client = connect_to(nodes, "node-1").await;
-    refused(impatient(&client).list_keys("", Bytes::new()).next().await, Code::Overloaded, "busy");
+    refused(without_retries(&client).list_keys("", Bytes::new()).next().await, Code::Overloaded, "busy");
     client.records().scan(first_page(&bucket("default"))).await.unwrap();
     drop(paused);
     client.records().list_keys("", Bytes::new()).next().await.unwrap();

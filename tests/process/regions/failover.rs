@@ -8,7 +8,7 @@ use super::{put, until_link};
 const ARN: &str = "arn:aws:dynamodb:us-east-1:000000000000:table/Orders";
 
 fn start(name: &str) -> (Nodes, User) {
-    let mut nodes = Nodes::put_down_with(1, &json!({ "dynamodb": { "listen": "$DYNAMODB", "auth": "none" } }));
+    let mut nodes = Nodes::prepare_with(1, &json!({ "dynamodb": { "listen": "$DYNAMODB", "auth": "none" } }));
     nodes.replace_with(name);
     nodes.start_all();
     let user = User::new().with("DYNAMO_ENDPOINT", &nodes.endpoint("node-1")).with_keys("dummy", "dummy");

@@ -74,12 +74,12 @@ fn a_wrong_link_or_credential_is_named_and_a_killed_replicator_loses_nothing() {
     eu.admin.refused("region add us --table Orders", "need a replicator");
     eu.admin.refused("replicate --region eu --link eu=127.0.0.1:1", "own name");
 
-    eu.replicates("eu", "us", &eu, "to-eu").until_it_says("leads to this cluster itself");
+    eu.replicates("eu", "us", &eu, "to-eu").wait_for_output("leads to this cluster itself");
     let mut replicator = eu.replicates("eu", "us", &us, "to-us");
-    replicator.until_it_says("no region yet");
+    replicator.wait_for_output("no region yet");
     for (name, words) in [("eu", "calls itself eu too"), ("ap", "leads to the region ap, not to us")] {
         let _other = us.replicates(name, "sa", &eu, "to-eu");
-        replicator.until_it_says(words);
+        replicator.wait_for_output(words);
     }
     let _back = us.replicates("us", "eu", &eu, "to-eu");
     until_link(&eu.admin, None);
@@ -102,7 +102,7 @@ fn a_wrong_link_or_credential_is_named_and_a_killed_replicator_loses_nothing() {
         us.grants("to-us", role, validity);
         drop(replicator);
         replicator = eu.replicates("eu", "us", &us, "to-us");
-        replicator.until_it_says(words);
+        replicator.wait_for_output(words);
         put(&eu.admin, "waits", number);
     }
     assert_eq!(items(&us.admin), ["first=1"]);
@@ -128,7 +128,7 @@ fn a_link_outlives_the_other_regions_new_authority_without_new_files() {
     });
     drop(replicator);
     let mut replicator = eu.replicates("eu", "us", &us, "to-us");
-    replicator.until_it_says("The link to us fails");
+    replicator.wait_for_output("The link to us fails");
     until("the status says so", || eu.admin.json("region status")["problems"][0]["reason"] == "LinkDown");
 
     let name = Name::new(CLUSTER, Role::Link, "other");
@@ -141,5 +141,5 @@ fn a_link_outlives_the_other_regions_new_authority_without_new_files() {
     let file = [next.pem.as_str(), &renewed, &third, &third_key].concat().replace('\n', "\r\n");
     assert!(!dynamo_tls::only_certificates(&file).contains("KEY"));
     user.write("us.pem", file);
-    replicator.until_it_says("The link to us works");
+    replicator.wait_for_output("The link to us works");
 }

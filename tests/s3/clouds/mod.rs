@@ -45,7 +45,7 @@ fn archive_and_recover(store: &Store, user: &User, credentials: &str) {
     let place = format!("{}/archived {} {credentials}", store.url, store.flags);
     user.ok("table create Orders --partition-key id:S");
     let mut archiver = user.start(&format!("backup archive --to {place} --all-tables --every 500ms"));
-    archiver.until_it_says("can be restored from");
+    archiver.wait_for_output("can be restored from");
     user.ok(r#"put --table Orders later {"state":"paid"}"#);
     archiver.signal(Signal::TERM);
     archiver.ends(0, "");
@@ -109,11 +109,11 @@ fn an_archiver_that_can_only_read_counts_as_silent_until_it_can_write() {
     user.ok("table create Orders --partition-key id:S");
     let place = format!("{} {} --azure-credentials keys", store.url, store.flags);
     let mut archiver = user.start(&format!("backup archive --to {place} --all-tables --every 500ms"));
-    archiver.until_it_says("can be restored from");
+    archiver.wait_for_output("can be restored from");
     assert!(!is_silent());
 
     store.proxy.only(|head| head.starts_with("PUT"), Fate::Answer(403, "AuthorizationPermissionMismatch"));
-    archiver.until_it_says("the archiver tries again");
+    archiver.wait_for_output("the archiver tries again");
     archiver.until("the cluster misses its progress", &mut is_silent);
     store.proxy.pass();
     archiver.until("it works again", || !is_silent());
@@ -127,7 +127,7 @@ fn an_archiver_stops_when_its_location_is_emptied() {
     user.ok("table create Orders --partition-key id:S");
     let place = format!("{} {} --azure-credentials keys", store.url, store.flags);
     let mut archiver = user.start(&format!("backup archive --to {place} --all-tables --every 500ms"));
-    archiver.until_it_says("can be restored from");
+    archiver.wait_for_output("can be restored from");
     let reads_object = |head: &str| head.starts_with("GET") && !head.contains("comp=list");
     store.proxy.only(reads_object, Fate::Answer(404, store.codes[0]));
     archiver.ends(2, "has lost the archive of the table Orders");
@@ -238,7 +238,7 @@ fn azure_says_what_is_wrong_and_takes_a_new_key_midway() {
     let mut backup = user.start(&format!("backup create --to {} {} --azure-credentials keys", store.url, store.flags));
     backup.until("the backup uploads", || store.proxy.did(Fate::Hold));
     store.proxy.only(|head| head.contains("SharedKey"), Fate::Answer(403, "AuthenticationFailed"));
-    backup.until_it_says("refuses the credentials from the folder keys");
+    backup.wait_for_output("refuses the credentials from the folder keys");
     user.write("keys/AZURE_STORAGE_SAS_TOKEN", AZURE_SAS);
     std::fs::remove_file(user.path("keys/AZURE_STORAGE_KEY")).unwrap();
     backup.ends(0, "");
@@ -321,7 +321,7 @@ fn google_says_what_is_wrong_and_takes_a_new_key_midway() {
         if is_first && has_expired { Fate::Answer(401, "AuthenticationRequired") } else { Fate::Pass }
     });
     let mut backup = user.start(&create);
-    backup.until_it_says("refuses the credentials from key.json");
+    backup.wait_for_output("refuses the credentials from key.json");
     write_google_key(&user, "second");
     backup.ends(0, "");
 }

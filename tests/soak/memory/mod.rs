@@ -60,7 +60,7 @@ impl Limited {
             "gossip": {},
             "background": {},
         });
-        let limited = Self { nodes: Nodes::put_down_with(NODES, &settings), groups, runtime: Runtime::new().unwrap() };
+        let limited = Self { nodes: Nodes::prepare_with(NODES, &settings), groups, runtime: Runtime::new().unwrap() };
         let nodes = &limited.nodes;
         nodes.names().iter().zip(&limited.groups).for_each(|(name, group)| nodes.set_program(name, &group.program()));
         nodes.start_all();

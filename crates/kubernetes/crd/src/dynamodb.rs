@@ -19,7 +19,7 @@ pub struct DynamoDb {
     /// letters and digits. Default: `[key1]`. These keys have all rights to all tables. The first one is in the Secret
     /// CLUSTER-admin-key. Removing an id revokes its key. Changing the list restarts no node.
     #[serde(default = "default_generated_keys")]
-    #[schemars(length(max = 2), cluster_name(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9]+$")))]
+    #[schemars(length(max = 2), inner(length(min = 1, max = 63), regex(pattern = "^[A-Za-z0-9]+$")))]
     pub generated_keys: Vec<String>,
     /// A Secret in this namespace with your own access keys, and the tables that each may use. Each entry is a key file
     /// as in docs/using/DYNAMODB.md. Nodes load changes of the Secret without a restart. Changing the name restarts
@@ -36,7 +36,7 @@ pub struct DynamoDb {
     /// The origins of the web pages that may call the API from a browser, such as `https://shop.example`, or `*` for
     /// all. The pages still need an access key. Default: none. Changing the list restarts the nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 64), cluster_name(length(max = 300), regex(pattern = ORIGIN)))]
+    #[schemars(length(max = 64), inner(length(max = 300), regex(pattern = ORIGIN)))]
     pub allowed_origins: Option<Vec<String>>,
     /// The 12 digits of the account in the cluster's ARNs, as a string. A call with the ARN of another account is
     /// refused. Default: `000000000000`. Changing it restarts the nodes. It needs release 0.6.
@@ -92,7 +92,7 @@ pub struct DynamoDbService {
     pub node_port: Option<u16>,
     /// With type `LoadBalancer`: the networks that may connect, such as 203.0.113.0/24. Default: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), cluster_name(length(max = 49), regex(pattern = "^[0-9a-f.:]+/[0-9]{1,3}$")))]
+    #[schemars(length(max = 64), inner(length(max = 49), regex(pattern = "^[0-9a-f.:]+/[0-9]{1,3}$")))]
     pub load_balancer_source_ranges: Vec<String>,
 }
 

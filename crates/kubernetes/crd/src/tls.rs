@@ -71,7 +71,7 @@ pub struct Tls {
     /// With mode `OperatorCA`: further host names and IP addresses for the nodes' certificates, up to 32, such as those
     /// of a load balancer. Nodes get new certificates within three minutes, without a restart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32), cluster_name(length(max = 253), regex(pattern = HOST)))]
+    #[schemars(length(max = 32), inner(length(max = 253), regex(pattern = HOST)))]
     pub extra_names: Vec<String>,
 }
 

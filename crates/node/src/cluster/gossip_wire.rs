@@ -221,7 +221,7 @@ pub fn bucket_from_wire(bucket: GossipBucket) -> Option<Bucket> {
 mod tests {
     use dynamo_test_support::{
         chance::{Chance, seed},
-        fuzz::with_rubbish,
+        fuzz::with_random_bytes,
     };
     use prost::Message as _;
 
@@ -304,7 +304,7 @@ mod tests {
     fn rubbish_is_no_message_or_one_that_can_be_sent_on() {
         let examples: Vec<_> = examples().into_iter().map(|message| to_wire(message).encode_to_vec()).collect();
         let mut chance = Chance(seed());
-        with_rubbish(50_000, |tail| {
+        with_random_bytes(50_000, |tail| {
             let mut bytes = examples.get(chance.index(examples.len() + 1)).cloned().unwrap_or_default();
             for _ in 0..chance.below(4) {
                 let place = chance.index(bytes.len());

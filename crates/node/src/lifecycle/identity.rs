@@ -459,7 +459,7 @@ mod tests {
 
     #[test]
     fn arbitrary_bytes_are_damage_or_an_identity_and_never_a_panic() {
-        dynamo_test_support::fuzz::with_rubbish(20_000, |bytes| {
+        dynamo_test_support::fuzz::with_random_bytes(20_000, |bytes| {
             let damaged = |what| IdentityError::Damaged { path: String::new(), what };
             for bytes in [bytes.to_vec(), [b"format: 1\ncluster: ", bytes].concat()] {
                 if let Err(error) = parse(Path::new("d"), bytes, damaged) {

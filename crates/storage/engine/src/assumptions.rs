@@ -17,7 +17,7 @@ use std::{path::Path, sync::Arc};
 
 use dynamo_test_support::{
     file_operations,
-    processes::{order, this_test},
+    processes::{child_argument, this_test},
 };
 use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, Readable,
@@ -106,7 +106,7 @@ fn child_fills_a_journal(folder: &Path) {
 /// power cut could remove an acknowledged write from both. In fjall: `journal/writer.rs`, `Writer::rotate`.
 #[test]
 fn a_journal_is_synced_in_full_before_it_has_a_successor() {
-    if let Some(order) = order() {
+    if let Some(order) = child_argument() {
         return child_fills_a_journal(order.as_ref());
     }
     let dir = tempfile::tempdir().unwrap();

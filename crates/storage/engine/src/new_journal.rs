@@ -74,7 +74,7 @@ mod tests {
     };
 
     use bytes::Bytes;
-    use dynamo_test_support::processes::{order, this_test};
+    use dynamo_test_support::processes::{child_argument, this_test};
 
     use super::{
         super::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Space},
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn an_opened_journal_has_a_successor_of_full_length_soon_and_nothing_is_lost_whenever_it_ends() {
-        if let Some(order) = order() {
+        if let Some(order) = child_argument() {
             return child_writes_and_ends_at_once(&order);
         }
         let folder = tempfile::tempdir().unwrap();

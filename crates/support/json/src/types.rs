@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn no_body_causes_a_panic() {
-        dynamo_test_support::fuzz::with_rubbish(500, |rubbish| {
+        dynamo_test_support::fuzz::with_random_bytes(500, |rubbish| {
             for begin in ["", "{", r#"{"increment":"#, r#"{"put":{"a":{"base64":""#] {
                 let _ = Changes::parse(&[begin.as_bytes(), rubbish].concat(), 10);
             }

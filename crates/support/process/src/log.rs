@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn arbitrary_filters_never_panic() {
-        dynamo_test_support::fuzz::with_rubbish(5_000, |bytes| {
+        dynamo_test_support::fuzz::with_random_bytes(5_000, |bytes| {
             let level = String::from_utf8_lossy(bytes);
             let _ = (filter(&level), filter_warning(&level));
         });

@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn any_bytes_are_text_or_refused() {
-        dynamo_test_support::fuzz::with_rubbish(2_000, |rubbish| {
+        dynamo_test_support::fuzz::with_random_bytes(2_000, |rubbish| {
             for mark in [&b""[..], b"\xFF\xFE", b"\xFE\xFF"] {
                 let _ = decoded(&[mark, rubbish].concat());
             }

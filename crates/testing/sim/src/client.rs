@@ -23,8 +23,8 @@ use crate::{
 };
 
 /// How long a client waits for a response, microseconds. Some clients are patient, and some are not.
-const PATIENT_TIMEOUT_US: u64 = 6_000_000;
-const IMPATIENT_TIMEOUT_US: u64 = 1_500_000;
+const LONG_TIMEOUT_US: u64 = 6_000_000;
+const SHORT_TIMEOUT_US: u64 = 1_500_000;
 /// How often a client tries an operation.
 const TRIES: u32 = 4;
 /// The pause between two tries, microseconds.
@@ -93,12 +93,12 @@ impl Client {
         self.send(kernel);
     }
 
-    fn is_patient(&self) -> bool {
+    fn has_long_timeout(&self) -> bool {
         self.index.is_multiple_of(2)
     }
 
     fn timeout(&self) -> u64 {
-        if self.is_patient() { PATIENT_TIMEOUT_US } else { IMPATIENT_TIMEOUT_US }
+        if self.has_long_timeout() { LONG_TIMEOUT_US } else { SHORT_TIMEOUT_US }
     }
 
     fn send(&mut self, kernel: &mut Kernel) {
@@ -154,7 +154,8 @@ impl Client {
             cover!("client.retried_write");
         }
         // An impatient client may give up before the promised answer.
-        let guarantee = if self.is_patient() { guarantee_of(kernel, self.index, node, key) } else { Guarantee::None };
+        let guarantee =
+            if self.has_long_timeout() { guarantee_of(kernel, self.index, node, key) } else { Guarantee::None };
         let write = kernel.history.begin_write(WriteRecord {
             client: self.index,
             key,

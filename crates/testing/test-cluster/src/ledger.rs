@@ -82,7 +82,7 @@ pub fn create(nodes: &Nodes, api: &Api, caller: &Caller) -> Running {
     let mut archiver = archive(nodes, caller.program, &caller.dir);
     let on = json!({ "TableName": TABLE, "PointInTimeRecoverySpecification": { "PointInTimeRecoveryEnabled": true } });
     archiver.until("recovery is on", || api.try_call(0, "UpdateContinuousBackups", &on).is_ok());
-    archiver.until_it_says("the table Ledger can be restored");
+    archiver.wait_for_output("the table Ledger can be restored");
     archiver
 }
 

@@ -144,12 +144,12 @@ impl Nodes {
     }
 
     /// Prepares the first nodes of a cluster, and starts none.
-    pub fn put_down_only(founders: usize) -> Self {
-        Self::put_down_with(founders, &json!({}))
+    pub fn prepare(founders: usize) -> Self {
+        Self::prepare_with(founders, &json!({}))
     }
 
-    /// As [`Nodes::put_down_only`], with other settings.
-    pub fn put_down_with(founders: usize, settings: &Value) -> Self {
+    /// As [`Nodes::prepare`], with other settings.
+    pub fn prepare_with(founders: usize, settings: &Value) -> Self {
         Self::prepare_founders(founders, settings, None)
     }
 
@@ -318,7 +318,7 @@ impl Nodes {
     }
 
     /// Runs a command of `dynamo-node` with a node's configuration.
-    pub fn run_beside(&self, name: &str, args: &[&str]) -> Output {
+    pub fn run_node_command(&self, name: &str, args: &[&str]) -> Output {
         let (program, config) = self.with(name, |node| (node.program.clone(), node.plan.config()));
         let mut command = Command::new(program);
         run_to_end(command.arg("node").args(args).arg("--config").arg(config))

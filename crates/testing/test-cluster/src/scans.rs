@@ -31,7 +31,7 @@ pub fn endpoint(address: &str) -> Endpoint {
     Endpoint::from_shared(format!("http://{address}")).unwrap()
 }
 
-pub fn impatient(client: &Client) -> Records {
+pub fn without_retries(client: &Client) -> Records {
     client.records().with_patience(Duration::ZERO)
 }
 

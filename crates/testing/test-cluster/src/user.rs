@@ -145,7 +145,7 @@ impl Running {
     }
 
     #[track_caller]
-    pub fn until_it_says(&mut self, words: &str) {
+    pub fn wait_for_output(&mut self, words: &str) {
         let err = self.err.path().to_owned();
         self.until(words, || fs::read_to_string(&err).unwrap().contains(words));
     }

@@ -97,7 +97,7 @@ pub fn info(node: usize) -> NodeInfo {
 
 impl World {
     /// Nodes that know no others, only the addresses of some seeds.
-    pub fn of_strangers(nodes: usize, seeds: &[usize], seed: u64) -> World {
+    pub fn of_seeded(nodes: usize, seeds: &[usize], seed: u64) -> World {
         let seeds: Vec<String> = seeds.iter().map(|seed| address(*seed)).collect();
         Self::of((0..nodes).map(|node| Gossip::new(info(node), 1, seeds.clone(), Vec::new(), SETTINGS)), seed)
     }

@@ -8,7 +8,7 @@ use crate::chance::{Chance, seed};
 const LENGTH_BITS_MAX: u64 = 12;
 
 /// Calls `check` with this many inputs. If it panics, the test's output has the input.
-pub fn with_rubbish(inputs: usize, mut check: impl FnMut(&[u8])) {
+pub fn with_random_bytes(inputs: usize, mut check: impl FnMut(&[u8])) {
     let mut chance = Chance(seed());
     for _ in 0..inputs {
         // Each order of magnitude is equally likely, so that inputs often end inside a header.
@@ -30,7 +30,7 @@ mod tests {
 
     fn inputs() -> Vec<Vec<u8>> {
         let mut inputs = Vec::new();
-        with_rubbish(500, |input| inputs.push(input.to_vec()));
+        with_random_bytes(500, |input| inputs.push(input.to_vec()));
         inputs
     }
 
@@ -44,6 +44,6 @@ mod tests {
     #[test]
     #[should_panic(expected = "this input fails: b\"\"")]
     fn a_failure_names_its_input() {
-        with_rubbish(500, |input| assert!(!input.is_empty()));
+        with_random_bytes(500, |input| assert!(!input.is_empty()));
     }
 }

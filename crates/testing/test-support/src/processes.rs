@@ -91,6 +91,6 @@ pub fn this_test(order: impl AsRef<OsStr>) -> Command {
 }
 
 /// What the parent has passed to [`this_test`], if this process is its child.
-pub fn order() -> Option<String> {
+pub fn child_argument() -> Option<String> {
     std::env::var(ORDER).ok()
 }

@@ -245,7 +245,7 @@ mod tests {
 
     #[test]
     fn any_bytes_come_back_as_they_were() {
-        dynamo_test_support::fuzz::with_rubbish(500, |bytes| {
+        dynamo_test_support::fuzz::with_random_bytes(500, |bytes| {
             let (key, value) = bytes.split_at(bytes.len() / 3);
             let written = Record { key: key.to_vec().into(), values: vec![value.to_vec().into()], ..Record::default() };
             let mut keys = Vec::new();
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn no_line_causes_a_panic() {
-        dynamo_test_support::fuzz::with_rubbish(500, |rubbish| {
+        dynamo_test_support::fuzz::with_random_bytes(500, |rubbish| {
             for begin in ["", "{", r#"{"key":""#, r#"{"key":"k","values":[{"base64":""#] {
                 let _ = Line::read(&[begin.as_bytes(), rubbish].concat());
             }

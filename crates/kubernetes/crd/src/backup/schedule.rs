@@ -61,11 +61,11 @@ pub struct DynamoBackupScheduleSpec {
     pub destination: Location,
     /// The buckets to back up. Without buckets and tables, the backups have everything.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), cluster_name(length(min = 1, max = 64)))]
+    #[schemars(length(max = 256), inner(length(min = 1, max = 64)))]
     pub buckets: Vec<String>,
     /// The DynamoDB tables to back up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), cluster_name(length(min = 1, max = 255)))]
+    #[schemars(length(max = 256), inner(length(min = 1, max = 255)))]
     pub tables: Vec<String>,
     /// Which nodes have to answer, as in a DynamoBackup.
     #[serde(default)]

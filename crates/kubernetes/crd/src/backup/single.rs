@@ -38,11 +38,11 @@ pub struct DynamoBackupSpec {
     pub destination: Location,
     /// The buckets to back up. Without buckets and tables, the backup has everything.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), cluster_name(length(min = 1, max = 64)))]
+    #[schemars(length(max = 256), inner(length(min = 1, max = 64)))]
     pub buckets: Vec<String>,
     /// The DynamoDB tables to back up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), cluster_name(length(min = 1, max = 255)))]
+    #[schemars(length(max = 256), inner(length(min = 1, max = 255)))]
     pub tables: Vec<String>,
     /// Which nodes have to answer. `Quorum`: enough to see every acknowledged write of tables and strict buckets. A
     /// backup with a sloppy bucket is marked as partial if a node is down. `AllNodes`: all of them.

@@ -39,24 +39,24 @@ pub struct DynamoAccessKeySpec {
     pub cluster: String,
     /// The tables whose items and streams the key may read. A trailing `*` matches any rest of a name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), cluster_name(length(max = 256), regex(pattern = TABLES)))]
+    #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
     pub read: Vec<String>,
     /// The tables whose items it may write and delete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), cluster_name(length(max = 256), regex(pattern = TABLES)))]
+    #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
     pub write: Vec<String>,
     /// The tables that it may create, change and delete. An application needs no such right for a DynamoTable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), cluster_name(length(max = 256), regex(pattern = TABLES)))]
+    #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
     pub manage: Vec<String>,
     /// The folders to which it may export the tables that it reads, each as `s3://BUCKET/FOLDER`. The archiver writes
     /// there with its own S3 keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), cluster_name(length(max = 512), regex(pattern = FOLDER)))]
+    #[schemars(length(max = 16), inner(length(max = 512), regex(pattern = FOLDER)))]
     pub export_to: Vec<String>,
     /// The folders from which it may import the tables that it manages and writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), cluster_name(length(max = 512), regex(pattern = FOLDER)))]
+    #[schemars(length(max = 16), inner(length(max = 512), regex(pattern = FOLDER)))]
     pub import_from: Vec<String>,
     /// The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of
     /// 4 KiB. Default: no limit.

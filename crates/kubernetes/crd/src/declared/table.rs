@@ -167,7 +167,7 @@ pub struct Projection {
     pub projection_type: ProjectionType,
     /// With `INCLUDE`: the further attributes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(min = 1, max = 20), cluster_name(length(min = 1, max = 255)))]
+    #[schemars(length(min = 1, max = 20), inner(length(min = 1, max = 255)))]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub non_key_attributes: Vec<String>,
 }

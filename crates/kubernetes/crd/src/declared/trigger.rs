@@ -76,7 +76,7 @@ pub struct DynamoTriggerSpec {
     pub bisect_batch_on_function_error: bool,
     /// With `ReportBatchItemFailures`, the handler names the records that have failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 1), cluster_name(length(max = 23), regex(pattern = "^ReportBatchItemFailures$")))]
+    #[schemars(length(max = 1), inner(length(max = 23), regex(pattern = "^ReportBatchItemFailures$")))]
     pub function_response_types: Vec<String>,
     /// Which records the handler gets. Default: all.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -24,7 +24,7 @@ pub struct PlannedStep {
     pub state: StepState,
     /// What it waits for, a sentence each, up to 8.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 8), cluster_name(length(max = 512)))]
+    #[schemars(length(max = 8), inner(length(max = 512)))]
     pub waits_for: Vec<String>,
 }
 

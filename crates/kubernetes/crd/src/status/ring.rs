@@ -34,7 +34,7 @@ pub struct RingChange {
     pub steps_done: u32,
     /// Up to 8 sentences that say what blocks the change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 8), cluster_name(length(max = 512)))]
+    #[schemars(length(max = 8), inner(length(max = 512)))]
     pub waits_for: Vec<String>,
 }
 

@@ -27,7 +27,7 @@ pub struct TlsStatus {
     pub certificates_end_at: Option<Time>,
     /// Nodes that have not loaded what the phase needs, up to 32.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32), cluster_name(length(max = 63)))]
+    #[schemars(length(max = 32), inner(length(max = 63)))]
     pub behind: Vec<String>,
 }
 

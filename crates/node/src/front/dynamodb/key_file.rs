@@ -252,7 +252,7 @@ mod tests {
 
     #[test]
     fn any_text_is_read_or_refused() {
-        dynamo_test_support::fuzz::with_rubbish(5_000, |bytes| {
+        dynamo_test_support::fuzz::with_random_bytes(5_000, |bytes| {
             let (start, end) = FILE.split_at(bytes.len() % FILE.len());
             let _ = parse(&format!("{start}{}{end}", String::from_utf8_lossy(bytes)));
         });

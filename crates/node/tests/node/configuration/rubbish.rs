@@ -27,7 +27,7 @@ fn has_line_and_column(problem: &str) -> bool {
 #[test]
 fn arbitrary_text_in_any_source_never_panics() {
     let keys = keys();
-    dynamo_test_support::fuzz::with_rubbish(1_500, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(1_500, |bytes| {
         let text = String::from_utf8_lossy(bytes).into_owned();
         let (key, _) = &keys[bytes.first().copied().unwrap_or_default() as usize % keys.len()];
         is_told(load(Some(("node.yaml", &text)), [], &[]));

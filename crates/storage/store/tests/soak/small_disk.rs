@@ -11,14 +11,14 @@ use dynamo_ring::Partition;
 use dynamo_store::{
     CompactionPhase, DataDir, DiskState, Op, RecordKey, Settings, SpaceProbe, Store, StoreError, disk_probe,
 };
-use dynamo_test_support::processes::{order, run_to_end, this_test};
+use dynamo_test_support::processes::{child_argument, run_to_end, this_test};
 use dynamo_version::Causality;
 
 use crate::support::*;
 
 /// Runs the rest of a test in a child process, which has a file system of this size.
 fn on_a_disk_of(mib: u64, test: impl FnOnce(&Path)) {
-    if let Some(order) = order() {
+    if let Some(order) = child_argument() {
         test(order.as_ref());
         return println!("small disk: passed");
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_engine::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Scan, Space};
 use dynamo_store::{CompactionPhase, DataDir, Settings};
 use dynamo_test_long::long;
-use dynamo_test_support::processes::{order, this_test};
+use dynamo_test_support::processes::{child_argument, this_test};
 use tempfile::TempDir;
 
 use crate::support::*;
@@ -99,8 +99,8 @@ fn child_converts(dir: &Path) {
 #[long]
 #[test]
 fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later() {
-    if let Some(order) = order() {
-        return child_converts(order.as_ref());
+    if let Some(order) = child_argument() {
+        return child_converts(child_argument.as_ref());
     }
     let original = old_directory(20, 10_000);
     let work = tempfile::tempdir().unwrap();

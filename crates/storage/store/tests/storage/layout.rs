@@ -153,7 +153,7 @@ fn keys_and_their_numbers_are_those_of_all_directory_formats() {
 #[long]
 #[test]
 fn fuzz_the_key_decoders() {
-    dynamo_test_support::fuzz::with_rubbish(200_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(200_000, |bytes| {
         let mut bytes = bytes.to_vec();
         // Corrects the hash if there is a place for it. Otherwise hardly any key would pass the check.
         if let Some(end) = bytes.windows(2).skip(4).position(|pair| pair == [0, 1]) {
@@ -175,7 +175,7 @@ fn fuzz_the_key_decoders() {
 #[long]
 #[test]
 fn fuzz_the_record_decoder() {
-    dynamo_test_support::fuzz::with_rubbish(200_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(200_000, |bytes| {
         let (key, bytes) = bytes.split_at(bytes.len().min(3));
         if let Ok(record) = Record::decode(key, Bytes::copy_from_slice(bytes)) {
             assert_eq!(record.encode(key), bytes);

@@ -17,7 +17,7 @@ use dynamo_store::{
 use dynamo_test_long::long;
 use dynamo_test_support::{
     chance::{Chance, seed},
-    processes::{order, this_test},
+    processes::{child_argument, this_test},
 };
 use proptest::prelude::*;
 
@@ -96,7 +96,7 @@ fn write_and_kill(path: &Path, durability: &str, from: u64, count: usize, acknow
 }
 
 fn kill_at_random_moments(name: &str) {
-    if let Some(order) = order() {
+    if let Some(order) = child_argument() {
         return child_writes_until_killed(&order);
     }
     let dir = tempfile::tempdir().unwrap();

@@ -41,7 +41,7 @@ pub fn path(release: &str, name: &str) -> PathBuf {
 
 /// Prepares three nodes with the disks of 0.2.0, which have the [sample](super::sample). It starts none.
 pub fn nodes_of_0_2_0(settings: &Value) -> Nodes {
-    let nodes = Nodes::put_down_with(3, settings);
+    let nodes = Nodes::prepare_with(3, settings);
     unpack(&path("0.2.0", "nodes.tar.gz"), nodes.data_dir("node-1").ancestors().nth(2).unwrap());
     nodes
 }

@@ -5,8 +5,8 @@ pub mod api;
 pub mod fixtures;
 pub mod folders;
 pub mod handler;
+pub mod other_cluster;
 pub mod sample;
-pub mod strangers;
 pub mod types;
 
 use std::path::PathBuf;
@@ -24,7 +24,7 @@ pub fn program() -> PathBuf {
 
 /// For nodes with the DynamoDB API, of which no request may fail. Neither a busy machine nor a test that holds up a
 /// store makes a request time out, or a node count as down.
-pub fn patient_settings() -> Value {
+pub fn long_timeout_settings() -> Value {
     let ms = TIMEOUT.as_secs() * 1000;
     json!({
         "dynamodb": { "listen": "$DYNAMODB", "auth": "none" },

@@ -49,7 +49,7 @@ impl Caller<'_> {
     }
 
     /// Repeats a command that needs all nodes. On a busy machine a node may seem to be down.
-    pub fn insist(&self, line: &str) {
+    pub fn retry(&self, line: &str) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let output = self.run(line);
@@ -81,11 +81,11 @@ fn ttl() -> Value {
 
 /// Writes the data into a cluster. `write_sample` in `fixtures/make.py` writes the same.
 pub fn write(caller: &Caller, api: &Api) {
-    caller.insist("bucket create accounts --mode table");
+    caller.retry("bucket create accounts --mode table");
     caller.ok("put alice --bucket accounts --add 42");
     caller.ok("bucket create carts");
     caller.ok("put stale value --bucket carts -w 3");
-    caller.insist("bucket delete carts --yes");
+    caller.retry("bucket delete carts --yes");
     caller.ok("bucket create carts");
     caller.ok("put alice book --bucket carts -w 3");
     caller.ok("put alice tea --bucket carts -w 3");

@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn any_text_has_as_many_rows_as_were_tracked() {
-        dynamo_test_support::fuzz::with_rubbish(2000, |rubbish| {
+        dynamo_test_support::fuzz::with_random_bytes(2000, |rubbish| {
             let text = Vec::from_iter(rubbish.iter().map(|byte| b"a1.,;\"\"\r\n \xff"[usize::from(*byte) % 11]));
             let mut rows = Rows::new(text.as_slice(), b',');
             while let Some(row) = rows.next().transpose() {

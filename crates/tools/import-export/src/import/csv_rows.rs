@@ -442,7 +442,7 @@ mod tests {
     #[test]
     fn no_text_causes_a_panic() {
         let declared = Declared::of_keys(&[("a".to_owned(), "N".to_owned())]).unwrap();
-        dynamo_test_support::fuzz::with_rubbish(2000, |rubbish| {
+        dynamo_test_support::fuzz::with_random_bytes(2000, |rubbish| {
             let text = Vec::from_iter(rubbish.iter().map(|byte| b"a1.,;\"\"\r\n \xff"[usize::from(*byte) % 11]));
             let _ = read([b"a;b\n", &text[..]].concat().as_slice(), &declared, drop, |_, _| ControlFlow::Continue(()));
         });

@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn no_document_causes_a_panic() {
         let declared = Declared::of_keys(&[("a".to_owned(), "S".to_owned())]);
-        dynamo_test_support::fuzz::with_rubbish(500, |rubbish| {
+        dynamo_test_support::fuzz::with_random_bytes(500, |rubbish| {
             for begin in ["{", r#"{"a":"","b":"#, r#"{"a":{"S":"#, r#"{"Items":["#, r#"{"T":[{"PutRequest":{"Item":"#] {
                 let _ = Document::of(Ok([begin.as_bytes(), rubbish].concat().into()), declared.as_ref());
             }

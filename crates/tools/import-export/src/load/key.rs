@@ -243,7 +243,7 @@ mod tests {
     /// Files may contain anything.
     #[test]
     fn any_bytes_have_a_key_or_a_reason() {
-        dynamo_test_support::fuzz::with_rubbish(20_000, |bytes| {
+        dynamo_test_support::fuzz::with_random_bytes(20_000, |bytes| {
             let _ = key_of(bytes, "a.b");
         });
     }

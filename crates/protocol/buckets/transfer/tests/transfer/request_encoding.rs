@@ -127,7 +127,7 @@ fn check(bytes: &Bytes) {
 
 #[test]
 fn arbitrary_bytes_never_panic_and_have_one_spelling() {
-    dynamo_test_support::fuzz::with_rubbish(20_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(20_000, |bytes| {
         check(&Bytes::copy_from_slice(bytes));
         // Most random bytes fail at the first one. These go on to the fields.
         for kind in 1..=9 {

@@ -95,7 +95,7 @@ fn a_long_bucket_is_not_taken_for_a_short_one() {
 
 #[test]
 fn arbitrary_bytes_open_nothing() {
-    dynamo_test_support::fuzz::with_rubbish(50_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(50_000, |bytes| {
         assert!(codec().open("carts", b"alice", bytes).is_err());
         assert!(codec().open("carts", b"alice", &[&[CONTEXT_FORMAT], bytes].concat()).is_err());
     });

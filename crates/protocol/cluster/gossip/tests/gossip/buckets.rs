@@ -130,7 +130,7 @@ pub fn create(world: &mut World, node: usize, bucket: &Bucket) {
 
 #[test]
 fn buckets_created_everywhere_at_once_are_soon_known_everywhere() {
-    let mut world = World::of_strangers(20, &[0], 1);
+    let mut world = World::of_seeded(20, &[0], 1);
     world.loss = 20;
     world.run(20);
     for node in 0..20 {

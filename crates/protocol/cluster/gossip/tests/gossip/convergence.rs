@@ -19,7 +19,7 @@ proptest! {
     #[long]
     #[test]
     fn fifty_nodes_that_know_only_seeds_come_to_know_each_other(seed in any::<u64>(), loss in 0..=30u64) {
-        let mut world = World::of_strangers(50, &[0, 1, 2], seed);
+        let mut world = World::of_seeded(50, &[0, 1, 2], seed);
         world.loss = loss;
         world.rounds_until(bound(50), "all know all", World::all_know_all);
     }
@@ -32,7 +32,7 @@ proptest! {
     fn five_nodes_that_know_only_seeds_come_to_know_each_other(
         seed in any::<u64>(), loss in 0..=30u64, doubled in 0..=30u64, late in any::<bool>(),
     ) {
-        let mut world = World::of_strangers(5, &[0, 1], seed);
+        let mut world = World::of_seeded(5, &[0, 1], seed);
         world.loss = loss;
 world.doubled = doubled;
         if late {
@@ -47,7 +47,7 @@ proptest! {
 
     #[test]
     fn halves_that_came_up_apart_find_each_other_by_the_seeds(seed in any::<u64>(), loss in 0..=30u64) {
-        let mut world = World::of_strangers(8, &[0, 4], seed);
+        let mut world = World::of_seeded(8, &[0, 4], seed);
         for (left, right) in (0..4).flat_map(|left| (4..8).map(move |right| (left, right))) {
             world.cut_both_ways(left, right);
         }
@@ -91,7 +91,7 @@ fn quiet_round(world: &mut World) -> (usize, usize) {
 #[test]
 fn with_nothing_new_a_round_is_one_request_and_one_empty_answer_for_each_node() {
     for nodes in [2, 5, 30] {
-        let mut world = World::of_strangers(nodes, &[0, 1], nodes as u64);
+        let mut world = World::of_seeded(nodes, &[0, 1], nodes as u64);
         let settled = |world: &World| {
             let all_up = |node| (0..nodes).all(|other| world.state(node, other) == PeerState::Up);
             world.all_know_all() && (0..nodes).all(all_up)
@@ -110,7 +110,7 @@ fn with_nothing_new_a_round_is_one_request_and_one_empty_answer_for_each_node() 
 
 #[test]
 fn a_dead_node_costs_each_other_one_request_and_its_two_helpers_a_round() {
-    let mut world = World::of_strangers(6, &[0, 1], 5);
+    let mut world = World::of_seeded(6, &[0, 1], 5);
     world.run(100);
     world.stop(5, Health::Gone);
     let down = |world: &World| (0..5).all(|node| world.state(node, 5) == PeerState::Down);
@@ -177,7 +177,7 @@ fn what_a_few_nodes_store_is_news_each_second_and_that_they_hold_hints_at_once()
 #[test]
 fn a_seed_that_restarts_learns_again_of_the_nodes_that_joined_later() {
     for seed in 0..20 {
-        let mut world = World::of_strangers(3, &[0], seed);
+        let mut world = World::of_seeded(3, &[0], seed);
         let settled = world.now + 30 * ROUND;
         world.rounds_until(40, "all have answered all", |world| world.now >= settled);
         world.restart(0, Gossip::new(info(0), 2, vec![address(0)], Vec::new(), SETTINGS));

@@ -156,7 +156,7 @@ fn held_answers_round_trip() {
 
 #[test]
 fn arbitrary_bytes_never_panic() {
-    dynamo_test_support::fuzz::with_rubbish(20_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(20_000, |bytes| {
         for kind in 0..14 {
             let bytes = Bytes::from([&[kind], bytes].concat());
             let _ = (MaintenanceRequest::decode(&bytes), MaintenanceResponse::decode(&bytes));

@@ -108,7 +108,7 @@ proptest! {
 #[long]
 #[test]
 fn arbitrary_bytes_never_panic_and_are_canonical_or_refused() {
-    dynamo_test_support::fuzz::with_rubbish(50_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(50_000, |bytes| {
         takes_only_canonical(bytes);
         takes_only_canonical(&[&[FORMAT], bytes].concat());
         for kind in 1..=7 {

@@ -83,7 +83,7 @@ fn each_byte_changed_under_a_fitting_check_never_panics() {
 
 #[test]
 fn arbitrary_bytes_never_panic() {
-    dynamo_test_support::fuzz::with_rubbish(20_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(20_000, |bytes| {
         takes_only_rings(bytes);
         takes_only_rings(&checked(bytes));
         takes_only_rings(&checked(&[&[FORMAT], bytes].concat()));

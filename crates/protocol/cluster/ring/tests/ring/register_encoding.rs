@@ -139,7 +139,7 @@ fn each_byte_changed_under_a_fitting_check_never_panics() {
 
 #[test]
 fn arbitrary_bytes_never_panic() {
-    dynamo_test_support::fuzz::with_rubbish(20_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(20_000, |bytes| {
         takes_only_its_own(bytes);
         for kind in *b"VS" {
             takes_only_its_own(&checked(&[&[kind, REGISTER_FORMAT], bytes].concat()));

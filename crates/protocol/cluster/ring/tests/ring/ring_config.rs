@@ -340,7 +340,7 @@ fn damaged_bytes_are_refused_and_never_a_panic() {
     }
     let newer = [&[b'C', 10][..], &bytes[2..]].concat();
     assert_eq!(RingConfig::decode(&newer), Err(RingConfigError::NewerFormat { found: 10 }));
-    dynamo_test_support::fuzz::with_rubbish(20_000, |bytes| {
+    dynamo_test_support::fuzz::with_random_bytes(20_000, |bytes| {
         let _ = RingConfig::decode(bytes);
         let _ = RingConfig::decode(&[&[b'C', 1][..], bytes].concat());
         let _ = RingConfig::decode(&[&[b'C', 2][..], bytes].concat());

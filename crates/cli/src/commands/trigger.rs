@@ -8,9 +8,9 @@ use dynamo_copy_and_trigger::trigger::{
     filter::{self, PATTERNS_MAX, Pattern},
 };
 use dynamo_copy_and_trigger_host::HttpFunction;
-use dynamo_dynamodb_client::host::Transport;
+use dynamo_dynamodb_client::{host::Transport, stream::Start};
 use dynamo_dynamodb_http::{HttpTransport, Process, failure, unsent, wall_ms};
-use dynamo_dynamodb_server::streams::{Start, Watermark};
+use dynamo_dynamodb_server::streams::Watermark;
 use dynamo_process::signals::Stop;
 use indicatif::HumanCount;
 use reqwest::Url;

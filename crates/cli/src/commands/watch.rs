@@ -11,14 +11,11 @@ use dynamo_dynamodb_client::{
     Client, DynamoDb, Error,
     host::{HttpResponse, LocalBoxFuture, Transport, race},
     retry::Backoff,
-    stream::{CaughtUp, Position, Search, Shard, StreamEnd, StreamReader},
+    stream::{Bookmark, CaughtUp, Position, Search, Shard, Start, StreamEnd, StreamReader},
     types::DescribeTable,
 };
 use dynamo_dynamodb_http::{failure, unsent};
-use dynamo_dynamodb_server::{
-    Operation,
-    streams::{Bookmark, Start},
-};
+use dynamo_dynamodb_server::Operation;
 use dynamo_import_export::checkpoint::{Checkpoint, Throttle};
 use dynamo_output::errln;
 use dynamo_process::signals::Stop;

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_dynamodb_server::{
-    ApiError, Operation,
-    streams::{Bookmark, Follower, NextStep, Start, StreamProblem},
-};
+use dynamo_dynamodb_client::stream::{Bookmark, Start, StreamProblem};
+use dynamo_dynamodb_server::{ApiError, Operation};
+use dynamo_test_follower::{Follower, NextStep};
 use serde_json::{Value as Json, json};
 
 use crate::{

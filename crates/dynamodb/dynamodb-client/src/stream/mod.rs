@@ -3,7 +3,9 @@
 //!
 //! An empty page does not show that no record follows. Only a watermark or the stream's end proves that.
 
+mod bookmark;
 mod shard;
+mod shard_reader;
 
 use std::{
     cell::RefCell,
@@ -11,14 +13,18 @@ use std::{
     future::pending,
 };
 
-use dynamo_dynamodb_server::streams::{Bookmark, Parents, ShardCursor, Start, Watermark};
+use dynamo_dynamodb_server::streams::Watermark;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub(crate) use self::shard::PAGE_PAUSE_MS;
-pub use self::shard::Shard;
+pub use self::{
+    bookmark::{Bookmark, Parents, ShardCursor, Start},
+    shard::Shard,
+    shard_reader::{ShardReader, StreamProblem},
+};
 use crate::{Client, DynamoDb, Error, Result, Rule, host::race, json::text, types::DescribeStream};
 
 /// The pauses between two listings: while a shard is awaited, and otherwise. AWS allows ten calls a second.

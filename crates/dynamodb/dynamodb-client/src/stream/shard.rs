@@ -2,13 +2,10 @@
 
 use std::cell::RefCell;
 
-use dynamo_dynamodb_server::{
-    Operation,
-    streams::{ShardCursor, ShardReader, Start},
-};
+use dynamo_dynamodb_server::Operation;
 use serde_json::Value;
 
-use super::{Position, ReaderState, StreamReader, TRIMMED, time_ms};
+use super::{Position, ReaderState, ShardCursor, ShardReader, Start, StreamReader, TRIMMED, time_ms};
 use crate::{DynamoDb, Result};
 
 /// The least time between two pages of another server. Lambda asks as often, and AWS bills each call.

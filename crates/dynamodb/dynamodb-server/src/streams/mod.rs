@@ -1,11 +1,8 @@
-//! The operations of DynamoDB Streams, and the parts of a client that follows one table.
+//! The operations of DynamoDB Streams. Our readers also use the formats of its positions.
 
-mod bookmark;
 mod describe;
-mod follower;
 pub(crate) mod names;
 mod records;
-mod shard_reader;
 mod watermark;
 
 use bytes::Bytes;
@@ -14,10 +11,8 @@ use dynamo_table_layer::streams::ended::{self, ReadableStream};
 use serde::Deserialize;
 
 pub use self::{
-    bookmark::{Bookmark, Parents, ShardCursor, Start},
-    follower::{Follower, NextStep},
-    shard_reader::{ShardReader, StreamProblem},
-    watermark::Watermark,
+    names::{Sequence, ShardIterator, shard_number},
+    watermark::{Share, Watermark},
 };
 use crate::{
     Operation,

@@ -56,18 +56,21 @@ pub(super) fn shard_id(ShardName { created_ms, number }: ShardName) -> String {
 }
 
 /// The number in the id of one of our shards.
-pub(super) fn shard_number(id: &str) -> Option<u32> {
+pub fn shard_number(id: &str) -> Option<u32> {
     u32::from_str_radix(id.rsplit('-').next()?, 16).ok()
 }
 
 /// A place in a stream: the record with this position in the shard with this number. Position 0 is the shard's start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Sequence {
+pub struct Sequence {
+    /// The shard's number.
     pub shard: u32,
+    /// The record's position in it.
     pub position: u64,
 }
 
 impl Sequence {
+    /// `None` for a text that is not one of our sequence numbers.
     pub fn parse(text: &str) -> Option<Sequence> {
         let digits = text.strip_prefix('1').filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
         let (shard, position) = digits.split_at_checked(digits.len().checked_sub(20)?)?;
@@ -82,24 +85,25 @@ impl std::fmt::Display for Sequence {
 }
 
 /// An iterator is `ARN|SEQUENCE|KIND|TIME|CHECKSUM`. It gives no rights, so the checksum needs no secret.
-pub(super) struct ShardIterator<'a> {
-    pub arn: &'a str,
+pub struct ShardIterator<'a> {
+    pub(super) arn: &'a str,
     /// Reading goes on after this record.
     pub after: Sequence,
     /// Whether it passes over trimmed records.
     pub is_horizon: bool,
-    pub issued_ms: u64,
+    pub(super) issued_ms: u64,
 }
 
 impl<'a> ShardIterator<'a> {
     /// Its text. An iterator is genuine if this gives the text from which it was parsed.
-    pub fn seal(&self, stream_id: u64) -> String {
+    pub(super) fn seal(&self, stream_id: u64) -> String {
         let ShardIterator { arn, after, is_horizon, issued_ms } = self;
         let text = format!("{arn}|{after}|{}|{issued_ms}", u8::from(*is_horizon));
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &stream_id.to_be_bytes()), text.as_bytes());
         format!("{text}|{:016x}", u64::from_be_bytes(*tag.as_ref().first_chunk().expect("a tag has 32 bytes")))
     }
 
+    /// `None` for another server's iterator. It does not check the checksum.
     pub fn parse(text: &'a str) -> Option<Self> {
         let [_, issued_ms, kind, after, arn] = Vec::from_iter(text.rsplitn(5, '|'))[..] else { return None };
         Some(Self { arn, after: Sequence::parse(after)?, is_horizon: kind == "1", issued_ms: issued_ms.parse().ok()? })

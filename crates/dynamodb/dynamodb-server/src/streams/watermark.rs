@@ -17,10 +17,12 @@ pub struct Watermark {
 
 /// How much of a shard lies in front of a watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Share {
+pub enum Share {
     /// The shard began later.
     Nothing,
+    /// The records up to this position.
     UpTo(u64),
+    /// The shard was closed.
     All,
 }
 
@@ -42,11 +44,18 @@ impl Watermark {
         self.label == other.label && other.ends.iter().all(is_passed) && self.ends.iter().all(was_open)
     }
 
-    pub(super) fn last_shard(&self) -> u32 {
+    /// The last position in each shard that was open.
+    pub fn ends(&self) -> &[Sequence] {
+        &self.ends
+    }
+
+    /// The number of the newest shard.
+    pub fn last_shard(&self) -> u32 {
         self.ends.last().expect("an enabled stream has an open shard").shard
     }
 
-    pub(super) fn share_of(&self, shard: u32) -> Share {
+    /// How much of the shard with this number lies in front of it.
+    pub fn share_of(&self, shard: u32) -> Share {
         match self.ends.iter().find(|end| end.shard == shard) {
             Some(end) => Share::UpTo(end.position),
             None if shard < self.last_shard() => Share::All,

@@ -3,7 +3,6 @@
 mod absent_features;
 mod arns;
 mod batches;
-mod bookmarks;
 mod expressions;
 mod fields;
 mod formats;

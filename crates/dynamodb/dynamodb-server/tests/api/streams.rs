@@ -1,11 +1,10 @@
 //! Streams: their records, their shards, their end, and what they refuse.
 
-use dynamo_dynamodb_server::{
-    Api, Rights,
-    streams::{Bookmark, Follower, NextStep, Start, StreamProblem},
-};
+use dynamo_dynamodb_client::stream::{Bookmark, Start, StreamProblem};
+use dynamo_dynamodb_server::{Api, Rights};
 use dynamo_item::Error;
 use dynamo_table_layer::streams::StreamLimits;
+use dynamo_test_follower::{Follower, NextStep};
 use dynamo_test_long::long;
 
 use crate::{

@@ -1,6 +1,7 @@
 //! A watermark lies behind all acknowledged writes, or is refused.
 
-use dynamo_dynamodb_server::streams::{Bookmark, ShardCursor, Start, Watermark};
+use dynamo_dynamodb_client::stream::{Bookmark, ShardCursor, Start};
+use dynamo_dynamodb_server::streams::Watermark;
 use dynamo_item::{Action, Error, Request, transaction::Step};
 
 use crate::{

@@ -14,8 +14,10 @@ use dynamo_dynamodb_client::{
     Error, Result,
     host::{Host, Transport, race},
     json::text,
+    stream::{Bookmark, Start},
 };
-use dynamo_dynamodb_server::streams::{Bookmark, Follower, NextStep, Start};
+
+use dynamo_test_follower::{Follower, NextStep};
 use futures_util::future::join;
 use serde_json::Value;
 

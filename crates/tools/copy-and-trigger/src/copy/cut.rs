@@ -5,10 +5,9 @@
 
 use dynamo_dynamodb_client::{
     DynamoDb, Error, Result,
-    stream::{self, Position},
+    stream::{self, Bookmark, Position},
     types::{UntagResource, UpdateContinuousBackups, UpdateTimeToLive},
 };
-use dynamo_dynamodb_server::streams::Bookmark;
 use futures_util::future::{try_join, try_join_all};
 
 use super::{Move, Proof, Run, TAG, TableCopy, definition::Definitions, late::LateWrites};

@@ -10,9 +10,8 @@ use std::{cell::Cell, convert::Infallible, future::pending};
 use dynamo_dynamodb_client::{
     BATCH_ITEMS, Error, Result,
     host::unless,
-    stream::{CaughtUp, Search, Shard, StreamReader, time_ms},
+    stream::{CaughtUp, Search, Shard, Start, StreamReader, time_ms},
 };
-use dynamo_dynamodb_server::streams::Start;
 use dynamo_text::counted;
 use serde_json::Value;
 

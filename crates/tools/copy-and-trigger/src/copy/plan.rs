@@ -4,10 +4,10 @@ use dynamo_dynamodb_client::{
     DynamoDb, Error, Result, Rule,
     definition::Key,
     retry::Backoff,
-    stream::Position,
+    stream::{Bookmark, Position},
     types::{TableDescription, Tag, TagResource},
 };
-use dynamo_dynamodb_server::{Operation, streams::Bookmark};
+use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
 use super::{

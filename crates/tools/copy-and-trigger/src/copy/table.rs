@@ -9,9 +9,8 @@ use std::{
 use dynamo_dynamodb_client::{
     Error, Result, Rule,
     host::race,
-    stream::{CaughtUp, Search, Shard, StreamEnd, StreamReader, label, time_ms},
+    stream::{CaughtUp, Search, Shard, Start, StreamEnd, StreamReader, label, time_ms},
 };
-use dynamo_dynamodb_server::streams::Start;
 use tokio::sync::Mutex;
 
 use super::{

@@ -28,13 +28,10 @@ use std::{
 use dynamo_dynamodb_client::{
     Client, DynamoDb, Error, Result, Rule,
     host::{Host, Transport, unless},
-    stream::{self, Position, label},
+    stream::{self, Position, Start, label},
     types::{DescribeTable, TableDescription},
 };
-use dynamo_dynamodb_server::{
-    Operation,
-    streams::{Start, Watermark},
-};
+use dynamo_dynamodb_server::{Operation, streams::Watermark};
 use serde_json::json;
 
 pub use self::{

@@ -9,10 +9,9 @@ use std::{
 use dynamo_dynamodb_client::{
     Error, Result, Rule,
     host::{LocalBoxFuture, race, unless},
-    stream::{Position, StreamReader, label},
+    stream::{Bookmark, Position, Start, StreamReader, label},
     types::TableDescription,
 };
-use dynamo_dynamodb_server::streams::{Bookmark, Start};
 use tokio::sync::Semaphore;
 
 use super::{

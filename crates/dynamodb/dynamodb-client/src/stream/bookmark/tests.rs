@@ -1,7 +1,8 @@
 //! How a bookmark takes the shards that a stream lists.
 
-use dynamo_dynamodb_server::streams::{Bookmark, ShardCursor, Start};
-use serde_json::{Value as Json, json};
+use serde_json::json;
+
+use super::*;
 
 fn shard(id: &str, parent: Option<&str>, first: &str) -> Json {
     json!({ "ShardId": id, "ParentShardId": parent, "SequenceNumberRange": { "StartingSequenceNumber": first } })

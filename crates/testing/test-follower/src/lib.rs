@@ -1,15 +1,12 @@
-//! A client that reads all shards of a table's stream, parents before their children. It makes no calls itself.
-//! Tests and the simulator check streams with it. Programs use the reader of `dynamo_dynamodb_client`.
+//! Checks the streams of the server in its tests and in the simulator. It reads all shards, parents before their
+//! children. Unlike the reader of programs, it has no clock and makes no calls: its caller decides when each call is
+//! made and how it fails.
 
 use std::collections::{BTreeMap, VecDeque};
 
+use dynamo_dynamodb_client::stream::{Bookmark, Parents, ShardCursor, ShardReader, Start, StreamProblem};
+use dynamo_dynamodb_server::Operation;
 use serde_json::{Value as Json, json};
-
-use super::{
-    bookmark::{Bookmark, Parents, ShardCursor, Start},
-    shard_reader::{ShardReader, StreamProblem},
-};
-use crate::Operation;
 
 /// What the follower's caller does next.
 #[derive(Debug, PartialEq)]
@@ -100,7 +97,7 @@ impl Follower {
             if reply["LastEvaluatedStreamArn"].is_null() {
                 let newest =
                     std::mem::take(listed).pop().and_then(|value| value["StreamArn"].as_str().map(str::to_owned));
-                self.bookmark.stream = newest.ok_or(StreamProblem::NoStream)?;
+                self.bookmark.stream = newest.ok_or_else(|| StreamProblem::Refused("no stream".to_owned()))?;
             }
             return Ok(Vec::new());
         }

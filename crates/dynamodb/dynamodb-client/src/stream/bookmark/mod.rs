@@ -1,14 +1,13 @@
 //! How far a reader of a stream is in each shard, and which shards it may read next. The stream may be of any server.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 
+use dynamo_dynamodb_server::streams::{Sequence, Share, Watermark, shard_number};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-
-use super::{
-    names::{Sequence, shard_number},
-    watermark::{Share, Watermark},
-};
 
 /// Where a reader without a bookmark begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,7 +132,7 @@ impl Bookmark {
                 self.shards.insert(id.to_owned(), cursor);
             }
         }
-        watermark.ends.iter().any(|end| !listed.contains_key(&end.shard))
+        watermark.ends().iter().any(|end| !listed.contains_key(&end.shard))
     }
 
     /// The unfinished shards whose parents are finished.

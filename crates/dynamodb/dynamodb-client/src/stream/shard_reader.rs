@@ -1,18 +1,13 @@
 //! Reads one shard of a stream, which may be of any server. It makes no calls itself.
 
+use dynamo_dynamodb_server::{Operation, streams::ShardIterator};
 use serde_json::{Value as Json, json};
 
-use super::{
-    bookmark::{ShardCursor, Start},
-    names::ShardIterator,
-};
-use crate::Operation;
+use super::{ShardCursor, Start};
 
 /// Why a reader can't go on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StreamProblem {
-    /// The table has no stream.
-    NoStream,
     /// Records that it has not read were deleted because of their age.
     Missed,
     /// A call was refused, with this message.

@@ -106,8 +106,8 @@ fn child_fills_a_journal(folder: &Path) {
 /// power cut could remove an acknowledged write from both. In fjall: `journal/writer.rs`, `Writer::rotate`.
 #[test]
 fn a_journal_is_synced_in_full_before_it_has_a_successor() {
-    if let Some(order) = child_argument() {
-        return child_fills_a_journal(order.as_ref());
+    if let Some(argument) = child_argument() {
+        return child_fills_a_journal(argument.as_ref());
     }
     let dir = tempfile::tempdir().unwrap();
     let library = file_operations::library(dir.path());

@@ -104,8 +104,8 @@ mod tests {
     const ENDED: i32 = 7;
 
     /// Checks that earlier keys are there, writes a key, and exits at once, whatever its threads are doing.
-    fn child_writes_and_ends_at_once(order: &str) {
-        let (key, folder) = order.split_once(' ').unwrap();
+    fn child_writes_and_ends_at_once(argument: &str) {
+        let (key, folder) = argument.split_once(' ').unwrap();
         let key = key.parse().unwrap();
         let folder = Path::new(folder);
         let before = journal::newest(folder).unwrap();
@@ -123,8 +123,8 @@ mod tests {
 
     #[test]
     fn an_opened_journal_has_a_successor_of_full_length_soon_and_nothing_is_lost_whenever_it_ends() {
-        if let Some(order) = child_argument() {
-            return child_writes_and_ends_at_once(&order);
+        if let Some(argument) = child_argument() {
+            return child_writes_and_ends_at_once(&argument);
         }
         let folder = tempfile::tempdir().unwrap();
         for key in 0..8 {

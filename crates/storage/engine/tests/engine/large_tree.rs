@@ -246,8 +246,8 @@ fn no_step_of_a_drain_begins_without_room() {
 #[long]
 #[test]
 fn an_old_store_gets_large_files_and_a_kill_on_the_way_loses_nothing() {
-    if let Some(order) = child_argument() {
-        return compact(&engine_in(child_argument.as_ref()));
+    if let Some(argument) = child_argument() {
+        return compact(&engine_in(argument.as_ref()));
     }
     let original = folder();
     let mut model = Model::new(original.path());
@@ -263,10 +263,9 @@ fn an_old_store_gets_large_files_and_a_kill_on_the_way_loses_nothing() {
 #[long]
 #[test]
 fn the_smallest_large_tree_survives_kills_all_through_its_first_compaction() {
-    if let Some(order) = child_argument() {
+    if let Some(argument) = child_argument() {
         let engine =
-            FjallEngine::open(FjallSettings { table_bytes: 4, ..FjallSettings::new(Path::new(&child_argument)) })
-                .unwrap();
+            FjallEngine::open(FjallSettings { table_bytes: 4, ..FjallSettings::new(Path::new(&argument)) }).unwrap();
         assert!(engine.needs_drains());
         return compact(&engine);
     }
@@ -281,8 +280,8 @@ fn the_smallest_large_tree_survives_kills_all_through_its_first_compaction() {
 #[long]
 #[test]
 fn a_kill_in_an_early_step_loses_nothing_and_brings_nothing_back() {
-    if let Some(order) = child_argument() {
-        let engine = engine_in(child_argument.as_ref());
+    if let Some(argument) = child_argument() {
+        let engine = engine_in(argument.as_ref());
         // No early step begins while fjall looks for a merge, as it does after opening.
         while !engine.drain(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap() {
             std::thread::sleep(std::time::Duration::from_millis(1));

@@ -18,8 +18,8 @@ use crate::support::*;
 
 /// Runs the rest of a test in a child process, which has a file system of this size.
 fn on_a_disk_of(mib: u64, test: impl FnOnce(&Path)) {
-    if let Some(order) = child_argument() {
-        test(order.as_ref());
+    if let Some(argument) = child_argument() {
+        test(argument.as_ref());
         return println!("small disk: passed");
     }
     let dir = tempfile::tempdir().unwrap();

@@ -99,8 +99,8 @@ fn child_converts(dir: &Path) {
 #[long]
 #[test]
 fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later() {
-    if let Some(order) = child_argument() {
-        return child_converts(child_argument.as_ref());
+    if let Some(argument) = child_argument() {
+        return child_converts(argument.as_ref());
     }
     let original = old_directory(20, 10_000);
     let work = tempfile::tempdir().unwrap();

@@ -52,8 +52,8 @@ impl Completion for Print {
 }
 
 /// Runs in the process that is killed.
-fn child_writes_until_killed(order: &str) {
-    let mut words = order.splitn(3, ' ');
+fn child_writes_until_killed(argument: &str) {
+    let mut words = argument.splitn(3, ' ');
     let mode = durability(words.next().unwrap());
     let from: u64 = words.next().unwrap().parse().unwrap();
     let path = PathBuf::from(words.next().unwrap());
@@ -96,8 +96,8 @@ fn write_and_kill(path: &Path, durability: &str, from: u64, count: usize, acknow
 }
 
 fn kill_at_random_moments(name: &str) {
-    if let Some(order) = child_argument() {
-        return child_writes_until_killed(&order);
+    if let Some(argument) = child_argument() {
+        return child_writes_until_killed(&argument);
     }
     let dir = tempfile::tempdir().unwrap();
     let mut acknowledged = BTreeSet::new();

@@ -1,5 +1,5 @@
 scenario: clocks
-seed: 1810
+seed: 38
 cluster:
   nodes: 5
   spares: 0
@@ -44,7 +44,7 @@ clients:
     key: 2
     what: get
     via: 1
-  - at_ms: 29834
+  - at_ms: 30100
     key: 13
     what: put
     via: 1

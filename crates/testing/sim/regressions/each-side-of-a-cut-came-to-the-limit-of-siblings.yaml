@@ -1,5 +1,5 @@
 scenario: wiped-disk
-seed: 1797860065152
+seed: 0
 cluster:
   nodes: 5
   spares: 0
@@ -8,7 +8,7 @@ cluster:
   partitions: 16
   durability: fsync
   hints_bytes_max: 16777216
-  siblings_max: 60
+  siblings_max: 20
   collect_every_ms: 10000
   looks_every_ms: 0
 network:

@@ -28,6 +28,7 @@ const FILES: &[(&str, &[&str])] = &[
     ("a-version-was-made-after-its-request-was-over", &["put.minted_after_end"]),
     ("a-way-back-took-a-late-write-for-a-gap", &["copy.difference_may_be_late", "copy.late_writes"]),
     ("a-write-begun-again-was-said-not-to-be-written", &["put.failed_after_resend"]),
+    ("an-audit-began-before-the-bank-was-created", &["transaction.early_audit"]),
     (
         "an-expired-iterator-repeats-a-long-run-of-empty-pages",
         &["aws.empty_pages_repeated", "trigger.held_up_by_pages"],
@@ -40,30 +41,41 @@ const FILES: &[(&str, &[&str])] = &[
 
 /// The runs whose plans are too long to be saved: the scenario, the seeds, and the branches that each seed must take.
 const SEEDS: &[(&str, &[u64], &[&str])] = &[
-    ("archive-faults", &[7_000_200], &["archive.commit_without_time", "archive.first_base_locked"]),
+    ("archive-faults", &[7_000_201], &["archive.commit_without_time", "archive.first_base_locked"]),
     ("archive-faults", &[7_000_534], &["archive.commit_without_time"]),
-    ("copy", &[217], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
+    ("copy", &[222], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
     ("index-faults", &[289_426_156_695_149], &["door.refused_after_pause"]),
     ("index-losses", &[15], &["door.refused_after_pause"]),
     ("long-life", &[1290], &["archive.span_after_loss"]),
     ("long-life", &[1583], &["ring.admitted_in_change"]),
     ("loss-after-join", &[32, 263, 275], &["loss.join_forgotten", "loss.write_lost"]),
     ("loss-after-join", &[84, 442], &["loss.partition_moved", "loss.write_lost"]),
+    ("loss-after-join", &[48], &["loss.join_missed"]),
     ("loss-after-join", &[136], &["loss.sealed_partition_moved"]),
     ("loss-most-disks", &[1, 248], &["loss.votes_recovered", "loss.write_lost"]),
-    ("loss-most-disks", &[41], &["loss.join_missed"]),
     ("loss-most-disks", &[790, 1478, 1650, 4906], &["loss.only_replica_emptied", "loss.write_lost"]),
     ("loss-most-disks", &[3880], &["loss.found_after_acceptance"]),
-    ("loss-most-disks", &[7971], &["loss.version_forgotten"]),
     ("loss-old-copy", &[10, 110, 260, 312, 416, 524, 926, 1185, 1225, 1278], &["loss.old_copy", "loss.set_aside"]),
-    ("one-fsync", &[703_369_716_672_614], &["get.missed_lost_copy"]),
     ("operator-scale", &[1_033_347_001_502_568], &["loss.rejoins_excuse_nothing"]),
     ("overload-transactions", &[397_042_242_220_188], &["transaction.too_old_after_turn"]),
     ("region-faults", &[7_000_239], &["transaction.late_unlock", "region.promise_held_by_lock"]),
     ("region-settings", &[1_799_136_954_354], &["region.three_equal"]),
-    ("transaction-faults", &[541_281_154_112_880], &["transaction.early_audit"]),
     ("transaction-faults", &[541_281_154_113_008], &["transaction.decisions_kept"]),
 ];
+
+/// Runs that keep the plan of one seed, and draw their delays from another. After a drift, new delays for the same plan
+/// reach a rare branch far sooner than new plans do.
+const RETIMED: &[Retimed] = &[
+    Retimed { scenario: "loss-most-disks", plan_seed: 7971, seed: 1, branch: "loss.version_forgotten" },
+    Retimed { scenario: "one-fsync", plan_seed: 703_369_716_672_614, seed: 3, branch: "get.missed_lost_copy" },
+];
+
+struct Retimed {
+    scenario: &'static str,
+    plan_seed: u64,
+    seed: u64,
+    branch: &'static str,
+}
 
 /// Runs a plan, which must pass. Returns what to do if it has drifted. `source` has the flags that name the plan.
 fn drift(plan: &Plan, branches: &[&str], source: &str) -> Option<String> {
@@ -103,6 +115,11 @@ fn seeds_that_once_failed_pass_and_reach_their_faults() {
         let source = format!("--scenario {name}");
         drifted.extend(seeds.iter().filter_map(|seed| drift(&scenario.plan(*seed), branches, &source)));
     }
+    for Retimed { scenario, plan_seed, seed, branch } in RETIMED {
+        let plan = Scenario::named(scenario).expect("there is such a scenario").plan(*plan_seed);
+        let source = format!("--scenario {scenario} --seed {plan_seed} --keep plan.yaml, and then: --replay plan.yaml");
+        drifted.extend(drift(&Plan { seed: *seed, ..plan }, &[branch], &source));
+    }
     assert!(drifted.is_empty(), "{}", drifted.join("\n"));
 }
 
@@ -125,6 +142,7 @@ fn every_kept_run_names_branches_and_every_branch_of_a_fault_has_a_run() {
         assert!(!branches.is_empty(), "{name} names no branch");
         named.extend(branches.iter().copied());
     }
+    named.extend(RETIMED.iter().map(|retimed| retimed.branch));
     for branch in &named {
         assert!(coverage::branches().any(|(known, _)| known == *branch), "there is no branch {branch}");
     }

@@ -3,8 +3,11 @@
 use std::{ffi::OsString, time::Duration};
 
 use clap::Args;
-use dynamo_crd::backup::{
-    DynamoBackup, DynamoBackupSchedule, DynamoBackupSpec, LABEL_SCHEDULE, Location, PAUSED, Phase, S3Location,
+use dynamo_crd::{
+    backup::{
+        DynamoBackup, DynamoBackupSchedule, DynamoBackupSpec, LABEL_SCHEDULE, Location, PAUSED, Phase, S3Location,
+    },
+    status::ConditionExt,
 };
 use kube::{Api, ResourceExt, api::PostParams};
 use serde_json::json;
@@ -156,7 +159,7 @@ fn problems_of(schedules: &[DynamoBackupSchedule], backups: &[DynamoBackup]) -> 
     let mut problems = Vec::new();
     for schedule in schedules {
         let conditions = schedule.status.iter().flat_map(|status| &status.conditions);
-        for bad in conditions.filter(|condition| condition.status == "False" || condition.reason == PAUSED) {
+        for bad in conditions.filter(|condition| condition.is_false() || condition.reason == PAUSED) {
             let kind = &bad.type_;
             let name = schedule.name_any();
             problems.push(format!("{kind} of schedule {name} is {}: {}", bad.status, bad.message));

@@ -26,7 +26,10 @@ pub async fn certificate(target: &Target, folder: &Path) -> Result<Option<[(&'st
     let listed = target.cluster.spec.tls.clients.iter();
     let admins = listed.filter(|client| client.role == ClientRole::Admin).map(|client| client.name.as_str());
     let secrets: Api<Secret> = Api::namespaced(target.client.clone(), &target.namespace);
-    for client in [names::PLUGIN_CLIENT].into_iter().chain(admins).chain([names::DEFAULT_CLIENT]) {
+    let mut candidates = vec![names::PLUGIN_CLIENT];
+    candidates.extend(admins);
+    candidates.push(names::DEFAULT_CLIENT);
+    for client in candidates {
         let name = names::client(&target.name, client);
         let data = match secrets.get(&name).await {
             Ok(secret) => secret.data.unwrap_or_default(),

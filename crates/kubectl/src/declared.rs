@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use dynamo_crd::{
     DynamoAccessKey, DynamoTable, DynamoTrigger,
     declared::{IndexStatus, needs_a_person},
+    status::ConditionExt,
 };
 use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::Condition};
 use kube::{Api, Resource, ResourceExt};
@@ -154,7 +155,7 @@ pub async fn problems(target: &Target) -> Vec<String> {
 
 /// The first condition that does not hold.
 fn unmet(resource: &impl Listed) -> Option<&Condition> {
-    resource.conditions().iter().find(|condition| condition.status != "True")
+    resource.conditions().iter().find(|condition| !condition.is_true())
 }
 
 async fn of_cluster<K: Listed>(target: &Target) -> Result<Vec<K>, kube::Error> {

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus,
-    status::{PlannedStep, RotationPhase, StepState},
+    status::{ConditionKind, PlannedStep, RotationPhase, StepState, readiness::READY},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -84,10 +84,10 @@ fn generation_note(cluster: &DynamoCluster) -> String {
 
 /// Whether a person should attend to a condition.
 fn is_bad(condition: &Condition) -> bool {
-    let bad_when = if condition.type_ == "Degraded" { "True" } else { "False" };
+    let bad_when = if condition.type_ == ConditionKind::Degraded.as_str() { "True" } else { "False" };
     // `Ready` only repeats another condition.
     condition.status == bad_when
-        && !["Progressing", "Ready"].contains(&condition.type_.as_str())
+        && ![ConditionKind::Progressing.as_str(), READY].contains(&condition.type_.as_str())
         && condition.reason != "Hibernated"
 }
 

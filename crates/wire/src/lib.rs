@@ -46,6 +46,9 @@ pub const EXCHANGE_PATH: &str = "/dynamo.v1.Replica/Exchange";
 pub const DEFAULT_BUCKET: &str = "default";
 /// The tag of a table while `dynamo copy` fills it.
 pub const COPY_TAG: &str = "dynamo-k8s.io/copy";
+/// The flag that a backup's or an archiver's refusal names if its location has another cluster's data. The operator
+/// gets only the text of that refusal, and knows it by this flag.
+pub const NEW_CLUSTER_FLAG: &str = "--new-cluster";
 /// The triggers of a table keep their state in the table whose name has this end.
 pub const TRIGGERS_SUFFIX: &str = ".triggers";
 

@@ -21,7 +21,7 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// A client of one server.
 pub struct Client {
-    /// Its process.
+    /// What the client needs of the process in which it runs.
     pub host: Rc<dyn Host>,
     /// The way to the server.
     pub transport: Box<dyn Transport>,

@@ -42,7 +42,7 @@ pub trait Transport {
 /// What an HTTP server has answered.
 #[derive(Debug, Clone)]
 pub struct HttpResponse {
-    /// The status.
+    /// The HTTP status code, such as 200.
     pub status: u16,
     /// The whole body.
     pub body: Bytes,

@@ -1,7 +1,7 @@
 //! Tells the attempts of one call from other calls, by the headers that AWS's SDKs send.
 //!
 //! A partition's leader keeps an idempotency record under the resulting id, so that a retry does not write twice. See
-//! rule 13 in docs/internals/TABLES.md.
+//! docs/internals/TABLES.md, "Replication", rule 13.
 
 use dynamo_item::{Invocation, Key, TableId};
 use http::{HeaderMap, HeaderName, header::USER_AGENT};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_item::Key;
 use dynamo_table_layer::{
     TableSchema,
-    definition::{Definition, GLOBAL_INDEXES_MAX, GlobalIndexDefinition, INDEXES_MAX, IndexDefinition},
+    definition::{Definition, GLOBAL_INDEXES_MAX, GlobalIndexDefinition, INDEXES_MAX, IndexDefinition, TypedAttribute},
 };
 
 use crate::{
@@ -52,7 +52,7 @@ impl TableSchema for Schema {
 }
 
 fn key_attribute(definition: &Definition, name: &str) -> Option<KeyAttribute> {
-    let (name, kind) = definition.attributes.iter().find(|(defined, _)| defined == name)?;
+    let TypedAttribute { name, kind } = definition.attribute(name)?;
     Some(KeyAttribute { name: name.clone().into(), kind: Type::from_name(kind.as_bytes())? })
 }
 
@@ -66,8 +66,10 @@ fn local_index(definition: &Definition, index: &IndexDefinition) -> Option<Index
 }
 
 fn global_index(definition: &Definition, index: &GlobalIndexDefinition) -> Option<GlobalIndex> {
-    let keys = index.partition_key.iter().chain(&index.sort_key).chain([&definition.partition_key]);
-    let projected_names = index.projected.as_ref().map(|others| keys.chain(&definition.sort_key).chain(others));
+    let index_keys = index.partition_key.iter().chain(&index.sort_key);
+    let table_keys = [&definition.partition_key].into_iter().chain(&definition.sort_key);
+    let keys = index_keys.chain(table_keys);
+    let projected_names = index.projected.as_ref().map(|others| keys.chain(others));
     let projection = projected_names.map(|names| Projection::of_attributes(names.map(String::as_bytes)));
     let attributes = |names: &[String]| names.iter().map(|name| key_attribute(definition, name)).collect::<Option<_>>();
     let partition = attributes(&index.partition_key)?;

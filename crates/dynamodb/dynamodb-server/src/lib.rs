@@ -45,6 +45,7 @@ pub mod regions;
 mod schema;
 pub mod signature;
 pub mod streams;
+pub mod table_status;
 mod tables;
 mod value;
 

@@ -3,7 +3,7 @@
 //! Demands are in halves of capacity units, because an eventually consistent read costs half a unit.
 
 use dynamo_admission::{Demand, Direction, Limit, LimitId};
-use dynamo_table_layer::definition::Billing;
+use dynamo_table_layer::definition::{Extensions, Units};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -76,12 +76,19 @@ impl<'a> Need<'a> {
     }
 }
 
+fn in_direction<T: Copy>(units: Units<T>, direction: Direction) -> T {
+    match direction {
+        Direction::Read => units.read,
+        Direction::Write => units.write,
+    }
+}
+
 /// The limit that a table's or an index's definition sets, in units a second.
-fn defined_limit(billing: &Billing, direction: Direction, setting: TableLimits) -> Option<(LimitKind, u64)> {
-    let (kind, units) = match (billing.provisioned, setting) {
-        (Some(units), TableLimits::All) => (LimitKind::Provisioned, units[direction as usize]),
+fn defined_limit(extensions: &Extensions, direction: Direction, setting: TableLimits) -> Option<(LimitKind, u64)> {
+    let (kind, units) = match (extensions.provisioned, setting) {
+        (Some(units), TableLimits::All) => (LimitKind::Provisioned, in_direction(units, direction)),
         (None, TableLimits::All | TableLimits::OnDemand) => {
-            (LimitKind::OnDemand, billing.on_demand[direction as usize]?)
+            (LimitKind::OnDemand, in_direction(extensions.on_demand, direction)?)
         }
         _ => return None,
     };
@@ -110,15 +117,15 @@ impl<'a> Reservation<'a> {
         let &Need { table, global, direction, demand } = need;
         let indexes = &table.definition.global_indexes;
         if global.is_none() {
-            self.add_defined(meter, need, None, &table.definition.billing, demand);
+            self.add_defined(meter, need, None, &table.definition.extensions, demand);
         }
         for (number, index) in indexes.iter().enumerate() {
             if direction == Direction::Write {
                 // A write uses the units of each index that it changes, but only its leader knows which these are. So
                 // it only needs each index to have some left.
-                self.add_defined(meter, need, Some(&index.name), &index.billing, Demand::Item(0));
+                self.add_defined(meter, need, Some(&index.name), &index.extensions, Demand::Item(0));
             } else if global == Some(number) {
-                self.add_defined(meter, need, Some(&index.name), &index.billing, demand);
+                self.add_defined(meter, need, Some(&index.name), &index.extensions, demand);
             }
         }
         if let Some(limit) = meter.key_limit(direction) {
@@ -133,10 +140,10 @@ impl<'a> Reservation<'a> {
         meter: &dyn Meter,
         need: &'a Need<'a>,
         index: Option<&'a str>,
-        billing: &Billing,
+        extensions: &Extensions,
         demand: Demand,
     ) {
-        let Some((kind, units)) = defined_limit(billing, need.direction, meter.table_limits()) else { return };
+        let Some((kind, units)) = defined_limit(extensions, need.direction, meter.table_limits()) else { return };
         self.demands.push((Limit { id: LimitId::of_table(&need.table.name, index, need.direction), units }, demand));
         self.subjects.push(LimitSubject { kind, need, index });
     }

@@ -28,7 +28,7 @@ const UNDESCRIBED: [&str; 8] = [
     "containerSecurityContext",
 ];
 
-/// The definition.
+/// The CRD of `DynamoCluster`, as it is installed.
 pub fn definition() -> CustomResourceDefinition {
     serde_json::from_value(definition_yaml_value()).expect("a definition is still valid after its corrections")
 }

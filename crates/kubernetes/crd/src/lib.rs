@@ -5,7 +5,7 @@
 //! [`definition()`] returns the custom resource definition. [`names`] names the objects of a cluster, and [`quantity`]
 //! parses sizes. [`backup`] has the resources for backups, and [`declared`] those for tables and access keys.
 //!
-//! This crate has no Kubernetes client, so that the pure planner can use its types.
+//! This crate has no Kubernetes client. The operator and the kubectl plugin bring their own.
 
 #![forbid(unsafe_code)]
 

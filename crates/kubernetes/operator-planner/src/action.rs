@@ -76,9 +76,9 @@ pub enum Action {
     CreateFounders(Founders),
     /// Creates a missing StatefulSet, with its partition parked and both retention policies `Retain`.
     CreateSet {
-        /// Its name.
+        /// The StatefulSet's name.
         set: String,
-        /// Its zone.
+        /// The zone in which all its pods run.
         zone: String,
         /// How many pods it starts with.
         replicas: u32,
@@ -211,7 +211,7 @@ pub enum Action {
     TakeSlot {
         /// Precondition. `None` creates the object.
         version: Option<Version>,
-        /// The slot.
+        /// What the object holds after this write.
         slot: DisruptionSlot,
     },
     /// Ends a slot.

@@ -74,12 +74,12 @@ pub enum Work {
     Ring,
     /// Removes pods that have their proofs of decommission, and disks that are not needed.
     Shrink {
-        /// The pods.
+        /// The pods that go.
         pods: BTreeSet<PodId>,
     },
     /// Gives up a disk. The pod comes back with an empty one, which is filled from the other replicas.
     Replace {
-        /// The pod.
+        /// The pod whose disk is given up.
         pod: PodId,
         /// The uid of the claim that is given up.
         claim: Uid,

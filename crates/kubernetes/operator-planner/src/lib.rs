@@ -58,8 +58,8 @@ pub use observed::{
 };
 pub use plan::plan;
 pub use status::{
-    Condition, HANDING_OVER, HIBERNATED, HIBERNATING, HINTS_UNDELIVERED, NODES_ABSENT, QUORUM_LOST, REPLICAS_MISSING,
-    conditions,
+    ClusterConditions, Condition, HANDING_OVER, HIBERNATED, HIBERNATING, HINTS_UNDELIVERED, NODES_ABSENT, QUORUM_LOST,
+    REPLICAS_MISSING, conditions,
 };
 pub use wanted::{Maintenance, MemoryShort, Reclaim, StorageWanted, Wanted, ZoneWanted};
 pub use why::Why;

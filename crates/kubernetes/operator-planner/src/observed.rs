@@ -94,9 +94,9 @@ pub struct HostView {
 /// A StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetView {
-    /// Its uid.
+    /// Tells it from an earlier object of the same name.
     pub uid: Uid,
-    /// Its version.
+    /// Changes with each write to the object.
     pub version: Version,
     /// The generation of its spec (`metadata.generation`).
     pub generation: u64,
@@ -120,7 +120,7 @@ pub struct SetView {
 /// A pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodView {
-    /// Its uid.
+    /// Tells it from an earlier object of the same name.
     pub uid: Uid,
     /// The machine that it is assigned to.
     pub host: Option<String>,
@@ -135,9 +135,9 @@ pub struct PodView {
 /// A claim on a volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClaimView {
-    /// Its uid.
+    /// Tells it from an earlier object of the same name.
     pub uid: Uid,
-    /// Its version.
+    /// Changes with each write to the object.
     pub version: Version,
     /// The size that it asks for, in bytes.
     pub size_bytes: u64,
@@ -203,7 +203,7 @@ pub struct RingView {
 /// More disks were lost than the replicas can bear. The nodes report that until a person accepts it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LossView {
-    /// Its name.
+    /// The nodes' name for this loss.
     pub id: String,
     /// The facts, in the nodes' words.
     pub summary: String,

@@ -26,7 +26,7 @@ pub struct RingPlanner<'a> {
     pub inputs: Inputs<'a>,
     /// The zones, and how many nodes each is to have.
     pub shape: &'a Shape,
-    /// The ring.
+    /// The ring as it was observed, before any change of this plan.
     pub ring: &'a RingView,
 }
 

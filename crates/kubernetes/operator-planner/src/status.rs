@@ -1,7 +1,6 @@
 //! The conditions that every cluster has, from what was observed and what the plan waits for.
 //!
-//! To add one, write a function like `available`, list it in [`conditions`], and add its type to `ConditionKind` in
-//! the crate `crd`. The header of `operator/src/status/mod.rs` has the other kinds of conditions.
+//! The planner does not know their names in Kubernetes. The header of `operator/src/status/mod.rs` says how to add one.
 
 use crate::{
     action::Plan,
@@ -30,11 +29,9 @@ pub const HIBERNATING: &str = "Hibernating";
 /// The reason of all conditions while the cluster sleeps.
 pub const HIBERNATED: &str = "Hibernated";
 
-/// A condition of the resource.
+/// The state of one condition of the resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
-    /// Its name.
-    pub kind: &'static str,
     /// Whether it holds.
     pub holds: bool,
     /// Why, in one CamelCase word.
@@ -44,57 +41,76 @@ pub struct Condition {
 }
 
 impl Condition {
-    fn new(kind: &'static str, holds: bool, reason: &str, message: String) -> Condition {
-        Condition { kind, holds, reason: reason.to_owned(), message }
+    fn new(holds: bool, reason: &str, message: String) -> Condition {
+        Condition { holds, reason: reason.to_owned(), message }
     }
 }
 
-/// All conditions, always in the same order.
-pub fn conditions(observed: &Observed, plan: &Plan) -> Vec<Condition> {
-    let mut all = vec![
-        available(observed),
-        progressing(observed, plan),
-        degraded(observed, plan),
-        ring_settled(observed),
-        data_safe(observed),
-    ];
+/// The conditions that every cluster has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the function of the same name describes each")]
+pub struct ClusterConditions {
+    pub available: Condition,
+    pub progressing: Condition,
+    pub degraded: Condition,
+    pub ring_settled: Condition,
+    pub data_safe: Condition,
+}
+
+/// Computes all conditions.
+pub fn conditions(observed: &Observed, plan: &Plan) -> ClusterConditions {
     if let Some(why) = plan.hibernation() {
-        // Nodes that are meant to be away are no fault. A refused write still is one.
-        let has_refusal = plan.waits.iter().any(|why| matches!(why, Why::Refused { .. }));
-        for condition in all.iter_mut().filter(|condition| condition.kind != "Degraded" || !has_refusal) {
-            let holds = condition.kind == "Progressing" && *why == Why::Hibernating;
-            *condition = Condition::new(condition.kind, holds, &why.name(), why.to_string());
-        }
+        return in_hibernation(observed, plan, why);
     }
-    all
+    ClusterConditions {
+        available: available(observed),
+        progressing: progressing(observed, plan),
+        degraded: degraded(observed, plan),
+        ring_settled: ring_settled(observed),
+        data_safe: data_safe(observed),
+    }
+}
+
+/// The conditions while the cluster stops or sleeps. They give that as their reason.
+fn in_hibernation(observed: &Observed, plan: &Plan, why: &Why) -> ClusterConditions {
+    let condition = |holds| Condition::new(holds, &why.name(), why.to_string());
+    // Nodes that are meant to be away are no fault. A refused write still is one.
+    let has_refusal = plan.waits.iter().any(|why| matches!(why, Why::Refused { .. }));
+    ClusterConditions {
+        available: condition(false),
+        progressing: condition(*why == Why::Hibernating),
+        degraded: if has_refusal { degraded(observed, plan) } else { condition(false) },
+        ring_settled: condition(false),
+        data_safe: condition(false),
+    }
 }
 
 /// Whether every range has its quorum.
 fn available(observed: &Observed) -> Condition {
     let Some(ring) = &observed.ring else {
-        return Condition::new("Available", false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
+        return Condition::new(false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
     };
     let absent = quorum::absent(observed);
     if quorum::keeps(ring, &absent) {
-        return Condition::new("Available", true, "QuorumEverywhere", "every range has its quorum".to_owned());
+        return Condition::new(true, "QuorumEverywhere", "every range has its quorum".to_owned());
     }
     let message = format!("ranges lack their quorum while {} can't serve", listed(&absent));
-    Condition::new("Available", false, QUORUM_LOST, message)
+    Condition::new(false, QUORUM_LOST, message)
 }
 
 /// Whether work is under way or waits.
 fn progressing(observed: &Observed, plan: &Plan) -> Condition {
     if let Some(why) = plan.waits.iter().find(|why| !why.is_notice()) {
-        return Condition::new("Progressing", true, &why.name(), why.to_string());
+        return Condition::new(true, &why.name(), why.to_string());
     }
     if let Some(slot) = &observed.slot.current {
-        return Condition::new("Progressing", true, "InTurn", slot.work.in_words());
+        return Condition::new(true, "InTurn", slot.work.in_words());
     }
     if let Some(change) = observed.ring.as_ref().and_then(|ring| ring.change.as_ref()) {
-        return Condition::new("Progressing", true, "RingChanges", change.in_words());
+        return Condition::new(true, "RingChanges", change.in_words());
     }
     if let Some(action) = plan.actions.first() {
-        return Condition::new("Progressing", true, "Acting", action.to_string());
+        return Condition::new(true, "Acting", action.to_string());
     }
     let absent = quorum::absent(observed);
     let message = if absent.is_empty() {
@@ -102,62 +118,60 @@ fn progressing(observed: &Observed, plan: &Plan) -> Condition {
     } else {
         format!("nothing is left to do but to wait for {}", listed(&absent))
     };
-    Condition::new("Progressing", false, "Settled", message)
+    Condition::new(false, "Settled", message)
 }
 
 /// Whether a person has to act, or nodes do not serve.
 fn degraded(observed: &Observed, plan: &Plan) -> Condition {
     if let Some(why) = plan.waits.iter().find(|why| why.wants_a_person()) {
-        return Condition::new("Degraded", true, &why.name(), why.to_string());
+        return Condition::new(true, &why.name(), why.to_string());
     }
     if observed.ring.is_none() {
-        return Condition::new("Degraded", true, NODES_ABSENT, "no node answers".to_owned());
+        return Condition::new(true, NODES_ABSENT, "no node answers".to_owned());
     }
     let absent = quorum::absent(observed);
     if absent.is_empty() {
-        return Condition::new("Degraded", false, "AllServe", "all nodes serve".to_owned());
+        return Condition::new(false, "AllServe", "all nodes serve".to_owned());
     }
-    Condition::new("Degraded", true, NODES_ABSENT, format!("{} can't serve", listed(&absent)))
+    Condition::new(true, NODES_ABSENT, format!("{} can't serve", listed(&absent)))
 }
 
 /// Whether no ring change is under way.
 fn ring_settled(observed: &Observed) -> Condition {
-    let kind = "RingSettled";
     let Some(ring) = &observed.ring else {
-        return Condition::new(kind, false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
+        return Condition::new(false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
     };
     match &ring.change {
         Some(change) => {
             let why = Why::ChangeUnderWay { id: change.id, what: "everything else" };
-            Condition::new(kind, false, "ChangeUnderWay", why.to_string())
+            Condition::new(false, "ChangeUnderWay", why.to_string())
         }
-        None => Condition::new(kind, true, "Settled", format!("settled at epoch {}", ring.epoch)),
+        None => Condition::new(true, "Settled", format!("settled at epoch {}", ring.epoch)),
     }
 }
 
 /// Whether no write may be lost, every replica of every range is up and complete, and no node holds data for others.
 fn data_safe(observed: &Observed) -> Condition {
-    let kind = "DataSafe";
     let Some(ring) = &observed.ring else {
-        return Condition::new(kind, false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
+        return Condition::new(false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
     };
     if let Some(LossView { id, summary, .. }) = ring.loss.clone().filter(|loss| loss.partitions > 0) {
         let why = Why::PossibleLoss { id, summary };
-        return Condition::new(kind, false, &why.name(), why.to_string());
+        return Condition::new(false, &why.name(), why.to_string());
     }
     let lacking: Vec<&PodId> = ring.members.keys().filter(|pod| !ring.is_complete(pod)).collect();
     if !lacking.is_empty() {
         let has_not = pluralize(lacking.len(), "has not all that it", "have not all that they");
-        return Condition::new(kind, false, REPLICAS_MISSING, format!("{} {has_not} should", listed(&lacking)));
+        return Condition::new(false, REPLICAS_MISSING, format!("{} {has_not} should", listed(&lacking)));
     }
     let hints: u64 = ring.nodes.values().map(|node| node.hints).sum();
     if hints > 0 {
-        return Condition::new(kind, false, HINTS_UNDELIVERED, format!("{} hints are not delivered yet", about(hints)));
+        return Condition::new(false, HINTS_UNDELIVERED, format!("{} hints are not delivered yet", about(hints)));
     }
     if !ring.leavers.is_empty() {
         let hand_over = pluralize(ring.leavers.len(), "has left and still hands over", "have left and still hand over");
         let message = format!("{} {hand_over}", listed(&ring.leavers));
-        return Condition::new(kind, false, HANDING_OVER, message);
+        return Condition::new(false, HANDING_OVER, message);
     }
-    Condition::new(kind, true, "AllReplicas", "every replica of every range is there".to_owned())
+    Condition::new(true, "AllReplicas", "every replica of every range is there".to_owned())
 }

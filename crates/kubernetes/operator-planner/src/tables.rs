@@ -17,15 +17,15 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use dynamo_dynamodb_client::definition::{Changed, Definition, Diff, Index, Setting, Throughput, diff};
+use dynamo_dynamodb_client::{
+    definition::{Changed, Definition, Diff, Index, Setting, Throughput, diff},
+    types::table_status::{ACTIVE, DELETING},
+};
 
 use crate::names::listed;
 
 /// How long a table outlives the deletion of its resource. Tools that rename a resource may delete the old one first.
 pub const GRACE_S: u64 = 120;
-
-/// The settings for which a spec has no fields. An adopted table keeps them.
-const NOT_IN_SPEC: [Setting; 3] = [Setting::Provisioning, Setting::IndexThroughput, Setting::Class];
 
 /// A DynamoTable.
 #[derive(Debug, Clone)]
@@ -82,7 +82,7 @@ pub enum Change {
     Create,
     Adopt,
     Delete,
-    Protect(bool),
+    SetDeletionProtection(bool),
     Untag(Vec<String>),
     Tag(BTreeMap<String, String>),
     Limit(Throughput),
@@ -98,6 +98,8 @@ pub enum Change {
 }
 
 /// Why a table is not as its spec says.
+///
+/// A variant's name is the condition's reason. If it passes by itself, list it in the crate `crd`'s `needs_a_person`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the sentence of each stands below")]
 pub enum Hold {
@@ -167,7 +169,7 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
     }
     let Some(found) = found else { return next_for_missing(declared) };
 
-    if found.status != "ACTIVE" {
+    if found.status != ACTIVE {
         return Next::Wait(split_hold(found).unwrap_or(Hold::Updating { status: found.status.clone() }));
     }
     let is_own = owner == Some(&declared.name);
@@ -176,7 +178,8 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
     }
 
     let mut wanted = declared.wanted.clone();
-    wanted.inherit(&found.definition, &NOT_IN_SPEC);
+    // An adopted table keeps the settings that no spec can state.
+    wanted.inherit(&found.definition, &Setting::NOT_IN_DYNAMO_TABLE);
     let diff = diff(&found.definition, &wanted);
     if diff.key.is_some() || diff.changes_local_indexes() {
         return Next::Wait(Hold::KeysDiffer);
@@ -191,17 +194,17 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
 
 /// For a resource that is being deleted with the policy `Delete`.
 fn next_for_deleted(declared: &Declared, found: Option<&Found>) -> Next {
-    let is_left = |found: &&Found| found.owner.as_ref() == Some(&declared.name) && found.status != "DELETING";
+    let is_left = |found: &&Found| found.owner.as_ref() == Some(&declared.name) && found.status != DELETING;
     let Some(found) = found.filter(is_left) else { return Next::Release };
     if let Some(other) = declared.claimants.iter().find(|name| **name != declared.name) {
         // This is how a resource that was renamed in Git looks.
         Next::Wait(Hold::StillDeclared { other: other.clone() })
-    } else if declared.wanted.protected {
+    } else if declared.wanted.deletion_protection_enabled {
         Next::Wait(Hold::DeletionProtected)
     } else if declared.unchanged_s < GRACE_S {
         Next::Wait(Hold::GracePeriod)
-    } else if found.definition.protected {
-        Next::Make(Change::Protect(false))
+    } else if found.definition.deletion_protection_enabled {
+        Next::Make(Change::SetDeletionProtection(false))
     } else {
         Next::Make(Change::Delete)
     }
@@ -288,7 +291,7 @@ fn replica_removal(declared: &Declared, found: &Found) -> Option<Hold> {
     let has_no_copy = |region| found.failed.contains(region);
     if regions.iter().all(has_no_copy) {
         None
-    } else if declared.wanted.protected {
+    } else if declared.wanted.deletion_protection_enabled {
         Some(Hold::ReplicaProtected { regions })
     } else {
         (declared.unchanged_s < GRACE_S).then_some(Hold::ReplicaGracePeriod { regions })
@@ -297,35 +300,55 @@ fn replica_removal(declared: &Declared, found: &Found) -> Option<Hold> {
 
 /// The calls that remove the differences. Those that the cluster may refuse come last, and so hold up no others.
 fn changes(diff: Diff) -> Vec<Change> {
+    // Without `..`, so that the compiler asks for each new setting.
+    let Diff {
+        removed_indexes,
+        added_indexes,
+        throughput,
+        stream,
+        ttl,
+        recovery_days,
+        deletion_protection_enabled,
+        removed_tags,
+        set_tags,
+        removed_replicas,
+        added_replicas,
+        // The caller has reported another key.
+        key: _,
+        // A spec has no fields for these.
+        index_throughputs: _,
+        class: _,
+    } = diff;
+
     let mut changes = Vec::new();
-    if let Some(protected) = diff.protected {
-        changes.push(Change::Protect(protected.to));
+    if let Some(Changed { to, .. }) = deletion_protection_enabled {
+        changes.push(Change::SetDeletionProtection(to));
     }
-    if !diff.removed_tags.is_empty() {
-        changes.push(Change::Untag(diff.removed_tags));
+    if !removed_tags.is_empty() {
+        changes.push(Change::Untag(removed_tags));
     }
-    if !diff.set_tags.is_empty() {
-        changes.push(Change::Tag(diff.set_tags));
+    if !set_tags.is_empty() {
+        changes.push(Change::Tag(set_tags));
     }
-    if let Some(throughput) = diff.throughput {
+    if let Some(throughput) = throughput {
         changes.push(Change::Limit(throughput.to));
     }
     // The TTL and the stream have to end before they begin with another value.
-    if let Some(Changed { from, to }) = diff.ttl {
+    if let Some(Changed { from, to }) = ttl {
         changes.extend(from.map(Change::EndTtl));
         changes.extend(to.map(Change::StartTtl));
     }
-    if let Some(Changed { from, to }) = diff.stream {
+    if let Some(Changed { from, to }) = stream {
         if from.is_some() {
             changes.push(Change::EndStream);
         }
         changes.extend(to.map(Change::StartStream));
     }
-    changes.extend(sorted_names(diff.removed_indexes).map(Change::RemoveIndex));
-    changes.extend(sorted_names(diff.added_indexes).map(Change::AddIndex));
-    changes.extend(diff.removed_replicas.into_iter().map(Change::RemoveReplica));
-    changes.extend(diff.added_replicas.into_iter().map(Change::AddReplica));
-    if let Some(days) = diff.recovery_days {
+    changes.extend(sorted_names(removed_indexes).map(Change::RemoveIndex));
+    changes.extend(sorted_names(added_indexes).map(Change::AddIndex));
+    changes.extend(removed_replicas.into_iter().map(Change::RemoveReplica));
+    changes.extend(added_replicas.into_iter().map(Change::AddReplica));
+    if let Some(days) = recovery_days {
         changes.push(Change::SetRecovery(days.to));
     }
     changes
@@ -338,12 +361,24 @@ fn sorted_names(indexes: Vec<Index>) -> impl Iterator<Item = String> {
 }
 
 impl Change {
+    /// Whether it takes something from the table, which an adoption must not do.
     fn removes_from(&self, has: &Definition) -> bool {
         match self {
             Change::SetRecovery(days) => *days < has.recovery_days,
-            Change::Protect(is_on) => !is_on,
-            Change::RemoveReplica(_) => true,
-            _ => matches!(self, Change::Untag(_) | Change::EndTtl(_) | Change::EndStream | Change::RemoveIndex(_)),
+            Change::SetDeletionProtection(is_on) => !is_on,
+            Change::Untag(_)
+            | Change::EndTtl(_)
+            | Change::EndStream
+            | Change::RemoveIndex(_)
+            | Change::RemoveReplica(_) => true,
+            Change::Tag(_)
+            | Change::Limit(_)
+            | Change::StartTtl(_)
+            | Change::StartStream(_)
+            | Change::AddIndex(_)
+            | Change::AddReplica(_) => false,
+            // No difference leads to these.
+            Change::Create | Change::Adopt | Change::Delete => false,
         }
     }
 }
@@ -354,7 +389,9 @@ impl fmt::Display for Change {
             Change::Create => f.write_str("create the table"),
             Change::Adopt => f.write_str("adopt the table"),
             Change::Delete => f.write_str("delete the table with its items"),
-            Change::Protect(is_on) => write!(f, "switch deletion protection {}", if *is_on { "on" } else { "off" }),
+            Change::SetDeletionProtection(is_on) => {
+                write!(f, "switch deletion protection {}", if *is_on { "on" } else { "off" })
+            }
             Change::Untag(keys) => write!(f, "remove the tags {}", listed(keys)),
             Change::Tag(tags) => write!(f, "set the tags {}", listed(tags.keys())),
             Change::Limit(Throughput::Provisioned { read, write }) => {

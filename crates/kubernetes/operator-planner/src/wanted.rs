@@ -24,7 +24,7 @@ pub struct Wanted {
     /// The name of the pods' template: a hash of the parts of the spec that pods are rendered from. It does not
     /// depend on the rendered result, so a new operator release that renders differently restarts no pod.
     pub template: String,
-    /// The volumes.
+    /// The size of the nodes' volumes, and what becomes of those that are not needed.
     pub storage: StorageWanted,
     /// What a person asks for in `spec.maintenance`.
     pub maintenance: Maintenance,
@@ -37,7 +37,7 @@ pub struct Wanted {
 /// A memory limit under which a node is killed when it has load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryShort {
-    /// The limit.
+    /// The limit of a node's container.
     pub limit_bytes: u64,
     /// What the settings need.
     pub needed_bytes: u64,

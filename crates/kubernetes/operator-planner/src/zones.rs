@@ -23,7 +23,7 @@ pub struct Shape {
 /// A zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone {
-    /// Its name.
+    /// The zone's name, without that of the cluster.
     pub name: String,
     /// The name of its StatefulSet.
     pub set: String,
@@ -122,7 +122,8 @@ pub fn discovered(cluster: &str, observed: &Observed) -> Vec<String> {
     let claims = observed.claims.iter().filter(|(_, claim)| claim.mark.is_none() && !claim.deleting);
     let of_set = |pod: &PodId| pod.set.strip_prefix(&format!("{cluster}-")).map(str::to_owned);
     let mut zones: BTreeSet<String> = observed.sets.values().map(|set| set.zone.clone()).collect();
-    zones.extend(pods.chain(claims.map(|(pod, _)| pod)).filter_map(of_set));
+    zones.extend(pods.filter_map(of_set));
+    zones.extend(claims.filter_map(|(pod, _)| of_set(pod)));
     if observed.sets.is_empty() {
         // Pods and volumes may be missing, too.
         zones.extend(observed.founders.iter().flat_map(|founders| founders.zones.keys().cloned()));

@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_crd::{DynamoCluster, names};
-use dynamo_operator_planner::{Observed, Plan, Why, conditions, plan, suspends_api};
+use dynamo_operator_planner::{ClusterConditions, Observed, Plan, Why, conditions, plan, suspends_api};
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream};
 use kube::{
     Resource, ResourceExt,
@@ -405,11 +405,9 @@ fn requeue_delay(cluster: &DynamoCluster, reconciled: &Reconciled) -> Duration {
 
 /// Whether all nodes serve, the ring is settled, and every replica is complete.
 pub(crate) fn is_healthy(observed: &Observed, plan: &Plan) -> bool {
-    const REQUIRED: [&str; 3] = ["Available", "RingSettled", "DataSafe"];
-    conditions(observed, plan)
-        .iter()
-        .filter(|condition| REQUIRED.contains(&condition.kind))
-        .all(|condition| condition.holds)
+    let ClusterConditions { available, ring_settled, data_safe, progressing: _, degraded: _ } =
+        conditions(observed, plan);
+    available.holds && ring_settled.holds && data_safe.holds
 }
 
 /// The reason under which the status and the metrics show an error.

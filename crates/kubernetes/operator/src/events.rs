@@ -12,7 +12,7 @@ use std::{
 
 use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus,
-    status::{ConditionKind, DiskState, NodeState, NodeStatus, RotationPhase},
+    status::{ConditionExt, ConditionKind, DiskState, NodeState, NodeStatus, RotationPhase},
 };
 use dynamo_operator_planner::{
     Action, HANDING_OVER, HIBERNATED, HIBERNATING, HINTS_UNDELIVERED, NODES_ABSENT, QUORUM_LOST, REPLICAS_MISSING,
@@ -230,7 +230,7 @@ impl Transition {
     fn notice(&self, before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
         let former = before.condition(self.kind)?;
         let now = after.condition(self.kind)?;
-        let holds = now.status == "True";
+        let holds = now.is_true();
         let is_new_problem = self.true_is_bad && holds && former.reason != now.reason;
         if former.status == now.status && !is_new_problem {
             return None;

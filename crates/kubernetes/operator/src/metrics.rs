@@ -31,7 +31,10 @@ use metrics_util::MetricKindMask;
 use tokio::sync::watch;
 use tower::{Layer, Service};
 
-use crate::gauges::{Samples, without_withdrawn};
+use crate::{
+    gauges::{Samples, without_withdrawn},
+    status::planned_conditions,
+};
 
 /// How long a gauge is shown after it was last set. This is longer than the time between two reconciles of a settled
 /// cluster.
@@ -134,8 +137,8 @@ pub fn cluster_gauges(cluster: &DynamoCluster, observed: &Observed, plan: &Plan)
         return samples;
     }
 
-    for condition in dynamo_operator_planner::conditions(observed, plan) {
-        let labels = with_label(&labels, "condition", condition.kind.to_owned());
+    for (kind, condition) in planned_conditions(observed, plan) {
+        let labels = with_label(&labels, "condition", kind.as_str().to_owned());
         samples.set("dynamo_cluster_condition", &labels, if condition.holds { 1.0 } else { 0.0 });
     }
 

@@ -4,6 +4,7 @@
 use dynamo_crd::{
     DynamoCluster,
     declared::{REPLICATED, needs_a_person},
+    status::ConditionExt,
 };
 use dynamo_dynamodb_server::regions::{RegionProblem, RegionStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -39,7 +40,7 @@ pub(crate) fn of_cluster(
     };
     let warning = needs_a_person(&condition);
     // A state that passes by itself gets no event.
-    let has_event = conditions.is_news(&condition) && (warning || condition.status == "True");
+    let has_event = conditions.is_news(&condition) && (warning || condition.is_true());
     let notice = has_event.then(|| Notice::of_condition(&condition, warning));
     Some((condition, notice))
 }

@@ -1,8 +1,10 @@
 //! Turns the differences between a table and its definition into sentences for the user, and into calls.
 
+use std::collections::BTreeMap;
+
 use dynamo_dynamodb_client::{
     DynamoDb,
-    definition::{Changed, Definition, Diff, Throughput, diff},
+    definition::{Changed, Definition, Diff, Index, Key, Throughput, diff},
     types::{
         Call, Request, TableDescription, Tag, TagResource, UntagResource, UpdateContinuousBackups, UpdateTable,
         UpdateTimeToLive,
@@ -38,24 +40,45 @@ pub async fn between(
     wanted.inherit(&current, &file.unstated);
 
     let diff = diff(&current, &wanted);
-    let mut planner = Planner { table: &table, diff: &diff, changes: Vec::new() };
-    planner.keys(&current, &wanted);
+    // Without `..`, so that the compiler asks for each new setting.
+    let Diff {
+        key,
+        removed_indexes,
+        added_indexes,
+        throughput,
+        index_throughputs,
+        stream,
+        ttl,
+        recovery_days,
+        deletion_protection_enabled,
+        class,
+        removed_tags,
+        set_tags,
+        // `dynamo region` adds and removes regions.
+        removed_replicas: _,
+        added_replicas: _,
+    } = &diff;
+
+    let mut planner = Planner { table: &table, changes: Vec::new() };
+    planner.key(key.as_ref());
+    if diff.changes_local_indexes() {
+        planner.local_indexes(&current, &wanted);
+    }
     // An index that goes needs no new throughput, and a new one has to find the table in its billing mode.
-    planner.delete_indexes();
-    planner.throughput(wanted.throughput);
-    planner.add_indexes();
-    planner.stream();
-    planner.ttl();
-    planner.recovery();
-    planner.protection();
-    planner.class();
-    planner.tags();
+    planner.delete_indexes(removed_indexes);
+    planner.throughput(wanted.throughput, throughput.as_ref(), index_throughputs);
+    planner.add_indexes(added_indexes);
+    planner.stream(stream.as_ref());
+    planner.ttl(ttl.as_ref());
+    planner.recovery(recovery_days.as_ref());
+    planner.deletion_protection(deletion_protection_enabled.as_ref());
+    planner.class(class.as_ref());
+    planner.tags(removed_tags, set_tags);
     Ok(planner.changes)
 }
 
 struct Planner<'a> {
     table: &'a TableDescription,
-    diff: &'a Diff,
     changes: Vec<TableChange>,
 }
 
@@ -64,43 +87,48 @@ impl Planner<'_> {
         self.changes.push_mut(TableChange { sentence, calls, removes: false })
     }
 
-    fn keys(&mut self, current: &Definition, wanted: &Definition) {
-        if let Some(Changed { from, to }) = &self.diff.key {
-            self.add(format!("change the key from {from} to {to}"), Vec::new());
-        }
-        if self.diff.changes_local_indexes() {
-            let from = show_local_indexes(current);
-            let to = show_local_indexes(wanted);
-            self.add(format!("change the local indexes from {from} to {to}"), Vec::new());
-        }
+    fn key(&mut self, change: Option<&Changed<Key>>) {
+        let Some(Changed { from, to }) = change else { return };
+        self.add(format!("change the key from {from} to {to}"), Vec::new());
     }
 
-    fn delete_indexes(&mut self) {
-        for index in self.diff.removed_indexes.iter().filter(|index| index.is_global) {
+    fn local_indexes(&mut self, current: &Definition, wanted: &Definition) {
+        let from = show_local_indexes(current);
+        let to = show_local_indexes(wanted);
+        self.add(format!("change the local indexes from {from} to {to}"), Vec::new());
+    }
+
+    fn delete_indexes(&mut self, removed: &[Index]) {
+        for index in removed.iter().filter(|index| index.is_global) {
             let call = UpdateTable::delete_index(self.table.name(), &index.name).to_call();
             let sentence = format!("delete the index {} {}, so that its queries fail", index.name, index.shape());
             self.add(sentence, vec![call]).removes = true;
         }
     }
 
-    fn add_indexes(&mut self) {
-        for index in self.diff.added_indexes.iter().filter(|index| index.is_global) {
+    fn add_indexes(&mut self, added: &[Index]) {
+        for index in added.iter().filter(|index| index.is_global) {
             let call = UpdateTable::create_index(self.table.name(), index).to_call();
             self.add(format!("add the index {} {}", index.name, index.shape()), vec![call]);
         }
     }
 
     /// One call, because a table and its indexes change their billing mode together.
-    fn throughput(&mut self, wanted: Throughput) {
+    fn throughput(
+        &mut self,
+        wanted: Throughput,
+        of_table: Option<&Changed<Throughput>>,
+        of_indexes: &[(String, Changed<Throughput>)],
+    ) {
         let describe = |owner: &str, change: &Changed<Throughput>| {
             format!("of {owner} from {} to {}", show_throughput(change.from), show_throughput(change.to))
         };
         let mut update = UpdateTable::set_throughput(self.table.name(), wanted);
         let mut parts = Vec::new();
-        if let Some(change) = &self.diff.throughput {
+        if let Some(change) = of_table {
             parts.push(describe("the table", change));
         }
-        for (index, change) in &self.diff.index_throughputs {
+        for (index, change) in of_indexes {
             parts.push(describe(index, change));
             update.add_index_throughput(index, change.to);
         }
@@ -110,8 +138,8 @@ impl Planner<'_> {
     }
 
     /// A stream has to be switched off before the table takes one with another view type.
-    fn stream(&mut self) {
-        let Some(Changed { from, to }) = &self.diff.stream else { return };
+    fn stream(&mut self, change: Option<&Changed<Option<String>>>) {
+        let Some(Changed { from, to }) = change else { return };
         let mut calls = Vec::new();
         if from.is_some() {
             calls.push(UpdateTable::set_stream(self.table.name(), None).to_call());
@@ -123,8 +151,8 @@ impl Planner<'_> {
     }
 
     /// The TTL has to be switched off before it takes another attribute.
-    fn ttl(&mut self) {
-        let Some(Changed { from, to }) = &self.diff.ttl else { return };
+    fn ttl(&mut self, change: Option<&Changed<Option<String>>>) {
+        let Some(Changed { from, to }) = change else { return };
         let mut calls = Vec::new();
         if let Some(attribute) = from {
             calls.push(UpdateTimeToLive::disable(self.table.name(), attribute).to_call());
@@ -135,33 +163,33 @@ impl Planner<'_> {
         self.add(format!("change the TTL from {} to {}", or_off(from), or_off(to)), calls).removes = from.is_some();
     }
 
-    fn recovery(&mut self) {
-        let Some(Changed { from, to }) = self.diff.recovery_days else { return };
+    fn recovery(&mut self, change: Option<&Changed<Option<u64>>>) {
+        let Some(&Changed { from, to }) = change else { return };
         let show = |days: Option<u64>| days.map_or("off".to_owned(), |days| format!("{days} days"));
         let call = UpdateContinuousBackups::set_days(self.table.name(), to).to_call();
         self.add(format!("change the recovery from {} to {}", show(from), show(to)), vec![call]).removes = to.is_none();
     }
 
-    fn protection(&mut self) {
-        let Some(Changed { from, to }) = self.diff.protected else { return };
-        let call = UpdateTable::set_protection(self.table.name(), to).to_call();
+    fn deletion_protection(&mut self, change: Option<&Changed<bool>>) {
+        let Some(&Changed { from, to }) = change else { return };
+        let call = UpdateTable::set_deletion_protection(self.table.name(), to).to_call();
         self.add(format!("change DeletionProtectionEnabled from {from} to {to}"), vec![call]).removes = !to;
     }
 
-    fn class(&mut self) {
-        let Some(Changed { from, to }) = &self.diff.class else { return };
+    fn class(&mut self, change: Option<&Changed<String>>) {
+        let Some(Changed { from, to }) = change else { return };
         let call = UpdateTable::set_class(self.table.name(), to).to_call();
         self.add(format!("change TableClass from {from} to {to}"), vec![call]);
     }
 
-    fn tags(&mut self) {
+    fn tags(&mut self, removed: &[String], set: &BTreeMap<String, String>) {
         let arn = &self.table.table_arn;
         let is_kept = |key: &str| KEPT_TAG_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
-        for key in self.diff.removed_tags.iter().filter(|key| !is_kept(key)) {
+        for key in removed.iter().filter(|key| !is_kept(key)) {
             let untag = UntagResource { resource_arn: arn.clone(), tag_keys: vec![key.clone()] };
             self.add(format!("remove the tag {key}"), vec![untag.to_call()]);
         }
-        for (key, value) in &self.diff.set_tags {
+        for (key, value) in set {
             let tag = TagResource { resource_arn: arn.clone(), tags: vec![Tag::new(key, value)] };
             self.add(format!("set the tag {key} to {value:?}"), vec![tag.to_call()]);
         }

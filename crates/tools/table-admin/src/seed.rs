@@ -32,7 +32,7 @@ pub struct Seeds {
 pub struct NamedFile {
     /// The table's name in any letter case, or its resource in a template.
     pub table: String,
-    /// The items.
+    /// Where the items for that table are read from.
     pub path: PathBuf,
 }
 

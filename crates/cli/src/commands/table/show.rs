@@ -135,7 +135,7 @@ fn facts(table: &TableDescription) -> Vec<(&'static str, String)> {
         ("TTL", or_off(definition.ttl)),
         ("Recovery", or_off(table.point_in_time_recovery_specification.as_ref().and_then(recovery))),
         ("Throughput", throughput(definition.throughput)),
-        ("Protection", if definition.protected { "on" } else { "off" }.to_owned()),
+        ("Protection", if definition.deletion_protection_enabled { "on" } else { "off" }.to_owned()),
         ("Tags", if tags.is_empty() { "none".to_owned() } else { tags.join(", ") }),
     ];
     if let Some(replicas) = &table.replicas {

@@ -97,9 +97,9 @@ impl Command {
             additions.push(UpdateTable::set_stream(name, Some(&view)).to_call());
         }
         if self.no_protect {
-            removals.push(UpdateTable::set_protection(name, false).to_call());
+            removals.push(UpdateTable::set_deletion_protection(name, false).to_call());
         } else if features.protect {
-            additions.push(UpdateTable::set_protection(name, true).to_call());
+            additions.push(UpdateTable::set_deletion_protection(name, true).to_call());
         }
         if self.no_ttl {
             let no_ttl = || Failure::usage(format!("nothing was changed: the table {name} has no TTL"));

@@ -32,7 +32,7 @@ pub struct Diff {
     pub stream: Option<Changed<Option<String>>>,
     pub ttl: Option<Changed<Option<String>>>,
     pub recovery_days: Option<Changed<Option<u64>>>,
-    pub protected: Option<Changed<bool>>,
+    pub deletion_protection_enabled: Option<Changed<bool>>,
     pub class: Option<Changed<String>>,
     /// The keys of the tags that are not wanted.
     pub removed_tags: Vec<String>,
@@ -44,23 +44,36 @@ pub struct Diff {
 
 /// Compares a table with the definition that it should have.
 pub fn diff(current: &Definition, wanted: &Definition) -> Diff {
+    // Without `..`, so that the compiler asks for each new setting.
+    let Definition {
+        key,
+        indexes,
+        throughput,
+        stream,
+        ttl,
+        recovery_days,
+        deletion_protection_enabled,
+        class,
+        tags,
+        replicas,
+    } = wanted;
     let mut diff = Diff {
-        key: changed(&current.key, &wanted.key),
-        throughput: changed(&current.throughput, &wanted.throughput),
-        stream: changed(&current.stream, &wanted.stream),
-        ttl: changed(&current.ttl, &wanted.ttl),
-        recovery_days: changed(&current.recovery_days, &wanted.recovery_days),
-        protected: changed(&current.protected, &wanted.protected),
-        class: changed(&current.class, &wanted.class),
+        key: changed(&current.key, key),
+        throughput: changed(&current.throughput, throughput),
+        stream: changed(&current.stream, stream),
+        ttl: changed(&current.ttl, ttl),
+        recovery_days: changed(&current.recovery_days, recovery_days),
+        deletion_protection_enabled: changed(&current.deletion_protection_enabled, deletion_protection_enabled),
+        class: changed(&current.class, class),
         ..Diff::default()
     };
 
     for index in &current.indexes {
-        if !wanted.indexes.iter().any(|other| other.is_like(index)) {
+        if !indexes.iter().any(|other| other.is_like(index)) {
             diff.removed_indexes.push(index.clone());
         }
     }
-    for index in &wanted.indexes {
+    for index in indexes {
         let Some(existing) = current.indexes.iter().find(|other| other.is_like(index)) else {
             diff.added_indexes.push(index.clone());
             continue;
@@ -70,11 +83,11 @@ pub fn diff(current: &Definition, wanted: &Definition) -> Diff {
         }
     }
 
-    diff.removed_tags = current.tags.keys().filter(|key| !wanted.tags.contains_key(*key)).cloned().collect();
-    diff.set_tags = wanted.tags.clone();
+    diff.removed_tags = current.tags.keys().filter(|key| !tags.contains_key(*key)).cloned().collect();
+    diff.set_tags = tags.clone();
     diff.set_tags.retain(|key, value| current.tags.get(key) != Some(value));
 
-    if let (Some(current), Some(wanted)) = (&current.replicas, &wanted.replicas) {
+    if let (Some(current), Some(wanted)) = (&current.replicas, replicas) {
         diff.removed_replicas = current.difference(wanted).cloned().collect();
         diff.added_replicas = wanted.difference(current).cloned().collect();
     }
@@ -107,38 +120,57 @@ pub enum Setting {
     Stream,
     Ttl,
     Recovery,
-    Protection,
+    DeletionProtection,
     Class,
     Tags,
+}
+
+impl Setting {
+    /// Those for which the spec of a DynamoTable has no fields.
+    pub const NOT_IN_DYNAMO_TABLE: [Self; 3] = [Self::Provisioning, Self::IndexThroughput, Self::Class];
 }
 
 impl Definition {
     /// Takes from the present table the settings that this definition's source can't state. Otherwise their absence
     /// would switch them off.
     pub fn inherit(&mut self, current: &Self, unstated: &[Setting]) {
-        let indexes = |is_global: bool| current.indexes.iter().filter(move |index| index.is_global == is_global);
+        // Without `..`, so that the compiler asks for each new setting. Every source states the key, and regions that
+        // it does not list are not compared.
+        let Self {
+            key: _,
+            indexes,
+            throughput,
+            stream,
+            ttl,
+            recovery_days,
+            deletion_protection_enabled,
+            class,
+            tags,
+            replicas: _,
+        } = current;
+        let indexes = |is_global: bool| indexes.iter().filter(move |index| index.is_global == is_global);
         for setting in unstated {
             match setting {
                 Setting::GlobalIndexes => self.indexes.extend(indexes(true).cloned()),
                 Setting::LocalIndexes => self.indexes.extend(indexes(false).cloned()),
                 Setting::Provisioning => {
                     // A source with limits does say that the table is billed by request.
-                    if current.throughput.is_provisioned() && self.throughput == Throughput::default() {
-                        self.throughput = current.throughput;
+                    if throughput.is_provisioned() && self.throughput == Throughput::default() {
+                        self.throughput = *throughput;
                     }
                 }
                 Setting::Limits => {
-                    if !current.throughput.is_provisioned() && !self.throughput.is_provisioned() {
-                        self.throughput = current.throughput;
+                    if !throughput.is_provisioned() && !self.throughput.is_provisioned() {
+                        self.throughput = *throughput;
                     }
                 }
                 Setting::IndexThroughput => self.inherit_index_throughput(current),
-                Setting::Stream => self.stream.clone_from(&current.stream),
-                Setting::Ttl => self.ttl.clone_from(&current.ttl),
-                Setting::Recovery => self.recovery_days = current.recovery_days,
-                Setting::Protection => self.protected = current.protected,
-                Setting::Class => self.class.clone_from(&current.class),
-                Setting::Tags => self.tags.clone_from(&current.tags),
+                Setting::Stream => self.stream.clone_from(stream),
+                Setting::Ttl => self.ttl.clone_from(ttl),
+                Setting::Recovery => self.recovery_days = *recovery_days,
+                Setting::DeletionProtection => self.deletion_protection_enabled = *deletion_protection_enabled,
+                Setting::Class => self.class.clone_from(class),
+                Setting::Tags => self.tags.clone_from(tags),
             }
         }
 

@@ -2,6 +2,9 @@
 //!
 //! It has no name, state or counts, and each default is filled in. So two tables with the same settings have no
 //! [`diff`], however their sources spell them.
+//!
+//! This is the clients' view. Nodes store another `Definition`, with ids and state. The header of its file,
+//! `table-layer/src/definition.rs`, says how to add a setting to both.
 
 mod compare;
 #[cfg(test)]
@@ -38,10 +41,10 @@ pub struct Definition {
     /// For how many days the table's history is kept.
     pub recovery_days: Option<u64>,
     /// Whether the table is protected from deletion.
-    pub protected: bool,
+    pub deletion_protection_enabled: bool,
     /// The table class.
     pub class: String,
-    /// The tags.
+    /// The values of the tags, by their keys.
     pub tags: BTreeMap<String, String>,
     /// The other regions. `None`: the source does not list any, so they are not compared.
     pub replicas: Option<BTreeSet<String>>,
@@ -54,7 +57,7 @@ pub struct Key(pub Vec<KeyAttribute>);
 /// An attribute of a key, in the API's words.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyAttribute {
-    /// Its name.
+    /// `AttributeName`.
     pub name: String,
     /// `S`, `N` or `B`.
     pub attribute_type: String,
@@ -65,11 +68,11 @@ pub struct KeyAttribute {
 /// A secondary index.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Index {
-    /// Its name.
+    /// Unique among the global and local indexes of its table.
     pub name: String,
     /// Only a global index can be added to a table, or removed from it.
     pub is_global: bool,
-    /// Its key.
+    /// That of a local index has the partition key of its table.
     pub key: Key,
     /// The attributes that it holds.
     pub projection: Projection,
@@ -122,7 +125,7 @@ impl Definition {
             stream: table.view().map(str::to_owned),
             ttl: table.time_to_live_specification.as_ref().and_then(TimeToLive::attribute),
             recovery_days: recovery.map(|recovery| recovery.recovery_period_in_days.unwrap_or(DEFAULT_RECOVERY_DAYS)),
-            protected: table.deletion_protection_enabled,
+            deletion_protection_enabled: table.deletion_protection_enabled,
             class: class.unwrap_or(DEFAULT_CLASS).to_owned(),
             tags: table.tags.iter().flatten().map(|tag| (tag.key.clone(), tag.value.clone())).collect(),
             replicas: table.replicas.is_some().then(|| regions.collect()),

@@ -1,5 +1,6 @@
 //! A table's description. The parameters of `CreateTable` use the same words, so they can be read as one too.
 
+use dynamo_dynamodb_server::table_status::{ACTIVE, CREATING, DELETING, UPDATING};
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use serde_json::{Map, Value, json};
 
@@ -48,7 +49,7 @@ pub struct TableDescription {
 
     /// `None` until [`add_ttl_and_tags`](crate::DynamoDb::add_ttl_and_tags) has asked for it.
     pub time_to_live_specification: Option<TimeToLive>,
-    /// The same.
+    /// `None` until [`add_ttl_and_tags`](crate::DynamoDb::add_ttl_and_tags) has asked for them.
     pub tags: Option<Vec<Tag>>,
     /// `None` until [`add_recovery`](crate::DynamoDb::add_recovery) has asked for it.
     pub point_in_time_recovery_specification: Option<Recovery>,
@@ -204,7 +205,7 @@ impl TableDescription {
     }
 
     pub fn takes_writes(&self) -> bool {
-        matches!(self.table_status.as_str(), "ACTIVE" | "UPDATING")
+        matches!(self.table_status.as_str(), ACTIVE | UPDATING)
     }
 
     /// Its replicas in other regions.
@@ -272,10 +273,10 @@ impl TableDescription {
 impl IndexDescription {
     /// Whether it does not answer queries yet.
     pub fn is_being_created(&self) -> bool {
-        self.index_status == "CREATING"
+        self.index_status == CREATING
     }
 
     pub fn is_being_deleted(&self) -> bool {
-        self.index_status == "DELETING"
+        self.index_status == DELETING
     }
 }

@@ -21,6 +21,7 @@ mod streams;
 mod tables;
 
 use dynamo_dynamodb_server::Operation;
+pub use dynamo_dynamodb_server::table_status;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 

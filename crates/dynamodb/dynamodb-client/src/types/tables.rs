@@ -207,8 +207,8 @@ impl UpdateTable {
         Self { stream_specification: Some(stream), ..Self::of(table) }
     }
 
-    pub fn set_protection(table: &str, is_protected: bool) -> Self {
-        Self { deletion_protection_enabled: Some(is_protected), ..Self::of(table) }
+    pub fn set_deletion_protection(table: &str, is_on: bool) -> Self {
+        Self { deletion_protection_enabled: Some(is_on), ..Self::of(table) }
     }
 
     pub fn set_class(table: &str, class: &str) -> Self {

@@ -84,7 +84,9 @@ impl Selection {
 
     /// The attributes that it returns by name.
     pub fn attributes(&self) -> impl Iterator<Item = &[u8]> {
-        self.projection.iter().flat_map(Projection::attributes).chain(self.columns.iter().flat_map(Columns::attributes))
+        let projected = self.projection.iter().flat_map(Projection::attributes);
+        let in_columns = self.columns.iter().flat_map(Columns::attributes);
+        projected.chain(in_columns)
     }
 }
 

@@ -25,7 +25,7 @@ use crate::{
 /// A table of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortableTable {
-    /// Its name.
+    /// The `TableName` by which clients know it.
     pub name: String,
     /// The number in its [`TableId`](dynamo_item::TableId).
     pub id: u64,
@@ -139,7 +139,7 @@ pub async fn open(
 
 /// The definition in the result of [`settings::read`].
 pub fn definition_in(settings: &Value) -> Result<String> {
-    let kept = settings::members(settings).filter(|(name, _)| template::SETTINGS.contains(&name.as_str()));
+    let kept = settings::members(settings).filter(|(name, _)| template::MEMBERS.contains(&name.as_str()));
     Ok(template::write(&template::read(
         &Value::from_iter(kept.map(|(name, value)| (name, value.clone()))).to_string(),
     )?))

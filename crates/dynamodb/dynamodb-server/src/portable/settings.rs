@@ -5,7 +5,8 @@ use serde_json::{Map, Value, json};
 
 use crate::{recovery::DAYS_MAX, tables::is_reserved_tag};
 
-/// The settings that a table keeps.
+/// The members that [`read`] keeps from a file or a description. Backups and exports have their own list, in
+/// `tables/template.rs`.
 pub const SETTINGS: [&str; 14] = [
     "TableName",
     "AttributeDefinitions",
@@ -83,7 +84,8 @@ pub fn read(name: &str, given: &Value, notes: &mut Vec<String>) -> Result<Value,
     if days.as_i64().is_some_and(|days| days > DAYS_MAX) {
         return Err(format!("the table {name}: RecoveryPeriodInDays is {days}, and may be at most {DAYS_MAX}"));
     }
-    let keys = Vec::from_iter(indexes_in(&settings).chain([&settings]).flat_map(|value| list(&value["KeySchema"])));
+    let key_owners = indexes_in(&settings).chain([&settings]);
+    let keys = Vec::from_iter(key_owners.flat_map(|owner| list(&owner["KeySchema"])));
     let is_used = |attribute: &Value| keys.iter().any(|key| key["AttributeName"] == attribute["AttributeName"]);
     let (used, unused): (Vec<_>, Vec<_>) = list(&settings["AttributeDefinitions"]).cloned().partition(is_used);
     for attribute in unused.iter().map(|value| &value["AttributeName"]) {
@@ -140,10 +142,12 @@ pub fn unusable(given: &Value) -> Vec<String> {
     }
     for owner in indexes_in(given).chain([given]) {
         let sections = OF_SECTIONS.iter().filter(|(section, _)| !has_word(LISTED, section));
-        let values = members(owner).chain(sections.flat_map(|(section, _)| members(&owner[section])));
-        found.extend(
-            values.filter_map(|(key, value)| Some(format!("{key} is {value}, and {}", expectation(key, value)?))),
-        );
+        let in_sections = sections.flat_map(|(section, _)| members(&owner[section]));
+        for (key, value) in members(owner).chain(in_sections) {
+            if let Some(expected) = expectation(key, value) {
+                found.push(format!("{key} is {value}, and {expected}"));
+            }
+        }
     }
     for index in indexes_in(given).filter(|index| index["Projection"].is_null()) {
         found.push(format!("the index {} lacks its Projection", index["IndexName"]));

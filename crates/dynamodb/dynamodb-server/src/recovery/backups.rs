@@ -114,7 +114,7 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
         created_ms,
         stage: BackupStage::Creating,
         failure: None,
-        encryption: table.definition.billing.encryption.clone(),
+        encryption: table.definition.extensions.encryption.clone(),
         stream: table.definition.stream().map(|stream| stream.view),
     };
     mailbox::put(backend, &backup, Condition::Absent).await?;

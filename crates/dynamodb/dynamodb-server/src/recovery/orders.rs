@@ -33,7 +33,7 @@ fn ordered_table(table: &Table) -> OrderedTable {
         template: template::write(definition),
         recovery_days: definition.recovery_days,
         restore: definition.restore.clone().filter(|restore| !restore.is_done),
-        encryption: definition.billing.encryption.clone(),
+        encryption: definition.extensions.encryption.clone(),
     }
 }
 

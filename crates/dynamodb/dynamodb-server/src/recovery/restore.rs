@@ -29,6 +29,7 @@ use crate::{
     error::{ApiError, ErrorKind, Result, ensure, refuse},
     parameters::{check_name, required, table_name},
     streams::names::label,
+    table_status::CREATING,
     tables::{GivenSettings, describe, template},
 };
 
@@ -51,7 +52,7 @@ pub(crate) fn check_restored(table: &Table) -> Result<()> {
 pub(crate) fn describe_restore(table: &Table, scope: ArnScope<'_>, description: &mut Json) {
     let Some(restore) = &table.definition.restore else { return };
     if !restore.is_done && !table.definition.deleting {
-        description["TableStatus"] = if restore.failure.is_some() { "ARCHIVED" } else { "CREATING" }.into();
+        description["TableStatus"] = if restore.failure.is_some() { "ARCHIVED" } else { CREATING }.into();
     }
     if restore.import().is_some() {
         return;
@@ -214,7 +215,7 @@ impl Overrides {
 }
 
 /// The new table's definition: the source's template with the overrides. As on AWS, it has no TTL, no tags and no
-/// protection.
+/// deletion protection.
 fn define(
     template: &str,
     inherited: Option<Encryption>,
@@ -239,12 +240,12 @@ fn define(
     drop_unused_attributes(&mut settings);
 
     let mut definition = template::read(&settings.to_string())?;
-    definition.billing.encryption = inherited;
+    definition.extensions.encryption = inherited;
     overrides.checked.complete(&mut definition)?;
     Ok(Definition {
         ttl_attribute: None,
         tags: BTreeMap::new(),
-        deletion_protection: false,
+        deletion_protection_enabled: false,
         restore: Some(restore),
         ..definition
     })
@@ -295,6 +296,6 @@ async fn create(context: &mut Context<'_>, name: &str, definition: Definition) -
 
 fn is_same_restore(stored: &Definition, wanted: &Definition) -> bool {
     stored.restore == wanted.restore
-        && stored.billing.encryption == wanted.billing.encryption
+        && stored.extensions.encryption == wanted.extensions.encryption
         && template::write(stored) == template::write(wanted)
 }

@@ -12,7 +12,7 @@ use dynamo_table_layer::{
     mailbox,
     regions::{
         Event, Global, Stage, StoredLowWatermarks,
-        calls::{Found, Heartbeat, Reply, Shared},
+        calls::{Found, Heartbeat, Reply, Shared, SiteIdentity},
         records::{Peer, Progress},
     },
     streams::approximate_now_ms,
@@ -46,7 +46,7 @@ pub(super) async fn serve(
              replicator"
         );
     };
-    let (from, sender_id) = &heartbeat.from;
+    let SiteIdentity { region: from, id: sender_id } = &heartbeat.from;
     let own = &site.region;
     // Only the cluster that this region's own link reaches may speak for a region.
     let tables = match site.link(from) {
@@ -62,7 +62,7 @@ pub(super) async fn serve(
             ),
         }),
     };
-    Ok(Reply { from: (site.region, site.id), now_us: backend.wall_clock().us, tables })
+    Ok(Reply { from: SiteIdentity { region: site.region, id: site.id }, now_us: backend.wall_clock().us, tables })
 }
 
 /// The handling of one heartbeat from a region that is who it claims to be.
@@ -186,8 +186,8 @@ impl Exchange<'_> {
         let settings = SharedSettings::sent_in(shared);
         let mut definition = Definition { global: Some(global), ..template::read(&settings.template)? };
         settings.store_times(&mut definition);
-        definition.billing.encryption = shared.wants_encryption.then_some(Encryption { kms_key: None });
-        definition.billing.replica.is_rebuilt = membership.stage_of(own) == Stage::Open;
+        definition.extensions.encryption = shared.wants_encryption.then_some(Encryption { kms_key: None });
+        definition.extensions.replica.is_rebuilt = membership.stage_of(own) == Stage::Open;
 
         let (table, is_new) = api.database.catalog.find_or_create(backend, name, definition, shared.view).await?;
         if is_new {
@@ -267,7 +267,7 @@ fn take_report(peer: &mut Peer, peers: &[Peer], global: &Global, shared: &Shared
 }
 
 fn has_other_keys(table: &Table, shared: &Shared) -> bool {
-    let (_, their_template) = &shared.settings;
+    let their_template = &shared.settings.template;
     template::read(their_template).is_ok_and(|theirs| theirs.keys() != table.definition.keys())
 }
 

@@ -156,7 +156,7 @@ fn to_surveyed(table: &Table, backend: &dyn Backend) -> Option<Surveyed> {
         template: settings.template,
         setting_times: settings.times,
         view: table.definition.stream().map(|stream| stream.view),
-        wants_encryption: table.definition.billing.encryption.is_some(),
+        wants_encryption: table.definition.extensions.encryption.is_some(),
         // This node may not know of the loss yet.
         awaits_acceptance: backend.awaits_acceptance() || backend.losses() < global.losses,
         age_rule: AgeRule {

@@ -8,6 +8,7 @@ use dynamo_table_layer::regions::{
 use serde::Serialize;
 
 use super::{RegionStatus, SplitStatus, TableRegions};
+use crate::table_status::{CREATING, DELETING};
 
 /// The kinds of problems. A cause comes before its effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -41,7 +42,7 @@ pub enum ProblemKind {
 /// One problem.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct RegionProblem {
-    /// Its kind.
+    /// For programs, which need not read the message.
     pub reason: ProblemKind,
     /// `None` if it concerns a whole link, or all of them.
     pub table: Option<String>,
@@ -161,10 +162,10 @@ fn replica_problem(own_region: &str, table: &TableRegions) -> Option<(ProblemKin
     let status = table.regions.get(own_region).map_or("", String::as_str);
     if let Some(split) = &table.split {
         Some((ProblemKind::Split, split.explain(name)))
-    } else if status == "CREATING" {
+    } else if status == CREATING {
         let message = format!("{name} is closed here until the copies of all other regions have arrived.");
         Some((ProblemKind::Replicating, message))
-    } else if status == "DELETING" {
+    } else if status == DELETING {
         let message = format!(
             "{name} is closed here, and is deleted when the other regions have its writes. If they are gone, `dynamo \
              region remove --force` keeps this copy."

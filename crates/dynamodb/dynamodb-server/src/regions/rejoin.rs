@@ -1,4 +1,5 @@
-//! The two ways out of a split (rule 10): the table rejoins its regions, or a person keeps it as it is.
+//! The two ways out of a split (REGIONS.md, rule 10, "Splits"): the table rejoins its regions, or a person keeps it as
+//! it is.
 //!
 //! A rejoin destroys nothing. The table's name goes to an empty replica, which the other regions fill. The old items
 //! stay as a *former copy*, until the command has saved what differs. Each call may be repeated.
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use dynamo_item::{codec::Codec, enum_codec, region::Generation};
 use dynamo_table_layer::{
     DatabaseError,
-    definition::Definition,
+    definition::{Definition, Extensions},
     regions::{
         FormerCopy, Global, Split, SplitCause, Stage,
         former::{self, FormerCursor},
@@ -106,7 +107,7 @@ fn generation_of(table: &Table) -> Generation {
 /// Closes the table's partitions and its stream, and gives its name to an empty replica.
 async fn begin(catalog: &Catalog, backend: &dyn Backend, table: Arc<Table>, from: Option<String>) -> Result<()> {
     let is_under_way =
-        SplitStatus::of(&table.definition).is_none() && !table.definition.billing.replica.former.is_empty();
+        SplitStatus::of(&table.definition).is_none() && !table.definition.extensions.replica.former.is_empty();
     if is_under_way && from.is_none() {
         return Ok(());
     }
@@ -160,7 +161,7 @@ fn close(definition: &mut Definition, region: &str, highest: Generation, backend
 
     let view = definition.stream().map(|stream| stream.view);
     // The rejoin ends the stream, so the split remembers its view for the next one.
-    let split = definition.billing.replica.split.as_mut().expect("it is split now");
+    let split = definition.extensions.replica.split.as_mut().expect("it is split now");
     split.view = view.or(split.view);
     let global = definition.global.as_mut().expect("a split table has regions");
     global.is_filled = false;
@@ -183,25 +184,63 @@ fn empty_replica(
     global.membership.join(region, Stage::Joining);
     // An earlier attempt may have had the same incarnation, and a part of its copies.
     global.membership.restarts.insert(backend.random());
-    global.is_protected = old.global.as_ref().is_none_or(|old| old.is_protected);
+    global.disassociation_protection_enabled =
+        old.global.as_ref().is_none_or(|old| old.disassociation_protection_enabled);
+
+    // Without `..`, so that the compiler asks whether a new setting outlives a rejoin.
+    let Definition {
+        deletion_protection_enabled,
+        tags,
+        recovery_days,
+        former_stream_ms,
+        retired,
+        extensions,
+        // The other regions' template gives these.
+        attributes: _,
+        partition_key: _,
+        sort_key: _,
+        indexes: _,
+        ttl_attribute: _,
+        global_indexes: _,
+        // These describe the former copy.
+        id: _,
+        created_ms: _,
+        deleting: _,
+        streams: _,
+        restore: _,
+        global: _,
+    } = old;
+    let Extensions {
+        encryption,
+        replica,
+        // The offer gives these.
+        provisioned: _,
+        on_demand: _,
+        warm: _,
+        class: _,
+        setting_times: _,
+        // These describe the former copy.
+        on_demand_since_ms: _,
+        has_ignored_policy: _,
+    } = extensions;
     let mut new = Definition {
         global: Some(global),
-        deletion_protection: old.deletion_protection,
-        tags: old.tags.clone(),
-        recovery_days: old.recovery_days,
-        former_stream_ms: old.former_stream_ms,
-        retired: old.index_tables().map(|index| index.id.0).chain(old.retired.iter().copied()).collect(),
+        deletion_protection_enabled: *deletion_protection_enabled,
+        tags: tags.clone(),
+        recovery_days: *recovery_days,
+        former_stream_ms: *former_stream_ms,
+        retired: old.index_tables().map(|index| index.id.0).chain(retired.iter().copied()).collect(),
         ..template::read(&offer.settings.template)?
     };
     offer.settings.store_times(&mut new);
-    new.billing.encryption.clone_from(&old.billing.encryption);
-    new.billing.replica.former.clone_from(&old.billing.replica.former);
-    new.billing.replica.former.push(FormerCopy { id: old.id, cause: split.cause, since_ms: split.since_ms });
+    new.extensions.encryption.clone_from(encryption);
+    new.extensions.replica.former.clone_from(&replica.former);
+    new.extensions.replica.former.push(FormerCopy { id: old.id, cause: split.cause, since_ms: split.since_ms });
     Ok(new)
 }
 
 async fn compare(backend: &dyn Backend, table: &Table, id: u64, cursor: FormerCursor) -> Result<Bytes> {
-    let Some(former) = table.definition.billing.replica.former.iter().find(|former| former.id == id) else {
+    let Some(former) = table.definition.extensions.replica.former.iter().find(|former| former.id == id) else {
         refuse!("another command has saved the former copy of {} meanwhile, and has deleted it", table.name);
     };
     super::check_open(table)?;
@@ -211,7 +250,7 @@ async fn compare(backend: &dyn Backend, table: &Table, id: u64, cursor: FormerCu
 
 async fn release(catalog: &Catalog, backend: &dyn Backend, table: &Table, id: u64) -> Result<()> {
     let retire = |definition: &mut Definition| {
-        let released = definition.billing.replica.former.extract_if(.., |former| former.id == id);
+        let released = definition.extensions.replica.former.extract_if(.., |former| former.id == id);
         definition.retired.extend(released.map(|former| former.id));
     };
     let table = edit(catalog, backend, table, &retire).await?;
@@ -232,7 +271,7 @@ async fn keep(catalog: &Catalog, backend: &dyn Backend, table: &Table) -> Result
         let Some(global) = definition.global.as_mut().filter(|global| is_due && global.is_alone()) else { return };
         global.separate(backend.random());
         global.is_filled = true;
-        definition.billing.replica.split = None;
+        definition.extensions.replica.split = None;
         if let Some(stream) = &stream
             && definition.stream().is_none()
         {

@@ -141,11 +141,11 @@ async fn table_with_region(context: &Context<'_>, name: &str, region: &str) -> R
 
 /// This cluster's description, with the one setting in it that a relayed call can change.
 async fn describe(context: &mut Context<'_>, theirs: Option<String>) -> Result<Bytes> {
-    const PROTECTION: &str = "DeletionProtectionEnabled";
+    const DELETION_PROTECTION: &str = "DeletionProtectionEnabled";
     let own = Box::pin(tables::run(context)).await?;
     let Some(theirs) = theirs else { return Ok(own) };
     let mut description: Json = parse(&own)?;
-    description["Table"][PROTECTION] = parse::<Json>(theirs.as_bytes())?["Table"][PROTECTION].clone();
+    description["Table"][DELETION_PROTECTION] = parse::<Json>(theirs.as_bytes())?["Table"][DELETION_PROTECTION].clone();
     Ok(description.to_string().into())
 }
 

@@ -25,6 +25,7 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, INVALID, Result, ensure, refuse},
     parameters::{List, check_text, duplicate, one_of, parse, required},
+    table_status::{ACTIVE, CREATING, CREATION_FAILED, DELETING, UPDATING},
     tables::{TABLE_CLASSES, encryption::check_kms_key},
 };
 
@@ -81,7 +82,7 @@ struct ReplicaRequest {
 /// What an `UpdateTable` wants of a table's regions.
 pub(crate) struct ReplicaRequests {
     updates: Vec<ReplicaRequest>,
-    is_protected: Option<bool>,
+    disassociation_protection_enabled: Option<bool>,
     /// This region's name, once a `Create` is checked.
     own_region: Option<String>,
 }
@@ -129,8 +130,8 @@ impl ReplicaRequests {
                 }
             }
         }
-        let is_protected = input.disassociation_protection_enabled;
-        if updates.is_empty() && is_protected.is_none() {
+        let disassociation_protection_enabled = input.disassociation_protection_enabled;
+        if updates.is_empty() && disassociation_protection_enabled.is_none() {
             return Ok(None);
         }
 
@@ -141,7 +142,7 @@ impl ReplicaRequests {
         if let Some(region) = duplicate(&Vec::from_iter(updates.iter().map(|update| update.region.as_str()))) {
             refuse!("{INVALID} Only one replica update per region is allowed: {region}");
         }
-        Ok(Some(ReplicaRequests { updates, is_protected, own_region: None }))
+        Ok(Some(ReplicaRequests { updates, disassociation_protection_enabled, own_region: None }))
     }
 
     /// Refuses what the links or the other regions would not carry out.
@@ -156,7 +157,7 @@ impl ReplicaRequests {
         for ReplicaRequest { verb, region, .. } in &self.updates {
             match (verb, others.get(region.as_str())) {
                 (Verb::Delete, Some(member)) if member.stage == Stage::Open => {
-                    check_unprotected(backend, table, region).await?
+                    check_no_deletion_protection(backend, table, region).await?
                 }
                 (Verb::Create, None) => new.push(region.as_str()),
                 _ => {}
@@ -181,8 +182,8 @@ impl ReplicaRequests {
             return Err(ApiError::new(ErrorKind::InUse, message));
         }
 
-        if let Some(is_protected) = self.is_protected {
-            global.is_protected = is_protected;
+        if let Some(is_on) = self.disassociation_protection_enabled {
+            global.disassociation_protection_enabled = is_on;
         }
         for ReplicaRequest { verb, region, overrides } in &self.updates {
             match verb {
@@ -198,7 +199,7 @@ impl ReplicaRequests {
 
         // A client that gives a split table another region has decided to keep it.
         if !global.is_alone() {
-            definition.billing.replica.split = None;
+            definition.extensions.replica.split = None;
         }
         definition.settle_regions(backend);
         Ok(())
@@ -263,7 +264,7 @@ fn make_global(definition: &mut Definition, own_region: &str, backend: &dyn Back
         first.membership.restarts = old.restarts;
     }
     definition.global = Some(first);
-    definition.billing.setting_times = None;
+    definition.extensions.setting_times = None;
 }
 
 fn check_is_member(global: &Global, region: &str) -> Result<()> {
@@ -293,7 +294,7 @@ fn disassociate(global: &mut Global, region: &str) -> Result<()> {
         "only {region} can disassociate its replica: nothing was changed; send the call there"
     );
     ensure!(
-        !global.is_protected,
+        !global.disassociation_protection_enabled,
         "the replica is protected against disassociation: nothing was changed; set DisassociationProtectionEnabled to \
          false first"
     );
@@ -378,7 +379,7 @@ fn missing_link(peers: &[Peer], region: &str, regions: &[&str]) -> Option<LinkPr
 }
 
 /// Refuses the deletion of a replica that is protected in its own region, or that does not answer.
-async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &str) -> Result<()> {
+async fn check_no_deletion_protection(backend: &dyn Backend, table: &Arc<Table>, region: &str) -> Result<()> {
     let body = json!({ "TableName": *table.name }).to_string();
     let request = RelayRequest { table, region, operation: Operation::DescribeTable.name(), body: body.as_bytes() };
     let described = match relay::send(backend, request, RelayTimeout::Full).await? {
@@ -401,27 +402,27 @@ async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &s
 pub(crate) fn leave(definition: &mut Definition) -> bool {
     let Some(global) = definition.global.as_mut().filter(|global| !global.is_alone()) else { return false };
     global.membership.advance(&global.region, Stage::Deleting);
-    definition.billing.replica.is_dismissed = false;
+    definition.extensions.replica.is_dismissed = false;
     true
 }
 
 /// The status of each region, and of those that could not be added. This region comes first.
 pub(super) fn statuses(global: &Global) -> impl Iterator<Item = (&str, &'static str)> {
     let others = global.others().map(|(region, member)| match member.stage {
-        Stage::Joining => (region, "CREATING"),
-        Stage::Open => (region, "ACTIVE"),
-        _ => (region, "DELETING"),
+        Stage::Joining => (region, CREATING),
+        Stage::Open => (region, ACTIVE),
+        _ => (region, DELETING),
     });
     let own = if global.is_deleting() {
-        "DELETING"
+        DELETING
     } else if !global.is_filled {
-        "CREATING"
+        CREATING
     } else if global.stage() <= Stage::Open {
-        "ACTIVE"
+        ACTIVE
     } else {
-        "UPDATING"
+        UPDATING
     };
-    let failed = global.failures.keys().map(|region| (region.as_str(), "CREATION_FAILED"));
+    let failed = global.failures.keys().map(|region| (region.as_str(), CREATION_FAILED));
     [(global.region.as_str(), own)].into_iter().chain(others).chain(failed)
 }
 
@@ -437,7 +438,7 @@ pub(crate) fn describe(table: &Table, context: &Context<'_>, description: &mut J
     let addressed = if means_other { call.setting.region } else { &global.region };
 
     if let Some((_, status)) = statuses(global).next()
-        && status != "ACTIVE"
+        && status != ACTIVE
     {
         description["TableStatus"] = status.into();
     }
@@ -461,7 +462,7 @@ pub(crate) fn describe(table: &Table, context: &Context<'_>, description: &mut J
     let replicas = Vec::from_iter(statuses(global).filter(|(region, _)| *region != addressed).map(replica));
     if !replicas.is_empty() {
         description["GlobalTableVersion"] = "2019.11.21".into();
-        description["DisassociationProtectionEnabled"] = global.is_protected.into();
+        description["DisassociationProtectionEnabled"] = global.disassociation_protection_enabled.into();
         description["Replicas"] = replicas.into();
     }
 }

@@ -33,7 +33,7 @@ pub struct RegionStatus {
 /// The regions of one table.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TableRegions {
-    /// Its name.
+    /// The table's name, which is the same in all its regions.
     pub name: String,
     /// Each with its status in the API's words. This region is among them.
     pub regions: BTreeMap<String, String>,
@@ -73,7 +73,7 @@ pub struct SplitStatus {
 impl SplitStatus {
     pub(super) fn of(definition: &Definition) -> Option<Self> {
         let is_open = definition.global.as_ref().filter(|global| global.is_alone())?.is_filled;
-        let has_former_copy = !definition.billing.replica.former.is_empty();
+        let has_former_copy = !definition.extensions.replica.former.is_empty();
         match definition.split() {
             Some(split) => Some(Self { cause: split.cause, since_ms: split.since_ms, is_open, has_former_copy }),
             // Release 0.4 has stored no cause.
@@ -112,7 +112,7 @@ impl TableRegions {
         }
         let global = definition.global.as_ref()?;
         let split = SplitStatus::of(definition);
-        let former = Vec::from_iter(definition.billing.replica.former.iter().map(|former| former.id));
+        let former = Vec::from_iter(definition.extensions.replica.former.iter().map(|former| former.id));
         if global.is_alone() && global.failures.is_empty() && split.is_none() && former.is_empty() {
             return None;
         }
@@ -145,11 +145,11 @@ impl TableRegions {
 /// See [`TableRegions::lacks`].
 fn missing_safeguards(definition: &Definition, now_ms: u64) -> Vec<String> {
     let mut missing = Vec::new();
-    if definition.billing.replica.is_rebuilt && now_ms < definition.created_ms + REBUILT_MS {
+    if definition.extensions.replica.is_rebuilt && now_ms < definition.created_ms + REBUILT_MS {
         if definition.recovery_days.is_none() {
             missing.push("recovery".to_owned());
         }
-        if !definition.deletion_protection {
+        if !definition.deletion_protection_enabled {
             missing.push("deletion protection".to_owned());
         }
     }

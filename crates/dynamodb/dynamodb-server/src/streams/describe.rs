@@ -6,6 +6,7 @@ use bytes::Bytes;
 use dynamo_admission::Access;
 use dynamo_table_layer::{
     catalog,
+    definition::TypedAttribute,
     streams::{Phase, Shard, ShardName, ended, watermark},
 };
 use serde_json::{Value as Json, json};
@@ -117,7 +118,7 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
         is_child && input.exclusive_start_shard_id < Some(shard_id(shard.name))
     });
     let shards = Vec::from_iter(shown.by_ref().take(limit).map(describe_shard));
-    let key = |((name, _), role): (&(String, String), &str)| json!({ "AttributeName": name, "KeyType": role });
+    let key = |(key, role): (&TypedAttribute, &str)| json!({ "AttributeName": key.name, "KeyType": role });
     let status = match stream.phase {
         Phase::Enabling => "ENABLING",
         Phase::Enabled => "ENABLED",

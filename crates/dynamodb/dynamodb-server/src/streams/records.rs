@@ -9,6 +9,7 @@ use dynamo_item::{
     stream::{Event, Record, ShardState},
 };
 use dynamo_table_layer::{
+    definition::TypedAttribute,
     delivery::catch_up_shard,
     streams::{Shard, approximate_now_ms, ended::ReadableStream, shards},
 };
@@ -196,7 +197,7 @@ fn key_of(found: &ReadableStream, record: &Record) -> Result<Document> {
     // A document's attributes are sorted by name.
     parts.sort();
     let mut out = Document::begin(64);
-    for ((name, kind), payload) in parts {
+    for (TypedAttribute { name, kind }, payload) in parts {
         write_bytes(name.as_bytes(), &mut out);
         Value { kind: Type::from_name(kind.as_bytes()).ok_or(Error::NewerFormat)?, payload }.write(&mut out);
     }

@@ -5,18 +5,25 @@ use std::collections::BTreeMap;
 use dynamo_item::{Action, Count, TableId};
 use dynamo_table_layer::{
     backend::{CONCURRENCY, ResponseExt, eventual, send_all},
-    definition::{Billing, Definition, GlobalIndexDefinition, IndexDefinition},
+    definition::{Definition, Extensions, GlobalIndexDefinition, IndexDefinition, TypedAttribute, Units},
     streams::Phase,
 };
 use futures_util::StreamExt;
 use serde_json::{Value as Json, json};
 
 use super::{encryption, input::Throughput, settings};
-use crate::{Backend, api::Context, definition::Table, recovery, streams::names};
+use crate::{
+    Backend,
+    api::Context,
+    definition::Table,
+    recovery,
+    streams::names,
+    table_status::{ACTIVE, CREATING, DELETING, UPDATING},
+};
 
 const LIMIT_NAMES: [&str; 2] = ["MaxReadRequestUnits", "MaxWriteRequestUnits"];
-/// DynamoDB's `WarmThroughput` of a new table that pays per request, for reads and writes.
-const WARM_UNITS: [i64; 2] = [12_000, 4_000];
+/// DynamoDB's `WarmThroughput` of a new table that pays per request.
+const WARM_UNITS: Units<i64> = Units { read: 12_000, write: 4_000 };
 
 /// The sizes of a table and of its global indexes.
 #[derive(Default)]
@@ -50,46 +57,69 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
 /// The `TableDescription`.
 pub(crate) fn table(table: &Table, counts: &Counts, context: &Context<'_>) -> Json {
     let definition = &table.definition;
+    // Without `..`, so that the compiler asks for each new setting.
+    let Definition {
+        created_ms,
+        deleting,
+        sort_key,
+        indexes,
+        deletion_protection_enabled,
+        extensions,
+        global_indexes,
+        streams,
+        // The functions that this one calls show these.
+        id: _,
+        attributes: _,
+        partition_key: _,
+        former_stream_ms: _,
+        restore: _,
+        global: _,
+        // Other operations describe these.
+        ttl_attribute: _,
+        tags: _,
+        recovery_days: _,
+        // Clients never see this.
+        retired: _,
+    } = definition;
     let id = table.id.0;
     let scope = context.arn_scope();
     let count = counts.by_id.get(&id).copied().unwrap_or_default();
     let arn = scope.table_arn(&table.name);
-    let status = if definition.deleting {
-        "DELETING"
-    } else if definition.streams.iter().all(|stream| stream.phase == Phase::Enabled) {
-        "ACTIVE"
+    let status = if *deleting {
+        DELETING
+    } else if streams.iter().all(|stream| stream.phase == Phase::Enabled) {
+        ACTIVE
     } else {
-        "UPDATING"
+        UPDATING
     };
     let mut description = json!({
         "TableName": *table.name,
         "TableArn": arn,
         "TableId": uuid(id),
         "TableStatus": status,
-        "CreationDateTime": definition.created_ms as f64 / 1000.0,
+        "CreationDateTime": *created_ms as f64 / 1000.0,
         "AttributeDefinitions": attributes(definition),
-        "KeySchema": key_schema(definition, definition.sort_key.as_deref()),
+        "KeySchema": key_schema(definition, sort_key.as_deref()),
         "ItemCount": count.items,
         "TableSizeBytes": count.bytes,
-        "DeletionProtectionEnabled": definition.deletion_protection,
+        "DeletionProtectionEnabled": deletion_protection_enabled,
     });
     if counts.is_partial {
         // DynamoDB has no such member, and SDKs ignore it.
         description["CountsAreIncomplete"] = true.into();
     }
-    if definition.billing.has_ignored_policy {
+    if extensions.has_ignored_policy {
         description["ResourcePolicyIsIgnored"] = true.into();
     }
 
-    if !definition.indexes.is_empty() {
-        description["LocalSecondaryIndexes"] =
-            definition.indexes.iter().map(|index| local_index(table, index, &arn)).collect();
+    if !indexes.is_empty() {
+        description["LocalSecondaryIndexes"] = indexes.iter().map(|index| local_index(table, index, &arn)).collect();
     }
-    if !definition.global_indexes.is_empty() {
-        let describe = |index| global_index(index, counts, &arn, definition.deleting);
-        description["GlobalSecondaryIndexes"] = definition.global_indexes.iter().map(describe).collect();
+    if !global_indexes.is_empty() {
+        let describe = |index| global_index(index, counts, &arn, *deleting);
+        description["GlobalSecondaryIndexes"] = global_indexes.iter().map(describe).collect();
     }
-    if let Some(shown) = encryption::describe(definition.billing.encryption.as_ref(), context) {
+    if let Some(shown) = encryption::describe(extensions.encryption.as_ref(), context) {
         description["SSEDescription"] = shown;
     }
     if let Some(stream) = definition.stream() {
@@ -114,7 +144,9 @@ pub(crate) fn uuid(table_id: u64) -> String {
 }
 
 pub(super) fn attributes(definition: &Definition) -> Json {
-    definition.attributes.iter().map(|(name, kind)| json!({ "AttributeName": name, "AttributeType": kind })).collect()
+    let element =
+        |attribute: &TypedAttribute| json!({ "AttributeName": attribute.name, "AttributeType": attribute.kind });
+    definition.attributes.iter().map(element).collect()
 }
 
 pub(crate) fn key_schema(definition: &Definition, sort_key: Option<&str>) -> Json {
@@ -153,10 +185,10 @@ fn local_index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json 
 fn global_index(index: &GlobalIndexDefinition, counts: &Counts, table_arn: &str, is_deleted: bool) -> Json {
     let count = counted_table(index).and_then(|id| counts.by_id.get(&id).copied()).unwrap_or_default();
     let status = match (index.serving, index.filling) {
-        _ if is_deleted => "DELETING",
-        (None, _) => "CREATING",
-        (Some(_), Some(_)) => "UPDATING",
-        (Some(_), None) => "ACTIVE",
+        _ if is_deleted => DELETING,
+        (None, _) => CREATING,
+        (Some(_), Some(_)) => UPDATING,
+        (Some(_), None) => ACTIVE,
     };
     let mut description = json!({
         "IndexName": index.name,
@@ -170,7 +202,7 @@ fn global_index(index: &GlobalIndexDefinition, counts: &Counts, table_arn: &str,
     if index.filling.is_some() && !is_deleted {
         description["Backfilling"] = true.into();
     }
-    add_throughput(&index.billing, &mut description);
+    add_throughput(&index.extensions, &mut description);
     description
 }
 
@@ -181,30 +213,45 @@ pub(super) fn add_deleted(index: &GlobalIndexDefinition, description: &mut Json)
     description["GlobalSecondaryIndexes"] = others.into_iter().chain([deleted]).collect();
 }
 
-fn add_billing(Definition { billing, created_ms, .. }: &Definition, description: &mut Json) {
-    if billing.provisioned.is_none() {
-        let since = billing.on_demand_since_ms.unwrap_or(*created_ms) as f64 / 1000.0;
+fn add_billing(Definition { extensions, created_ms, .. }: &Definition, description: &mut Json) {
+    // Without `..`, so that the compiler asks for each new setting.
+    let Extensions {
+        provisioned,
+        class,
+        on_demand_since_ms,
+        // Other functions show these.
+        on_demand: _,
+        warm: _,
+        encryption: _,
+        has_ignored_policy: _,
+        replica: _,
+        // Clients never see this.
+        setting_times: _,
+    } = extensions;
+    if provisioned.is_none() {
+        let since = on_demand_since_ms.unwrap_or(*created_ms) as f64 / 1000.0;
         description["BillingModeSummary"] =
             json!({ "BillingMode": "PAY_PER_REQUEST", "LastUpdateToPayPerRequestDateTime": since });
     }
-    if let Some(class) = &billing.class {
+    if let Some(class) = class {
         description["TableClassSummary"] = json!({ "TableClass": class });
     }
-    add_throughput(billing, description);
+    add_throughput(extensions, description);
 }
 
-fn add_throughput(billing: &Billing, description: &mut Json) {
-    let [read, write] = billing.provisioned.unwrap_or_default();
+fn add_throughput(extensions: &Extensions, description: &mut Json) {
+    let Units { read, write } = extensions.provisioned.unwrap_or_default();
     description["ProvisionedThroughput"] =
         json!({ "NumberOfDecreasesToday": 0, "ReadCapacityUnits": read, "WriteCapacityUnits": write });
     // Always there, because Terraform waits for this status.
-    let [read, write] = billing.provisioned.unwrap_or(WARM_UNITS);
+    let Units { read, write } = extensions.provisioned.unwrap_or(WARM_UNITS);
     description["WarmThroughput"] = json!({
-        "ReadUnitsPerSecond": billing.warm[0].unwrap_or(read),
-        "WriteUnitsPerSecond": billing.warm[1].unwrap_or(write),
+        "ReadUnitsPerSecond": extensions.warm.read.unwrap_or(read),
+        "WriteUnitsPerSecond": extensions.warm.write.unwrap_or(write),
         "Status": "ACTIVE",
     });
-    for (name, units) in LIMIT_NAMES.into_iter().zip(settings::limits_in_force(billing)) {
+    let limits = settings::limits_in_force(extensions);
+    for (name, units) in LIMIT_NAMES.into_iter().zip([limits.read, limits.write]) {
         if let Some(units) = units {
             description["OnDemandThroughput"][name] = units.into();
         }

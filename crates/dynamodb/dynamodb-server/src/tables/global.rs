@@ -1,9 +1,11 @@
 //! Checks the definition of a global index, and applies `GlobalSecondaryIndexUpdates`.
 
-use dynamo_table_layer::definition::{Billing, Definition, GLOBAL_INDEXES_MAX, GlobalIndexDefinition};
+use dynamo_table_layer::definition::{
+    Definition, Extensions, GLOBAL_INDEXES_MAX, GlobalIndexDefinition, TypedAttribute,
+};
 
 use super::{
-    input::{IndexInput, IndexUpdate, Input},
+    input::{IndexInput, IndexUpdate, Input, Throughput},
     keys,
     settings::merged,
 };
@@ -53,15 +55,15 @@ pub(super) fn define(index: &IndexInput, input: &Input) -> Result<GlobalIndexDef
     let projected = keys::projected(index)?;
     let mut definition =
         GlobalIndexDefinition { name, partition_key: names, sort_key, projected, ..Default::default() };
-    set_throughput(index, &mut definition.billing);
+    set_throughput(index, &mut definition.extensions);
     Ok(definition)
 }
 
-fn set_throughput(index: &IndexInput, billing: &mut Billing) {
-    let provisioned = index.provisioned_throughput.as_ref().and_then(|units| units.read.zip(units.write));
-    billing.provisioned = provisioned.map(Into::into).or(billing.provisioned);
-    billing.on_demand = merged(&index.on_demand_throughput, billing.on_demand);
-    billing.warm = merged(&index.warm_throughput, billing.warm);
+fn set_throughput(index: &IndexInput, extensions: &mut Extensions) {
+    let provisioned = index.provisioned_throughput.as_ref().and_then(Throughput::both);
+    extensions.provisioned = provisioned.or(extensions.provisioned);
+    extensions.on_demand = merged(&index.on_demand_throughput, extensions.on_demand);
+    extensions.warm = merged(&index.warm_throughput, extensions.warm);
 }
 
 /// Refuses a table with too many indexes, or with too many projected attributes in them.
@@ -83,8 +85,8 @@ pub(super) fn check_limits(table: &Definition) -> Result<()> {
 
 /// An index has a provisioned throughput exactly if its table has one.
 pub(super) fn check_billing(table: &Definition) -> Result<()> {
-    for GlobalIndexDefinition { name, billing, .. } in &table.global_indexes {
-        match (table.billing.provisioned, billing.provisioned) {
+    for GlobalIndexDefinition { name, extensions, .. } in &table.global_indexes {
+        match (table.extensions.provisioned, extensions.provisioned) {
             (Some(_), None) => refuse!("{INVALID} ProvisionedThroughput must be specified for index: {name}"),
             (None, Some(_)) => refuse!(
                 "{INVALID} ProvisionedThroughput should not be specified for index: {name} when BillingMode is \
@@ -146,7 +148,7 @@ pub(super) fn update(input: &Input, table: &mut Definition, backend: &dyn Backen
     for IndexUpdate { create, update, delete } in updates(input) {
         if let Some(index) = update {
             let position = find(index, table)?;
-            set_throughput(index, &mut table.global_indexes[position].billing);
+            set_throughput(index, &mut table.global_indexes[position].extensions);
         }
         if let Some(index) = delete {
             let deleted = table.global_indexes.remove(find(index, table)?);
@@ -174,13 +176,13 @@ fn add_attributes(index: &GlobalIndexDefinition, input: &Input, table: &mut Defi
         if !index.partition_key.contains(&name) && !index.sort_key.contains(&name) {
             continue;
         }
-        match table.attributes.iter().find(|(known, _)| *known == name) {
-            Some((_, known)) => ensure!(
+        match table.attribute(&name) {
+            Some(TypedAttribute { kind: known, .. }) => ensure!(
                 *known == kind,
                 "{INVALID} Attributes cannot be redefined. {name} has the type {known}, and is defined again as \
                  {kind}: nothing was changed; define it as {known}, or give the index another attribute"
             ),
-            None => table.attributes.push((name, kind)),
+            None => table.attributes.push(TypedAttribute { name, kind }),
         }
     }
     Ok(())

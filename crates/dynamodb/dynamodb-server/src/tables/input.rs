@@ -1,6 +1,6 @@
 //! The parameters of the operations on tables. They share one structure, so that its parser is compiled once.
 
-use dynamo_table_layer::streams::View;
+use dynamo_table_layer::{definition::Units, streams::View};
 use serde::Deserialize;
 
 use super::encryption::SseSpecification;
@@ -92,6 +92,13 @@ pub(super) struct Throughput {
     pub write: Option<i64>,
 }
 
+impl Throughput {
+    /// `None` unless the call gives both figures.
+    pub fn both(&self) -> Option<Units<i64>> {
+        Some(Units { read: self.read?, write: self.write? })
+    }
+}
+
 /// A `StreamSpecification` or a `TimeToLiveSpecification`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -158,6 +165,47 @@ impl Input {
         Ok(VIEWS.into_iter().find_map(|(view, view_name)| (name == Some(view_name)).then_some(view)))
     }
 
+    /// Whether the call has anything that `UpdateTable` changes, apart from the regions.
+    pub fn has_update(&self) -> bool {
+        // Without `..`, so that the compiler asks for each new parameter.
+        let Self {
+            global_secondary_index_updates,
+            billing_mode,
+            provisioned_throughput,
+            on_demand_throughput,
+            warm_throughput,
+            table_class,
+            deletion_protection_enabled,
+            sse_specification,
+            stream_specification,
+            // This only gives the types for a new index.
+            attribute_definitions: _,
+            // These name the table, or belong to other operations.
+            table_name: _,
+            resource_arn: _,
+            index_name: _,
+            global_table_name: _,
+            key_schema: _,
+            local_secondary_indexes: _,
+            global_secondary_indexes: _,
+            time_to_live_specification: _,
+            tags: _,
+            tag_keys: _,
+            exclusive_start_table_name: _,
+            limit: _,
+            return_cluster: _,
+        } = self;
+        !global_secondary_index_updates.as_deref().unwrap_or_default().is_empty()
+            || billing_mode.is_some()
+            || provisioned_throughput.is_some()
+            || on_demand_throughput.is_some()
+            || warm_throughput.is_some()
+            || table_class.is_some()
+            || deletion_protection_enabled.is_some()
+            || sse_specification.is_some()
+            || stream_specification.is_some()
+    }
+
     /// Whether the call switches the stream off.
     pub fn ends_stream(&self) -> bool {
         self.stream_specification.as_ref().is_some_and(|switch| switch.enabled == Some(false))
@@ -167,7 +215,8 @@ impl Input {
     pub fn global_indexes(&self) -> impl Iterator<Item = &IndexInput> {
         let defined = self.global_secondary_indexes.as_deref().unwrap_or_default();
         let updates = self.global_secondary_index_updates.as_deref().unwrap_or_default();
-        defined.iter().chain(updates.iter().flat_map(|update| update.create.iter().chain(&update.update)))
+        let created_or_updated = updates.iter().flat_map(|update| update.create.iter().chain(&update.update));
+        defined.iter().chain(created_or_updated)
     }
 
     /// The checks that only calls have to pass. Backups of earlier releases may hold definitions that fail them.

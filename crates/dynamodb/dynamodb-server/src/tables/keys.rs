@@ -3,7 +3,7 @@
 //! As in DynamoDB, that has two stages. The `check_` functions look at each member by itself, and return all results,
 //! so that one error can list several faults. [`define`] then stops at the first fault in how the members fit together.
 
-use dynamo_table_layer::definition::{Definition, INDEXES_MAX, IndexDefinition};
+use dynamo_table_layer::definition::{Definition, INDEXES_MAX, IndexDefinition, TypedAttribute};
 
 use super::{
     global,
@@ -117,7 +117,8 @@ pub(super) fn define(input: &Input, allow_unused_attributes: bool) -> Result<Def
     let (partition_key, sort_key) = key_schema(input.key_schema.as_deref())?;
     let mut definition = Definition { partition_key, sort_key, ..Definition::default() };
     for attribute in input.attribute_definitions.as_deref().unwrap_or_default() {
-        definition.attributes.push((name_of(attribute), attribute.attribute_type.clone().unwrap_or_default()));
+        let kind = attribute.attribute_type.clone().unwrap_or_default();
+        definition.attributes.push(TypedAttribute { name: name_of(attribute), kind });
     }
 
     if let Some(indexes) = input.local_secondary_indexes.as_deref() {
@@ -201,9 +202,10 @@ pub(super) fn projected(index: &IndexInput) -> Result<Option<Vec<String>>> {
 
 /// The attributes that are a key of the table or of an index, each once.
 fn in_use(table: &Definition) -> Vec<&str> {
+    let local = table.indexes.iter().map(|index| &index.sort_key);
     let global = table.global_indexes.iter().flat_map(|index| index.partition_key.iter().chain(&index.sort_key));
     let mut keys = vec![&table.partition_key[..]];
-    for key in table.sort_key.iter().chain(table.indexes.iter().map(|index| &index.sort_key)).chain(global) {
+    for key in table.sort_key.iter().chain(local).chain(global) {
         if !keys.contains(&key.as_str()) {
             keys.push(key);
         }
@@ -214,7 +216,7 @@ fn in_use(table: &Definition) -> Vec<&str> {
 /// Drops the definitions of the attributes that are no key.
 pub(super) fn drop_unused_attributes(table: &mut Definition) {
     let used = Vec::from_iter(in_use(table).into_iter().map(str::to_owned));
-    table.attributes.retain(|(name, _)| used.contains(name));
+    table.attributes.retain(|attribute| used.contains(&attribute.name));
 }
 
 pub(super) fn check_defined(keys: &[&str], defined: &[&str]) -> Result<()> {
@@ -231,7 +233,7 @@ pub(super) fn check_defined(keys: &[&str], defined: &[&str]) -> Result<()> {
 /// Each key attribute must be defined once, and no other attribute.
 fn check_attributes(table: &Definition) -> Result<()> {
     let keys = in_use(table);
-    let defined = Vec::from_iter(table.attributes.iter().map(|(name, _)| &name[..]));
+    let defined = Vec::from_iter(table.attributes.iter().map(|attribute| attribute.name.as_str()));
     if let Some(name) = duplicate(&defined) {
         refuse!("{INVALID} Duplicate AttributeName in AttributeDefinitions: {name}");
     }

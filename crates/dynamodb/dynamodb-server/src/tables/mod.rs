@@ -178,7 +178,7 @@ impl GivenSettings {
     /// Completes a definition that was read from a template with these settings. A template has no encryption.
     pub fn complete(&self, definition: &mut Definition) -> Result<()> {
         if let Some(specification) = &self.0.sse_specification {
-            definition.billing.encryption = specification.wanted()?;
+            definition.extensions.encryption = specification.wanted()?;
         }
         settings::settle_limits(&self.0, definition)
     }
@@ -258,11 +258,11 @@ async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
 /// Returns whether the table goes at once.
 fn begin_deletion(definition: &mut Definition) -> Result<bool> {
     ensure!(
-        !definition.deletion_protection,
+        !definition.deletion_protection_enabled,
         "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first."
     );
     ensure!(
-        definition.billing.replica.former.is_empty(),
+        definition.extensions.replica.former.is_empty(),
         "the table still has its copy from before a rejoin, which may be the last one: nothing was deleted; let \
          `dynamo region rejoin` save it first, after `dynamo region keep` if no other region is left"
     );

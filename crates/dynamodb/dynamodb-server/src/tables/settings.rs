@@ -1,11 +1,11 @@
-//! The parts of a definition that can change: billing, limits, the stream, protection, TTL and tags.
+//! The parts of a definition that can change: billing, limits, the stream, deletion protection, TTL and tags.
 //!
 //! These functions edit a definition in memory, and refuse what DynamoDB refuses. The caller stores the result.
 
 use std::collections::BTreeSet;
 
 use dynamo_table_layer::{
-    definition::{Billing, Definition},
+    definition::{Definition, Extensions, Units},
     streams::Stream,
 };
 
@@ -32,16 +32,8 @@ pub(super) fn initial(input: &Input, definition: &mut Definition) -> Result<()> 
 /// Applies `UpdateTable`. The caller adds a new stream, because that needs requests.
 pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn Backend) -> Result<()> {
     check_all(check_billing(input))?;
-    let throughputs = [&input.provisioned_throughput, &input.on_demand_throughput, &input.warm_throughput];
-    let has_change = throughputs.into_iter().any(Option::is_some)
-        || !global::updates(input).is_empty()
-        || input.billing_mode.is_some()
-        || input.table_class.is_some()
-        || input.deletion_protection_enabled.is_some()
-        || input.sse_specification.is_some()
-        || input.stream_specification.is_some();
     ensure!(
-        has_change,
+        input.has_update(),
         "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates or \
          SSESpecification or ReplicaUpdates is required"
     );
@@ -55,12 +47,12 @@ pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn B
         }
     }
 
-    let was_provisioned = definition.billing.provisioned.is_some();
+    let was_provisioned = definition.extensions.provisioned.is_some();
     apply(input, was_provisioned, definition)?;
-    if was_provisioned && definition.billing.provisioned.is_none() {
-        definition.billing.on_demand_since_ms = Some(backend.wall_clock().us / 1000);
+    if was_provisioned && definition.extensions.provisioned.is_none() {
+        definition.extensions.on_demand_since_ms = Some(backend.wall_clock().us / 1000);
         for index in &mut definition.global_indexes {
-            index.billing.provisioned = None;
+            index.extensions.provisioned = None;
         }
     }
 
@@ -73,8 +65,8 @@ pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn B
 
 /// The `OnDemandThroughput` that limits a table or an index. An earlier release has also stored -1, and limits beside
 /// a provisioned throughput.
-pub(super) fn limits_in_force(billing: &Billing) -> [Option<i64>; 2] {
-    billing.on_demand.map(|units| units.filter(|units| *units > 0 && billing.provisioned.is_none()))
+pub(super) fn limits_in_force(extensions: &Extensions) -> Units<Option<i64>> {
+    extensions.on_demand.map(|units| units.filter(|units| *units > 0 && extensions.provisioned.is_none()))
 }
 
 /// Refuses a call's limit that would not apply, and forgets those that apply no more. The call's settings are already
@@ -84,12 +76,12 @@ pub(super) fn settle_limits(input: &Input, definition: &mut Definition) -> Resul
     let throughputs = input.on_demand_throughput.iter().chain(of_indexes);
     let mut given = throughputs.flat_map(|throughput| [throughput.read, throughput.write]).flatten();
     ensure!(
-        definition.billing.provisioned.is_none() || !given.any(|units| units > 0),
+        definition.extensions.provisioned.is_none() || !given.any(|units| units > 0),
         "{INVALID} OnDemandThroughput cannot be specified when the table BillingMode is PROVISIONED"
     );
-    let indexes = definition.global_indexes.iter_mut().map(|index| &mut index.billing);
-    for billing in indexes.chain([&mut definition.billing]) {
-        billing.on_demand = limits_in_force(billing);
+    let indexes = definition.global_indexes.iter_mut().map(|index| &mut index.extensions);
+    for extensions in indexes.chain([&mut definition.extensions]) {
+        extensions.on_demand = limits_in_force(extensions);
     }
     Ok(())
 }
@@ -120,37 +112,37 @@ pub(super) fn check_throughput(provisioned: Option<&Throughput>, path: &str) -> 
 }
 
 /// The units for reads and writes. A number that the call leaves out stays as it was.
-pub(super) fn merged(new: &Option<Throughput>, old: [Option<i64>; 2]) -> [Option<i64>; 2] {
-    new.as_ref().map_or(old, |new| [new.read.or(old[0]), new.write.or(old[1])])
+pub(super) fn merged(new: &Option<Throughput>, old: Units<Option<i64>>) -> Units<Option<i64>> {
+    new.as_ref().map_or(old, |new| Units { read: new.read.or(old.read), write: new.write.or(old.write) })
 }
 
 /// Applies the settings that `CreateTable` and `UpdateTable` share.
 fn apply(input: &Input, provisioned_by_default: bool, definition: &mut Definition) -> Result<()> {
-    let billing = &mut definition.billing;
+    let extensions = &mut definition.extensions;
     let is_provisioned = input.billing_mode.as_deref().map_or(provisioned_by_default, |mode| mode == "PROVISIONED");
     match (is_provisioned, &input.provisioned_throughput) {
-        (true, Some(units)) => billing.provisioned = units.read.zip(units.write).map(Into::into),
+        (true, Some(units)) => extensions.provisioned = units.both(),
         (true, None) => ensure!(
-            billing.provisioned.is_some(),
+            extensions.provisioned.is_some(),
             "{INVALID} ReadCapacityUnits and WriteCapacityUnits must both be specified when BillingMode is PROVISIONED"
         ),
-        (false, None) => billing.provisioned = None,
+        (false, None) => extensions.provisioned = None,
         (false, Some(_)) => refuse!(
             "{INVALID} Neither ReadCapacityUnits nor WriteCapacityUnits can be specified when BillingMode is \
              PAY_PER_REQUEST"
         ),
     }
 
-    billing.on_demand = merged(&input.on_demand_throughput, billing.on_demand);
-    billing.warm = merged(&input.warm_throughput, billing.warm);
+    extensions.on_demand = merged(&input.on_demand_throughput, extensions.on_demand);
+    extensions.warm = merged(&input.warm_throughput, extensions.warm);
     if let Some(class) = one_of(input.table_class.as_deref(), "tableClass", &TABLE_CLASSES)? {
-        billing.class = Some(class.to_owned());
+        extensions.class = Some(class.to_owned());
     }
     if let Some(specification) = &input.sse_specification {
-        billing.encryption = specification.wanted()?;
+        extensions.encryption = specification.wanted()?;
     }
-    if let Some(is_protected) = input.deletion_protection_enabled {
-        definition.deletion_protection = is_protected;
+    if let Some(is_on) = input.deletion_protection_enabled {
+        definition.deletion_protection_enabled = is_on;
     }
     Ok(())
 }

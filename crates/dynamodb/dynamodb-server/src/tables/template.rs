@@ -1,7 +1,7 @@
 //! A table's definition as backups and exports hold it: the parameters of `CreateTable` without the name, and the
 //! `TimeToLiveSpecification` of `UpdateTimeToLive`. Reading it applies all checks of these operations.
 
-use dynamo_table_layer::definition::{Billing, Definition, GlobalIndexDefinition, IndexDefinition};
+use dynamo_table_layer::definition::{Definition, Extensions, GlobalIndexDefinition, IndexDefinition, Units};
 use serde_json::{Map, Value as Json, json};
 
 use super::{define, describe, input::Input};
@@ -10,8 +10,9 @@ use crate::{
     parameters::parse,
 };
 
-/// Any other setting is refused, so that an earlier release does not create half of a later one's table.
-pub(crate) const SETTINGS: [&str; 12] = [
+/// All that [`write()`] can write. Any other member is refused, so that an earlier release does not create half of a
+/// later one's table.
+pub(crate) const MEMBERS: [&str; 12] = [
     "AttributeDefinitions",
     "KeySchema",
     "LocalSecondaryIndexes",
@@ -31,7 +32,7 @@ pub(crate) fn read(template: &str) -> Result<Definition> {
     let input: Input = parse(template.as_bytes())?;
     let mut definition = define(&input, false)?;
     let settings: Map<String, Json> = parse(template.as_bytes())?;
-    if let Some(name) = settings.keys().find(|name| !SETTINGS.contains(&name.as_str())) {
+    if let Some(name) = settings.keys().find(|name| !MEMBERS.contains(&name.as_str())) {
         refuse!("this release does not know the table setting {name}: use the release that wrote it");
     }
     if input.time_to_live_specification.is_some() {
@@ -53,9 +54,9 @@ pub(crate) fn write(definition: &Definition) -> String {
         sort_key,
         indexes,
         ttl_attribute,
-        deletion_protection,
+        deletion_protection_enabled,
         tags,
-        billing,
+        extensions,
         global_indexes,
         retired: _,
         // As on AWS, a copy has no stream. Its consumers would take each restored item for a new change.
@@ -79,13 +80,13 @@ pub(crate) fn write(definition: &Definition) -> String {
     if let Some(name) = ttl_attribute {
         template["TimeToLiveSpecification"] = json!({ "Enabled": true, "AttributeName": name });
     }
-    if *deletion_protection {
+    if *deletion_protection_enabled {
         template["DeletionProtectionEnabled"] = true.into();
     }
     if !tags.is_empty() {
         template["Tags"] = tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect();
     }
-    add_billing(billing, &mut template);
+    add_billing(extensions, &mut template);
     // Equal definitions have equal texts, whichever features of serde_json a program is built with.
     template.sort_all_objects();
     template.to_string()
@@ -102,21 +103,21 @@ fn global_index(index: &GlobalIndexDefinition) -> Json {
     let keys = describe::global_key_schema(index);
     let projection = describe::projection(index.projected.as_deref());
     let mut template = json!({ "IndexName": index.name, "KeySchema": keys, "Projection": projection });
-    add_throughput(&index.billing, &mut template);
+    add_throughput(&index.extensions, &mut template);
     template
 }
 
-fn add_billing(billing: &Billing, template: &mut Json) {
-    template["BillingMode"] = if billing.provisioned.is_some() { "PROVISIONED" } else { "PAY_PER_REQUEST" }.into();
-    if let Some(class) = &billing.class {
+fn add_billing(extensions: &Extensions, template: &mut Json) {
+    template["BillingMode"] = if extensions.provisioned.is_some() { "PROVISIONED" } else { "PAY_PER_REQUEST" }.into();
+    if let Some(class) = &extensions.class {
         template["TableClass"] = class.as_str().into();
     }
-    add_throughput(billing, template);
+    add_throughput(extensions, template);
 }
 
-fn add_throughput(billing: &Billing, template: &mut Json) {
+fn add_throughput(extensions: &Extensions, template: &mut Json) {
     // A copy has its own history, and lies on other volumes.
-    let Billing {
+    let Extensions {
         provisioned,
         on_demand,
         warm,
@@ -126,14 +127,14 @@ fn add_throughput(billing: &Billing, template: &mut Json) {
         has_ignored_policy: _,
         setting_times: _,
         replica: _,
-    } = billing;
-    let provisioned = provisioned.map_or([None; 2], |units| units.map(Some));
+    } = extensions;
+    let provisioned = provisioned.map_or(Units::default(), |units| units.map(Some));
     for (setting, names, units) in [
         ("ProvisionedThroughput", ["ReadCapacityUnits", "WriteCapacityUnits"], provisioned),
         ("OnDemandThroughput", ["MaxReadRequestUnits", "MaxWriteRequestUnits"], *on_demand),
         ("WarmThroughput", ["ReadUnitsPerSecond", "WriteUnitsPerSecond"], *warm),
     ] {
-        for (name, units) in names.into_iter().zip(units).filter(|(_, units)| units.is_some()) {
+        for (name, units) in names.into_iter().zip([units.read, units.write]).filter(|(_, units)| units.is_some()) {
             template[setting][name] = units.into();
         }
     }

@@ -19,13 +19,13 @@ use crate::{
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KnownBad {
-    /// Rule 5 of indexes: a log grows without a limit.
+    /// CHANGE-LOG.md, "The log and global indexes", rule 5: a log grows without a limit.
     LogUnlimited,
-    /// Rule 5 of indexes: shipments never use a disk's reserve.
+    /// CHANGE-LOG.md, "The log and global indexes", rule 5: shipments never use a disk's reserve.
     NoReserve,
-    /// Rule 7 of indexes: the checker deletes a suspect entry itself.
+    /// CHANGE-LOG.md, "The log and global indexes", rule 7: the checker deletes a suspect entry itself.
     CheckerDeletes,
-    /// Rule 4 of transactions: a commit counts for each lock of its attempt, whatever the lock's number is.
+    /// TABLES.md, "Transactions", rule 4: a commit counts for each lock of its attempt, whatever the lock's number is.
     LockNumberIgnored,
 }
 

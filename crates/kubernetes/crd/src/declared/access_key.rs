@@ -116,7 +116,7 @@ impl DynamoAccessKey {
         self.spec.secret_name.clone().unwrap_or_else(|| self.name_any())
     }
 
-    /// Its conditions.
+    /// The conditions in its status. There are none before the operator has written one.
     pub fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }

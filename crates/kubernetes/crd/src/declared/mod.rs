@@ -14,6 +14,7 @@ pub use table::{
 };
 pub use trigger::{DynamoTrigger, DynamoTriggerSpec, DynamoTriggerStatus, Filter, FilterCriteria, StartingPosition};
 
+use crate::status::ConditionExt;
 pub use crate::status::readiness::READY;
 
 /// The tag of a table that names its DynamoTable.
@@ -47,5 +48,5 @@ pub fn needs_a_person(condition: &Condition) -> bool {
         "ReplicaGracePeriod",
         "StillDeclared",
     ];
-    condition.status == "False" && !transient_reasons.contains(&condition.reason.as_str())
+    condition.is_false() && !transient_reasons.contains(&condition.reason.as_str())
 }

@@ -330,7 +330,7 @@ impl DynamoTable {
         self.spec.table_name.clone().unwrap_or_else(|| self.name_any())
     }
 
-    /// Its conditions.
+    /// The conditions in its status. There are none before the operator has written one.
     pub fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }

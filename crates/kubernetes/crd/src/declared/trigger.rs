@@ -172,7 +172,7 @@ pub struct DynamoTriggerStatus {
 }
 
 impl DynamoTrigger {
-    /// Its conditions.
+    /// The conditions in its status. There are none before the operator has written one.
     pub fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }

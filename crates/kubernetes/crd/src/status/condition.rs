@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
 /// A kind of condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConditionKind {
@@ -39,6 +41,24 @@ impl ConditionKind {
 impl fmt::Display for ConditionKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
+    }
+}
+
+/// Reads the `status` of any resource's condition. One that is `Unknown` is neither true nor false.
+pub trait ConditionExt {
+    /// Whether it is known to hold.
+    fn is_true(&self) -> bool;
+    /// Whether it is known not to hold.
+    fn is_false(&self) -> bool;
+}
+
+impl ConditionExt for Condition {
+    fn is_true(&self) -> bool {
+        self.status == "True"
+    }
+
+    fn is_false(&self) -> bool {
+        self.status == "False"
     }
 }
 

@@ -13,7 +13,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use condition::ConditionKind;
+pub use condition::{ConditionExt, ConditionKind};
 pub use node::{DiskState, NodeState, NodeStatus};
 pub use plan::{PlanStatus, PlannedStep, StepState};
 pub use ring::{PossibleLoss, RingChange, RingStatus};

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{
-    Action, Archiver, ChangeView, ClaimView, Edit, Founders, HostView, Mark, Memory, NodeView, Observed, PARKED, Plan,
-    PodId, PodView, ProofView, Reclaim, RingView, SetView, StorageWanted, Wanted, Why, ZoneWanted,
+    Action, Archiver, ChangeView, ClaimView, ClusterConditions, Edit, Founders, HostView, Mark, Memory, NodeView,
+    Observed, PARKED, Plan, PodId, PodView, ProofView, Reclaim, RingView, SetView, StorageWanted, Wanted, Why,
+    ZoneWanted,
     certificates::{Authorities, Lifetime, Step},
     conditions,
     disruption_slot::{DisruptionSlot, QUARANTINE_S, SlotRecord, Work},
@@ -126,7 +127,9 @@ fn slot_taken(plan: &Plan) -> Option<&Work> {
 fn a_settled_cluster_needs_nothing() {
     let plan = planned(&wanted(6), &settled(2));
     assert_eq!(plan, Plan::default());
-    let holding: Vec<bool> = conditions(&settled(2), &plan).iter().map(|condition| condition.holds).collect();
+    let ClusterConditions { available, progressing, degraded, ring_settled, data_safe } =
+        conditions(&settled(2), &plan);
+    let holding = [available, progressing, degraded, ring_settled, data_safe].map(|condition| condition.holds);
     assert_eq!(holding, [true, false, false, true, true], "available, not progressing, not degraded, settled, safe");
 }
 
@@ -553,7 +556,7 @@ fn volumes_whose_class_cannot_grow_are_told() {
     let plan = planned(&spec, &observed);
     assert!(plan.actions.is_empty(), "{plan:?}");
     assert_eq!(plan.waits, [Why::VolumesCannotGrow]);
-    assert!(conditions(&observed, &plan).iter().any(|one| one.kind == "Degraded" && one.holds));
+    assert!(conditions(&observed, &plan).degraded.holds);
 }
 
 #[test]
@@ -566,7 +569,7 @@ fn a_zone_without_a_machine_is_told_and_nothing_but_its_own_nodes_waits_for_it()
     let first = planned(&spec, &observed);
     assert_eq!(first.waits.first(), Some(&none_in_c));
     let degraded = |plan: &Plan, observed: &Observed| {
-        let reported = conditions(observed, plan).into_iter().find(|one| one.kind == "Degraded").unwrap();
+        let reported = conditions(observed, plan).degraded;
         (reported.holds, reported.reason, reported.message)
     };
     let (holds, reason, message) = degraded(&first, &observed);

@@ -18,14 +18,14 @@ fn definitions() -> impl Strategy<Value = Definition> {
     let settings = (option::of("[ab]"), option::of("[ab]"), option::of(1..3_u64), any::<bool>(), option::of(1..3_u64));
     (btree_map("[abc]", "ALL|KEYS_ONLY", 0..3), btree_map("[abc]", "[xy]", 0..3), settings).prop_map(
         move |(indexes, tags, rest)| {
-            let (ttl, stream, recovery_days, protected, units) = rest;
+            let (ttl, stream, recovery_days, deletion_protection_enabled, units) = rest;
             Definition {
                 indexes: indexes.into_iter().map(index).collect(),
                 tags,
                 ttl,
                 stream,
                 recovery_days,
-                protected,
+                deletion_protection_enabled,
                 throughput: Throughput::OnDemand { read: None, write: units },
                 ..Definition::default()
             }
@@ -57,7 +57,7 @@ fn found(definition: Definition, owner: Option<&str>) -> Found {
 /// Makes a change as the API would, and panics where that refuses.
 fn make(change: Change, wanted: &Definition, has: &mut Definition) {
     match change {
-        Change::Protect(is_on) => has.protected = is_on,
+        Change::SetDeletionProtection(is_on) => has.deletion_protection_enabled = is_on,
         Change::Untag(keys) => has.tags.retain(|key, _| !keys.contains(key)),
         Change::Tag(tags) => has.tags.extend(tags),
         Change::Limit(limits) => has.throughput = limits,
@@ -104,7 +104,7 @@ proptest! {
             && has.tags.keys().all(|key| wanted.tags.contains_key(key))
             && [(&has.ttl, &wanted.ttl), (&has.stream, &wanted.stream)].iter().all(|(a, b)| a.is_none() || a == b)
             && has.recovery_days <= wanted.recovery_days
-            && has.protected <= wanted.protected;
+            && has.deletion_protection_enabled <= wanted.deletion_protection_enabled;
         match next(&declared, Some(&table)) {
             Next::Make(Change::Adopt) => prop_assert!(keeps_all),
             other => prop_assert!(!keeps_all && matches!(other, Next::Wait(Hold::WouldRemove(_)))),
@@ -137,8 +137,8 @@ fn renaming_a_resource_does_not_delete_its_table() {
 #[test]
 fn a_table_outlives_its_resource_for_a_while() {
     let deleted = Declared { is_deleted: true, unchanged_s: GRACE_S - 1, ..declared(Definition::default()) };
-    for protected in [false, true] {
-        let table = found(Definition { protected, ..Definition::default() }, Some("one"));
+    for deletion_protection_enabled in [false, true] {
+        let table = found(Definition { deletion_protection_enabled, ..Definition::default() }, Some("one"));
         assert_eq!(next(&deleted, Some(&table)), Next::Wait(Hold::GracePeriod));
     }
 }
@@ -244,17 +244,20 @@ fn a_global_table_waits_for_its_regions_and_gets_them_one_by_one() {
 #[test]
 fn a_region_s_copy_has_the_protection_and_the_wait_of_a_table() {
     let regions = vec!["us".to_owned()];
-    let with = |regions: &[String], protected| Definition {
+    let with = |regions: &[String], deletion_protection_enabled| Definition {
         replicas: Some(regions.iter().cloned().collect()),
-        protected,
+        deletion_protection_enabled,
         ..Definition::default()
     };
-    let has = |protected| found(with(&regions, protected), Some("one"));
-    let drops = |protected, unchanged_s| Declared { unchanged_s, ..declared(with(&[], protected)) };
+    let has = |deletion_protection_enabled| found(with(&regions, deletion_protection_enabled), Some("one"));
+    let drops = |deletion_protection_enabled, unchanged_s| Declared {
+        unchanged_s,
+        ..declared(with(&[], deletion_protection_enabled))
+    };
     let removal = Next::Make(Change::RemoveReplica("us".into()));
     let held = Next::Wait(Hold::ReplicaProtected { regions: regions.clone() });
     assert_eq!(next(&drops(true, GRACE_S), Some(&has(true))), held);
-    assert_eq!(next(&drops(false, 0), Some(&has(true))), Next::Make(Change::Protect(false)));
+    assert_eq!(next(&drops(false, 0), Some(&has(true))), Next::Make(Change::SetDeletionProtection(false)));
     let waits = Next::Wait(Hold::ReplicaGracePeriod { regions: regions.clone() });
     assert_eq!(next(&drops(false, GRACE_S - 1), Some(&has(false))), waits);
     assert_eq!(next(&drops(false, GRACE_S), Some(&has(false))), removal);

@@ -1,6 +1,6 @@
 //! Tests hibernation. The model's judge checks each write, as in `converges`.
 
-use dynamo_operator_planner::{Action, HIBERNATED, PodId, Wanted, Why, conditions, plan};
+use dynamo_operator_planner::{Action, ClusterConditions, HIBERNATED, PodId, Wanted, Why, conditions, plan};
 use dynamo_test_long::long;
 
 use crate::world::{World, wanted, zones};
@@ -44,7 +44,12 @@ fn a_cluster_sleeps_without_a_fault_and_wakes_with_its_disks_and_its_ring() {
     let observed = world.observe(0);
     let plan = plan(&world.wanted, &observed, &world.operators[0].memory);
     assert_eq!(plan.waits, [Why::Hibernated]);
-    assert!(conditions(&observed, &plan).iter().all(|condition| condition.reason == HIBERNATED));
+    let ClusterConditions { available, progressing, degraded, ring_settled, data_safe } = conditions(&observed, &plan);
+    assert!(
+        [available, progressing, degraded, ring_settled, data_safe]
+            .iter()
+            .all(|condition| condition.reason == HIBERNATED)
+    );
     wakes(&mut world);
     assert_eq!((disks(&world), world.nodes.epoch), before);
 }

@@ -49,5 +49,5 @@ fn a_limit_that_is_too_small_is_told_and_hinders_nothing() {
         reported[0].starts_with("MemoryShort: spec.resources.limits.memory is 100Mi, and under load"),
         "{reported:?}"
     );
-    assert!(conditions(&world.observe(0), &plan).iter().all(|one| one.kind != "Degraded" || !one.holds));
+    assert!(!conditions(&world.observe(0), &plan).degraded.holds);
 }

@@ -52,7 +52,7 @@ pub enum ActError {
     NotOurs {
         /// The object's kind.
         kind: &'static str,
-        /// Its name.
+        /// The name that the operator needs for an object of its own.
         name: String,
     },
     /// The API server refused the write as invalid or not allowed.

@@ -114,7 +114,8 @@ impl Writer<'_> {
         match self.api::<StatefulSet>().create(&dry_run, &next).await {
             // Admission checks ran before the name was looked up, and accepted it.
             Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
-            // A quota can only count StatefulSets here, and the old one is gone by then.
+            // A quota can only count StatefulSets here, and the old one is gone by then. Only the API server's text
+            // tells a quota from a missing permission.
             Err(kube::Error::Api(status)) if status.message.contains("exceeded quota") => Ok(()),
             Err(error) => Err(self.failed("create", SETS, name, error)),
             Ok(_) => Ok(()),

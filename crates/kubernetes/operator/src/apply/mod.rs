@@ -88,7 +88,7 @@ pub enum ApplyError {
     /// The API server refused, or was not reached.
     #[error("{call}: {}", api_message(source))]
     Api {
-        /// The request.
+        /// What the operator has tried to do, for the message.
         call: Call,
         /// The API server's response.
         source: kube::Error,
@@ -104,7 +104,7 @@ pub enum ApplyError {
     NotOurs {
         /// The object's kind, in plural.
         resource: &'static str,
-        /// Its name.
+        /// The name that the operator needs for an object of its own.
         name: String,
     },
 }

@@ -34,7 +34,7 @@ pub struct Anchor {
 /// An authority that can sign.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Ca {
-    /// Its certificate.
+    /// Its certificate, which those who trust it hold.
     pub anchor: Anchor,
     /// Its private key, in PEM.
     pub key: String,

@@ -43,7 +43,7 @@ pub enum AuthorityError {
     /// The API server refused, or was not reached.
     #[error("{call}: {}", api_message(source))]
     Api {
-        /// The request.
+        /// What the operator has tried to do, for the message.
         call: Box<Call>,
         /// The API server's response.
         source: kube::Error,
@@ -53,7 +53,7 @@ pub enum AuthorityError {
     NotOurs {
         /// The object's kind.
         kind: &'static str,
-        /// Its name.
+        /// The name that the operator needs for an object of its own.
         name: String,
     },
     /// A certificate or a key can't be used.

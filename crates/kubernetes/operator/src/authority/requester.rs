@@ -40,7 +40,7 @@ pub enum Refusal {
 /// The holder of a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holder {
-    /// Its namespace.
+    /// The namespace of its ServiceAccount.
     pub namespace: String,
     /// Its ServiceAccount.
     pub account: String,
@@ -53,13 +53,13 @@ pub struct Holder {
 /// The node that asks for a certificate.
 #[derive(Debug, Clone)]
 pub struct Requester {
-    /// Its cluster.
+    /// The DynamoCluster to which its pod belongs.
     pub cluster: DynamoCluster,
     /// The nodes' name for their cluster.
     pub cluster_name: String,
     /// Its pod's name, which is also the node's.
     pub pod: String,
-    /// Its zone.
+    /// From its pod's zone label. Empty if the pod has none.
     pub zone: String,
 }
 

@@ -11,6 +11,7 @@ use dynamo_crd::{
         condition::{DRILL_PASSED, RESTORED},
     },
     names,
+    status::ConditionExt,
 };
 use dynamo_operator_planner::{
     backups::{self, DrillStep, DrillView},
@@ -95,7 +96,7 @@ async fn start(context: &Context, schedule: &DynamoBackupSchedule, status: &mut 
 
     // A dry run after each edit shows a missing right or a refused cluster now, and not next Sunday.
     let is_checked = status::find(&status.conditions, DRILL_PASSED).is_some_and(|found| {
-        found.observed_generation == schedule.metadata.generation && (found.status != "False" || found.reason == FAILED)
+        found.observed_generation == schedule.metadata.generation && (!found.is_false() || found.reason == FAILED)
     });
     if due.is_none() && is_checked {
         return Ok(());
@@ -128,7 +129,7 @@ async fn follow(
     let cluster_status = cluster.status.clone().unwrap_or_default();
     let now_s = context.clock.now_s();
     let restored = status::find(&cluster_status.conditions, RESTORED);
-    let ended = restored.filter(|restored| restored.status == "True" || restored.reason == restore::FAILED);
+    let ended = restored.filter(|restored| restored.is_true() || restored.reason == restore::FAILED);
     let source = cluster_of(context, schedule, &schedule.spec.cluster);
     // The archive of a cluster that hibernates stands still.
     let hibernates = source.is_ok_and(|source| source.spec.maintenance.hibernate);
@@ -144,7 +145,7 @@ async fn follow(
         behind_s: restored_time.map(|time| created_s(cluster).saturating_sub(seconds(time))),
         scheduled_s,
         deadline_s: schedule.spec.drill.as_ref().map(|drill| active_s + u64::from(drill.timeout_seconds)),
-        restored: ended.map(|ended| ended.status == "True"),
+        restored: ended.map(ConditionExt::is_true),
     };
     let step = backups::drill(view, status.last_drill.as_ref().map(|last| seconds(&last.scheduled_at)), now_s);
     let message = match step {

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use dynamo_crd::{
     DynamoBackup, DynamoBackupSchedule,
     backup::{LABEL_SCHEDULE, Summary, condition},
+    status::ConditionExt,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -83,7 +84,7 @@ pub(super) fn of_schedule(schedule: &DynamoBackupSchedule) -> Samples {
     let overdue_s = calendar.and_then(|calendar| calendar.after(calendar.after(since_s)?));
     gauges.set("dynamo_backup_overdue_timestamp_seconds", overdue_s.or(Some(since_s)));
 
-    let is_false = |kind| find(&status.conditions, kind).map(|condition| u64::from(condition.status == "False"));
+    let is_false = |kind| find(&status.conditions, kind).map(|condition| u64::from(condition.is_false()));
     gauges.set("dynamo_backup_failed", is_false(condition::BACKED_UP));
     gauges.set("dynamo_backup_paused", Some(spec.pause.into()));
     gauges.set("dynamo_backup_archiver_failed", is_false(condition::ARCHIVING).or(Some(0)));

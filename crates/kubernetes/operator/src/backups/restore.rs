@@ -8,7 +8,7 @@ use dynamo_crd::{
     DynamoCluster, DynamoClusterStatus,
     backup::{Summary, condition::RESTORED},
     names,
-    status::ConditionKind,
+    status::{ConditionExt, ConditionKind},
 };
 use dynamo_operator_planner::{
     Plan,
@@ -125,7 +125,7 @@ fn restored(cluster: &DynamoCluster) -> Option<&Condition> {
 
 /// Whether that condition says that the cluster is closed to clients.
 fn is_closed(restored: &Condition) -> bool {
-    restored.status != "True" && restored.reason != SKIPPED
+    !restored.is_true() && restored.reason != SKIPPED
 }
 
 /// How far the restore is, for the status.

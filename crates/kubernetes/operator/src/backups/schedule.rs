@@ -5,6 +5,7 @@ use std::{cmp::Reverse, sync::Arc};
 use dynamo_crd::{
     DynamoBackup, DynamoBackupSchedule,
     backup::{DynamoBackupScheduleStatus as Status, LABEL_SCHEDULE, PAUSED, Phase, condition},
+    status::ConditionExt,
 };
 use dynamo_operator_planner::backups::{self, Run, Timing};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
@@ -37,7 +38,8 @@ pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule
     let backups = backups_of(context, schedule);
     let mut status =
         Status { observed_generation: schedule.metadata.generation, next_schedule_time: None, ..before.clone() };
-    let results = before.last_backup.iter().chain(backups.iter().rev().filter_map(|backup| backup.result()));
+    let of_existing = backups.iter().rev().filter_map(|backup| backup.result());
+    let results = before.last_backup.iter().chain(of_existing);
     status.last_backup = results.max_by_key(|result| result.started_at.clone()).cloned();
 
     let scheduled = match known {
@@ -202,12 +204,12 @@ fn ready(
 /// has ended says nothing about the spec.
 fn unready(all: &[Condition], hibernates: bool, conditions: &Conditions<'_>) -> Option<Condition> {
     let unmet = all.iter().find(|condition| match condition.type_.as_str() {
-        condition::READY => condition.status != "True",
-        condition::ARCHIVING => condition.status == "False" || (condition.status != "True" && !hibernates),
-        condition::DRILL_PASSED => condition.status == "False" && condition.reason != drill::FAILED,
+        condition::READY => !condition.is_true(),
+        condition::ARCHIVING => condition.is_false() || (!condition.is_true() && !hibernates),
+        condition::DRILL_PASSED => condition.is_false() && condition.reason != drill::FAILED,
         _ => false,
     })?;
-    Some(conditions.unready(unmet, (unmet.status == "False").then_some(TIMEOUT_S)))
+    Some(conditions.unready(unmet, unmet.is_false().then_some(TIMEOUT_S)))
 }
 
 /// The condition `BackedUp`: how the last backup has ended. It outlasts that backup's object.
@@ -215,7 +217,7 @@ fn backed_up(backups: &[Arc<DynamoBackup>], conditions: &Conditions<'_>) -> Cond
     let kind = condition::BACKED_UP;
     let last = backups.iter().find(|backup| backup.phase().is_final()).and_then(|backup| backup.progress());
     match last.or(status::find(conditions.before, kind)).filter(|last| last.status != "Unknown") {
-        Some(last) => conditions.make(kind, Some(last.status == "True"), &last.reason, &last.message),
+        Some(last) => conditions.make(kind, Some(last.is_true()), &last.reason, &last.message),
         None => conditions.make(kind, None, "NoBackupYet", "no backup has ended yet"),
     }
 }
@@ -245,7 +247,7 @@ fn events(before: &Status, after: &Status, conditions: &Conditions<'_>) -> Vec<N
     for condition in &after.conditions {
         let is_paused = condition.reason == PAUSED;
         // A failed drill has its event above.
-        let is_problem = condition.status == "False" && condition.reason != drill::FAILED;
+        let is_problem = condition.is_false() && condition.reason != drill::FAILED;
         if (is_problem || is_paused) && conditions.is_news(condition) {
             notices.push(Notice::of_condition(condition, !is_paused));
         }

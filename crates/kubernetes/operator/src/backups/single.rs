@@ -7,6 +7,7 @@ use dynamo_crd::{
     status::ConditionKind,
 };
 use dynamo_operator_planner::{HIBERNATED, HIBERNATING};
+use dynamo_wire::NEW_CLUSTER_FLAG;
 use k8s_openapi::{api::batch::v1::Job, apimachinery::pkg::apis::meta::v1::Condition};
 use kube::{ResourceExt, api::ListParams};
 
@@ -142,7 +143,7 @@ pub(super) fn source<'a>(
 /// Says what the flag that an error names is called in Kubernetes.
 pub(super) fn with_advice(error: &str) -> String {
     let advice = ". In Kubernetes, create one DynamoBackup with newCluster: true for that";
-    format!("{error}{}", if error.contains("--new-cluster") { advice } else { "" })
+    format!("{error}{}", if error.contains(NEW_CLUSTER_FLAG) { advice } else { "" })
 }
 
 fn status_of(

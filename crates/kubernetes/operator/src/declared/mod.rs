@@ -26,7 +26,7 @@ use std::{
 use dynamo_crd::{
     DynamoCluster, DynamoTable,
     declared::{REPLICATED, needs_a_person},
-    status::ConditionKind,
+    status::{ConditionExt, ConditionKind},
 };
 use dynamo_operator_planner::{HIBERNATED, HIBERNATING};
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
@@ -229,7 +229,7 @@ fn serving(cluster: &DynamoCluster) -> Result<(), ReportedError> {
     old_release::check_status(cluster)?;
     let name = cluster.name_any();
     match cluster.status.as_ref().and_then(|status| status.condition(ConditionKind::Available)) {
-        Some(available) if available.status == "True" => Ok(()),
+        Some(available) if available.is_true() => Ok(()),
         Some(available) if [HIBERNATING, HIBERNATED].contains(&available.reason.as_str()) => {
             Err(reported_error(HIBERNATED, format!("waiting until cluster {name} wakes")))
         }
@@ -240,7 +240,7 @@ fn serving(cluster: &DynamoCluster) -> Result<(), ReportedError> {
 /// The condition for a problem. Its status is `Unknown` if the operator only can't observe the resource at present.
 fn condition_of(conditions: &Conditions<'_>, kind: &str, why: &ReportedError) -> Condition {
     // Nothing changes while the cluster hibernates, so what held for this spec still does.
-    let held = |former: &Condition| former.status == "True" && former.observed_generation == conditions.generation;
+    let held = |former: &Condition| former.is_true() && former.observed_generation == conditions.generation;
     if why.reason == HIBERNATED && find(conditions.before, kind).is_some_and(held) {
         return conditions.make(kind, Some(true), &why.reason, &why.message);
     }
@@ -250,7 +250,7 @@ fn condition_of(conditions: &Conditions<'_>, kind: &str, why: &ReportedError) ->
 
 /// The condition `Reconciling` or `Stalled`, unless the resource is ready.
 fn unready(conditions: &Conditions<'_>, ready: &Condition) -> Option<Condition> {
-    if ready.status == "True" {
+    if ready.is_true() {
         return None;
     }
     let timeout_s = needs_a_person(ready).then_some(TIMEOUT_S);
@@ -260,7 +260,7 @@ fn unready(conditions: &Conditions<'_>, ready: &Condition) -> Option<Condition> 
 /// How soon to reconcile again a resource with these conditions.
 fn pause_s(conditions: &[Condition]) -> u64 {
     let pause_for = |condition: &Condition| match condition.reason.as_str() {
-        _ if condition.status == "True" => SETTLED_S,
+        _ if condition.is_true() => SETTLED_S,
         HIBERNATED | "Paused" => SETTLED_S,
         "Overlap" | "GracePeriod" | "ReplicaGracePeriod" | "StillDeclared" => BLOCKED_S,
         _ if needs_a_person(condition) => BLOCKED_S,

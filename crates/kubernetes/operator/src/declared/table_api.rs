@@ -14,7 +14,10 @@ use dynamo_dynamodb_client::{
         UpdateContinuousBackups, UpdateTable, UpdateTimeToLive,
     },
 };
-use dynamo_dynamodb_server::Operation;
+use dynamo_dynamodb_server::{
+    Operation,
+    table_status::{ACTIVE, CREATING, CREATION_FAILED, DELETING},
+};
 use dynamo_operator_planner::tables::{Change, Found};
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -26,7 +29,7 @@ use crate::{
 };
 
 /// The members of a spec that `CreateTable` takes as they are. A stream that begins with its table has the first
-/// write.
+/// write. The planner adds the other settings afterwards, each by a [`Change`].
 const CREATED_WITH: [&str; 6] = [
     "KeySchema",
     "LocalSecondaryIndexes",
@@ -90,7 +93,7 @@ pub(super) async fn describe(nodes: &Nodes<'_>, name: &str) -> Result<Option<Tab
     let read = async {
         let mut table = nodes.describe_table(name).await?;
         nodes.add_ttl_and_tags(&mut table).await?;
-        if table.table_status == "ACTIVE" {
+        if table.table_status == ACTIVE {
             nodes.add_recovery(&mut table).await?;
         }
         Ok(table)
@@ -111,12 +114,12 @@ pub(super) fn found(table: &TableDescription) -> Found {
         let has_status = |replica: &&ReplicaDescription| statuses.contains(&replica.replica_status.as_str());
         Vec::from_iter(table.replicas().iter().filter(has_status).map(|replica| replica.region_name.clone()))
     };
-    let failed = table.replicas().iter().find(|replica| replica.replica_status == "CREATION_FAILED");
+    let failed = table.replicas().iter().find(|replica| replica.replica_status == CREATION_FAILED);
     let filling = table.global_secondary_indexes.iter().filter(|index| index.is_being_created());
     Found {
-        moving: regions(&["CREATING", "DELETING"]),
-        leaving: regions(&["DELETING"]),
-        failed: regions(&["CREATION_FAILED"]),
+        moving: regions(&[CREATING, DELETING]),
+        leaving: regions(&[DELETING]),
+        failed: regions(&[CREATION_FAILED]),
         failure: failed.map(|replica| replica.replica_status_description.clone()),
         split: table.split_description.clone(),
         owner: definition.tags.remove(TAG_RESOURCE),
@@ -138,7 +141,7 @@ pub(super) fn call(change: &Change, table: &DynamoTable, description: &TableDesc
             TagResource { resource_arn, tags: tags.iter().map(|(key, value)| Tag::new(key, value)).collect() }.to_call()
         }
         Change::Untag(keys) => UntagResource { resource_arn, tag_keys: keys.clone() }.to_call(),
-        Change::Protect(is_on) => UpdateTable::set_protection(name, *is_on).to_call(),
+        Change::SetDeletionProtection(is_on) => UpdateTable::set_deletion_protection(name, *is_on).to_call(),
         Change::Limit(limits) => UpdateTable::set_throughput(name, *limits).to_call(),
         Change::EndTtl(attribute) => UpdateTimeToLive::disable(name, attribute).to_call(),
         Change::StartTtl(attribute) => UpdateTimeToLive::enable(name, attribute).to_call(),
@@ -167,7 +170,8 @@ fn creation(table: &DynamoTable) -> Value {
     let spec = spec(table);
     // The API refuses the definition of an attribute that is in no key.
     let indexes = list(&spec["LocalSecondaryIndexes"]).chain(list(&spec["GlobalSecondaryIndexes"]));
-    let keys = Vec::from_iter(indexes.chain([&spec]).flat_map(|keyed| list(&keyed["KeySchema"])));
+    let key_owners = indexes.chain([&spec]);
+    let keys = Vec::from_iter(key_owners.flat_map(|owner| list(&owner["KeySchema"])));
     let is_key = |attribute: &&Value| keys.iter().any(|key| key["AttributeName"] == attribute["AttributeName"]);
     let owner_tag = json!(owner_tag(table));
 

@@ -7,7 +7,7 @@ use dynamo_crd::{
     backup::JobSettings,
     declared::{DELIVERING, DynamoTriggerStatus, READY},
     names,
-    status::readiness::STALLED,
+    status::{ConditionExt, readiness::STALLED},
 };
 use dynamo_wire::TRIGGERS_SUFFIX;
 use kube::{Resource, ResourceExt, api::PostParams};
@@ -122,8 +122,8 @@ async fn ensure_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> R
     }
 
     match (found.status.as_ref().and_then(|status| status.access_key_id.clone()), find(found.conditions(), READY)) {
-        (Some(id), Some(ready)) if ready.status == "True" => Ok(id),
-        (_, Some(ready)) if ready.status == "False" => {
+        (Some(id), Some(ready)) if ready.is_true() => Ok(id),
+        (_, Some(ready)) if ready.is_false() => {
             Err(reported_error(&ready.reason, format!("{loading}: {}", ready.message)))
         }
         _ => Err(reported_error("Loading", loading)),

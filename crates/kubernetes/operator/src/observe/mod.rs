@@ -296,10 +296,15 @@ fn zone_label(machine: &Arc<Node>) -> Option<(String, String)> {
 fn zones_in_use(cluster: &str, observed: &Observed) -> BTreeSet<String> {
     let zone_of = |pod: &PodId| pod.set.strip_prefix(&format!("{cluster}-")).map(str::to_owned);
     let members = observed.ring.iter().flat_map(|ring| ring.members.keys());
-    let pods = observed.pods.keys().chain(observed.claims.keys()).chain(members).filter_map(zone_of);
+    let mut zones: BTreeSet<String> = observed.sets.values().map(|set| set.zone.clone()).collect();
+    zones.extend(observed.pods.keys().filter_map(zone_of));
+    zones.extend(observed.claims.keys().filter_map(zone_of));
+    zones.extend(members.filter_map(zone_of));
     // The founders' zones need their StatefulSets before anything else exists there.
-    let founders = observed.founders.iter().flat_map(|founders| founders.zones.keys().cloned());
-    observed.sets.values().map(|set| set.zone.clone()).chain(pods).chain(founders).collect()
+    if let Some(founders) = &observed.founders {
+        zones.extend(founders.zones.keys().cloned());
+    }
+    zones
 }
 
 fn cached_objects(context: &Context, id: &ClusterId, cluster: &DynamoCluster) -> Objects {

@@ -24,9 +24,9 @@ use crate::{observe::Objects, render::PlacedZone};
 
 /// The inputs for finding out where each zone is.
 pub struct PlacementInputs<'a> {
-    /// The resource.
+    /// The cluster whose zones are placed.
     pub cluster: &'a DynamoCluster,
-    /// Its objects.
+    /// The cluster's objects in Kubernetes, as they were observed.
     pub objects: &'a Objects,
     /// The pods whose volumes are tied to some machines, with the zone labels of the machines there, as far as these
     /// are known.

@@ -109,13 +109,13 @@ impl Release {
 /// What a cluster's objects are rendered from.
 #[derive(Debug, Clone, Copy)]
 pub struct RenderInputs<'a> {
-    /// The resource.
+    /// The cluster whose spec is rendered.
     pub cluster: &'a DynamoCluster,
     /// The nodes' name for their cluster (`cluster.name`). It is on their disks and in their certificates, so it is
     /// decided at the founding and recorded with the founders. A resource that is created again for the same volumes
     /// has another uid, but keeps this name.
     pub name: &'a str,
-    /// The zones.
+    /// Each gets one StatefulSet.
     pub zones: &'a [PlacedZone],
     /// The members of the first ring.
     pub founders: &'a Founders,
@@ -153,7 +153,7 @@ impl Kind {
 /// An object as it should be.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Rendered {
-    /// Its kind.
+    /// Its kind in Kubernetes.
     pub kind: Kind,
     /// Its name, in the cluster's namespace.
     pub name: String,

@@ -301,8 +301,10 @@ fn mounts(inputs: &RenderInputs<'_>) -> Vec<VolumeMount> {
         read_only: Some(true),
         ..VolumeMount::default()
     };
-    let of_user = inputs.cluster.spec.pod_template.volume_mounts.clone();
-    [data].into_iter().chain(folders(inputs).into_iter().map(read_only)).chain(of_user).collect()
+    let mut mounts = vec![data];
+    mounts.extend(folders(inputs).into_iter().map(read_only));
+    mounts.extend(inputs.cluster.spec.pod_template.volume_mounts.clone());
+    mounts
 }
 
 fn config_map(name: &str, source_name: String) -> Volume {

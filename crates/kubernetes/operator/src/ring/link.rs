@@ -31,7 +31,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// A pod that can be asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// The pod.
+    /// The pod, whose node has the same name.
     pub pod: PodId,
     /// The pod's uid.
     pub uid: String,

@@ -79,7 +79,7 @@ pub struct Nodes<'a> {
 /// A node's response about the ring.
 #[derive(Debug, Clone)]
 pub struct RingResponse {
-    /// The response.
+    /// The ring as this one node sees it.
     pub view: ViewResponse,
     /// The node that gave it.
     pub responder: PodId,

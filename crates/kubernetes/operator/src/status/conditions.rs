@@ -1,8 +1,13 @@
 //! Turns the planner's conditions into those of the status. It adds the operator's own problems to `Degraded`, and the
 //! transition times. The header of [`super`] says where a new condition goes.
 
-use dynamo_crd::{DynamoCluster, status::ConditionKind};
-use dynamo_operator_planner::{HIBERNATED, NODES_ABSENT, conditions as planned};
+use dynamo_crd::{
+    DynamoCluster,
+    status::{ConditionExt, ConditionKind},
+};
+use dynamo_operator_planner::{
+    ClusterConditions, Condition as PlannedCondition, HIBERNATED, NODES_ABSENT, Observed, Plan,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{ReportedError, StatusInputs, cut, time};
@@ -18,7 +23,7 @@ const STARTING_MAX_S: u64 = 300;
 pub(super) fn degrade(cluster: &DynamoCluster, conditions: &mut Vec<Condition>, error: &ReportedError, wall_s: u64) {
     let kind = ConditionKind::Degraded.as_str();
     let former = conditions.iter().position(|condition| condition.type_ == kind).map(|index| conditions.remove(index));
-    let since = former.filter(|former| former.status == "True").map(|former| former.last_transition_time);
+    let since = former.filter(ConditionExt::is_true).map(|former| former.last_transition_time);
     conditions.push(Condition {
         type_: kind.to_owned(),
         status: "True".to_owned(),
@@ -31,23 +36,39 @@ pub(super) fn degrade(cluster: &DynamoCluster, conditions: &mut Vec<Condition>, 
     conditions.sort_by_key(position);
 }
 
+/// The planner's conditions with their kinds, in the order of [`ConditionKind::ALL`].
+pub(crate) fn planned_conditions(
+    observed: &Observed,
+    plan: &Plan,
+) -> [(ConditionKind, PlannedCondition); ConditionKind::ALL.len()] {
+    let ClusterConditions { available, progressing, degraded, ring_settled, data_safe } =
+        dynamo_operator_planner::conditions(observed, plan);
+    [
+        (ConditionKind::Available, available),
+        (ConditionKind::Progressing, progressing),
+        (ConditionKind::Degraded, degraded),
+        (ConditionKind::RingSettled, ring_settled),
+        (ConditionKind::DataSafe, data_safe),
+    ]
+}
+
 /// The conditions that every cluster has. `before` are those of the present status.
 pub(super) fn conditions(inputs: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condition> {
     let mut conditions = Vec::new();
-    for mut condition in planned(inputs.observed, inputs.plan) {
+    for (kind, mut condition) in planned_conditions(inputs.observed, inputs.plan) {
         if inputs.plan.hibernation().is_none() {
-            report_as_starting(&mut condition, before, inputs.wall_s);
+            report_as_starting(kind, &mut condition, before, inputs.wall_s);
         }
-        if condition.kind == ConditionKind::Degraded.as_str() {
+        if kind == ConditionKind::Degraded {
             add_problems(&mut condition, inputs);
         }
-        conditions.push(with_transition_time(condition, before, inputs));
+        conditions.push(with_transition_time(kind, condition, before, inputs));
     }
     conditions
 }
 
 /// Adds the problems of pods and of the operator to `Degraded`. The most telling one gives the reason.
-fn add_problems(degraded: &mut dynamo_operator_planner::Condition, inputs: &StatusInputs<'_>) {
+fn add_problems(degraded: &mut PlannedCondition, inputs: &StatusInputs<'_>) {
     // Why pods do not start says more than that nodes do not serve. What the planner asks of a person says more than
     // either.
     let needs_a_person = degraded.holds && degraded.reason != NODES_ABSENT;
@@ -61,12 +82,13 @@ fn add_problems(degraded: &mut dynamo_operator_planner::Condition, inputs: &Stat
 
 /// The condition in Kubernetes' form. It keeps its transition time while its status stays.
 fn with_transition_time(
-    condition: dynamo_operator_planner::Condition,
+    kind: ConditionKind,
+    condition: PlannedCondition,
     before: &[Condition],
     inputs: &StatusInputs<'_>,
 ) -> Condition {
     let status = if condition.holds { "True" } else { "False" };
-    let former = before.iter().find(|former| former.type_ == condition.kind && former.status == status);
+    let former = before.iter().find(|former| former.type_ == kind.as_str() && former.status == status);
     let last_transition_time = match former {
         // A cluster that wakes gets its time to start from now on.
         Some(former) if former.reason == HIBERNATED && condition.reason != HIBERNATED => time(inputs.wall_s),
@@ -74,7 +96,7 @@ fn with_transition_time(
         None => time(inputs.wall_s),
     };
     Condition {
-        type_: condition.kind.to_owned(),
+        type_: kind.as_str().to_owned(),
         status: status.to_owned(),
         reason: condition.reason,
         message: cut(&condition.message, MESSAGE_MAX),
@@ -85,10 +107,10 @@ fn with_transition_time(
 
 /// Reports a cluster that is new or wakes as starting instead of degraded, as long as its nodes have not served yet and
 /// have not had much time.
-fn report_as_starting(condition: &mut dynamo_operator_planner::Condition, before: &[Condition], wall_s: u64) {
-    let is_available = condition.kind == ConditionKind::Available.as_str();
+fn report_as_starting(kind: ConditionKind, condition: &mut PlannedCondition, before: &[Condition], wall_s: u64) {
+    let is_available = kind == ConditionKind::Available;
     let is_absence = if is_available { !condition.holds } else { condition.reason == NODES_ABSENT };
-    let is_new = before.iter().find(|former| former.type_ == condition.kind).is_none_or(|former| {
+    let is_new = before.iter().find(|former| former.type_ == kind.as_str()).is_none_or(|former| {
         let since = u64::try_from(former.last_transition_time.0.as_second()).unwrap_or_default();
         former.reason == HIBERNATED || (former.reason == STARTING && wall_s < since + STARTING_MAX_S)
     });
@@ -100,7 +122,7 @@ fn report_as_starting(condition: &mut dynamo_operator_planner::Condition, before
 }
 
 /// Puts these problems before the planner's message.
-fn prepend(condition: &mut dynamo_operator_planner::Condition, errors: &[ReportedError]) {
+fn prepend(condition: &mut PlannedCondition, errors: &[ReportedError]) {
     let Some(error) = errors.first() else { return };
     let mut message = joined_messages(errors);
     if condition.holds {

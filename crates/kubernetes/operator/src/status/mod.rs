@@ -13,10 +13,15 @@
 //!
 //! # Adding a condition
 //!
-//! - **If it follows from the observed state and the plan,** like `Available` and `DataSafe`: add its type to
-//!   `ConditionKind` in `crd/src/status/condition.rs`, and compute it in [`dynamo_operator_planner::conditions`]. It
-//!   then reaches the status and the gauge `dynamo_cluster_condition`. For events, add a row to `TRANSITIONS` in
-//!   `events.rs`.
+//! - **If it follows from the observed state and the plan,** like `Available` and `DataSafe`:
+//!   1. Add its type to `ConditionKind` and to `ConditionKind::ALL`, in `crd/src/status/condition.rs`.
+//!   2. Add a field to `ClusterConditions` in `operator-planner/src/status.rs`. The compiler then asks for its value,
+//!      also in hibernation, for its kind in `planned_conditions`, and whether `controller::is_healthy` needs it. It
+//!      now reaches the status and the gauge `dynamo_cluster_condition`.
+//!   3. Describe it at the field `conditions` in `crd/src/status/mod.rs`, and run `cargo run -p xtask -- generate`.
+//!   4. For events, add a row to `TRANSITIONS` in `events.rs`.
+//!   5. `kubectl dynamo status` takes `False` for a problem, unless `is_bad` in `kubectl/src/show.rs` says otherwise.
+//!      If the end-to-end tests should wait for it, add it to `is_settled` in `e2e/lib/operator.sh`.
 //! - **If it needs other requests, or only some clusters have it,** like `Replicated`: write a module like
 //!   `replicated.rs`, and add its condition to the optional ones in `report::reconciled`.
 //! - **If it is only another reason for `Degraded`:** add a [`ReportedError`] to the errors in `report::reconciled`.
@@ -55,6 +60,7 @@ use serde_json::json;
 
 use crate::{act::ActError, render::PlacedZone};
 pub use conditions::STARTING;
+pub(crate) use conditions::planned_conditions;
 pub use ready::sum_up;
 
 /// The reason and the summary of a cluster about which there is nothing to say.
@@ -124,9 +130,9 @@ pub struct StatusInputs<'a> {
     pub wanted: &'a Wanted,
     /// What was observed.
     pub observed: &'a Observed,
-    /// The plan.
+    /// What the planner has made of `wanted` and `observed`.
     pub plan: &'a Plan,
-    /// The zones.
+    /// The zones, each with where its pods run.
     pub zones: &'a [PlacedZone],
     /// Facts about each node.
     pub nodes: &'a BTreeMap<PodId, NodeFacts>,

@@ -481,7 +481,11 @@ fn where_nothing_could_be_found_out_what_was_known_stays_and_why_is_told() {
     let degraded = |status: &DynamoClusterStatus| status.condition(ConditionKind::Degraded).unwrap().clone();
     assert_eq!((degraded(&first).status.as_str(), degraded(&first).last_transition_time), ("True", time(1500)));
     let kinds: Vec<_> = first.conditions.iter().map(|condition| condition.type_.as_str()).collect();
-    assert_eq!(kinds[..5], ConditionKind::ALL.map(ConditionKind::as_str), "in the same order as ever");
+    assert_eq!(
+        kinds[..ConditionKind::ALL.len()],
+        ConditionKind::ALL.map(ConditionKind::as_str),
+        "in the same order as ever"
+    );
     given.cluster.status = Some(first.clone());
     assert_eq!(failed(&given.cluster, "dynamo-system/dynamo-operator", &error("no right to list pods"), 1600), first);
     given.cluster.metadata.generation = Some(4);

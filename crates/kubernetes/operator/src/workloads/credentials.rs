@@ -92,7 +92,8 @@ fn announced(context: &Context, cluster: &DynamoCluster, authorities: &str) -> S
     let links = cluster.spec.tls.clients.iter().filter(|client| client.role == ClientRole::Link);
     let secrets =
         links.filter_map(|client| context.caches.secrets.get(&namespace, &names::client(&name, &client.name)));
-    [authorities.to_owned()].into_iter().chain(secrets.filter_map(|secret| texts(&secret).remove("tls.crt"))).collect()
+    let certificates: String = secrets.filter_map(|secret| texts(&secret).remove("tls.crt")).collect();
+    format!("{authorities}{certificates}")
 }
 
 /// The profile names nodes, because the clients' Service leads nowhere during a restore.

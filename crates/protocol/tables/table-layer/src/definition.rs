@@ -1,4 +1,49 @@
-//! The definition of a table. It is stored as JSON, and this format is released.
+//! The definition of a table, as nodes store it. It is JSON, and this format is released.
+//!
+//! # Adding a setting
+//!
+//! The compiler leads you to each function marked (*), as soon as the setting is in the type that it handles. Nothing
+//! reminds you of the other steps. For an example, search for `deletion_?protection`, ignoring case.
+//!
+//! **1. Store it,** in this file. Leave the field out of the JSON while it is unused.
+//! - In [`Definition`] if a node must not serve the table without obeying it. An older node then refuses the table.
+//! - In [`Extensions`] if an older node may ignore it, and lose it.
+//!
+//! **2. Serve it,** in `dynamodb-server/src`.
+//! - `fields/model.rs`: list the request's field. The API refuses a field that is not listed.
+//! - `tables/input.rs`: add it to `Input`, and say in `has_update` (*) whether it makes an `UpdateTable`.
+//! - `tables/settings.rs`: store it in `apply`.
+//! - `tables/describe.rs`: show it in `table` (*) or `add_billing` (*).
+//! - `preview.rs`: add it to `AUDITED`, or the audit log has only its name.
+//! - `tables/template.rs`: say in `write` (*) or `add_throughput` (*) whether backups and exports keep it. If they do,
+//!   add it to `MEMBERS`. A restored table then has it too, unless `define` in `recovery/restore.rs` resets it.
+//! - `regions/settings/mod.rs`: say in `adopt` (*) whether regions share it. If they do, it has to be in the template,
+//!   and in `OF_TABLE` in `parts.rs`. If they don't and the template has it, reset it in `SharedSettings::of`.
+//! - `regions/rejoin.rs`: say in `empty_replica` (*) whether a table keeps it when it rejoins its regions.
+//! - `portable/settings.rs`: add it to `SETTINGS` and to `settings`, so that files and copies carry it. If it is an
+//!   object, list its members in `OF_SECTIONS`.
+//!
+//! **3. Compare it,** in `dynamodb-client/src`.
+//! - `types/`: add it to `TableDescription` and to `UpdateTable`.
+//! - `definition/mod.rs`: add it to the clients' own `Definition`, and to `Definition::of` (*).
+//! - `definition/compare.rs`: add it to `Diff` and `diff` (*), and to `Setting` and `inherit` (*).
+//!
+//! **4. Apply it,** in the tools.
+//! - `table-admin/src/changes.rs`: make its call for `dynamo table apply` in `between` (*).
+//! - `import-export/src/definitions/`: say in `unstated` (*) of `table.rs` how a file states it. Add it to the list of
+//!   `Setting`s of each format that can't state it, or applying such a file switches it off. If CloudFormation has
+//!   it in each replica of a global table, add it to `OF_REPLICA` in `global_table.rs`.
+//! - `copy-and-trigger/src/copy/definition.rs`: add it to `conflicts` if both tables of a copy must agree in it.
+//! - `cli/src/commands/table/` and `console/pages/settings.js`, if people should see it and set it there.
+//!
+//! **5. Declare it,** in Kubernetes. If a DynamoTable gets no field for it, add it to `Setting::NOT_IN_DYNAMO_TABLE`
+//! instead, ignore it in the planner's `changes`, and leave it out in `write` of import-export's `manifest.rs`.
+//! Report that in `lacking_in_manifest`.
+//! - `crd/src/declared/table.rs`: add it to the spec, under the API's name. Then regenerate the CRDs:
+//!   `cargo run -p xtask -- generate`.
+//! - `operator-planner/src/tables.rs`: make a `Change` for it in `changes` (*), and say in `removes_from` (*) whether
+//!   that hinders an adoption.
+//! - `operator/src/declared/table_api.rs`: make its `call` (*). Add it to `CREATED_WITH` if `CreateTable` takes it.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -31,7 +76,7 @@ pub struct Definition {
     /// Whether its deletion is decided. That is never taken back.
     pub deleting: bool,
     /// The names and types of all key attributes, in the order in which the client has given them.
-    pub attributes: Vec<(String, String)>,
+    pub attributes: Vec<TypedAttribute>,
     /// The attribute that chooses an item's partition.
     pub partition_key: String,
     /// The attribute that orders the items of a partition key.
@@ -41,11 +86,13 @@ pub struct Definition {
     /// The attribute that says when an item expires.
     pub ttl_attribute: Option<String>,
     /// Whether a deletion is refused.
-    pub deletion_protection: bool,
-    /// Its tags.
+    #[serde(rename = "deletion_protection")]
+    pub deletion_protection_enabled: bool,
+    /// The values of its tags, by their keys. Each region has its own.
     pub tags: BTreeMap<String, String>,
-    /// Its throughput, and its settings without effect.
-    pub billing: Billing,
+    /// Its throughput, and all else that an older node may ignore.
+    #[serde(rename = "billing")]
+    pub extensions: Extensions,
     /// Its global indexes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub global_indexes: Vec<GlobalIndexDefinition>,
@@ -69,11 +116,33 @@ pub struct Definition {
     pub global: Option<Global>,
 }
 
+/// An element of `AttributeDefinitions`. It is stored as a pair.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "(String, String)", into = "(String, String)")]
+pub struct TypedAttribute {
+    /// `AttributeName`.
+    pub name: String,
+    /// `S`, `N` or `B`.
+    pub kind: String,
+}
+
+impl From<(String, String)> for TypedAttribute {
+    fn from((name, kind): (String, String)) -> Self {
+        Self { name, kind }
+    }
+}
+
+impl From<TypedAttribute> for (String, String) {
+    fn from(attribute: TypedAttribute) -> Self {
+        (attribute.name, attribute.kind)
+    }
+}
+
 /// A global index. Its entries are the items of a table of their own.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GlobalIndexDefinition {
-    /// Its name.
+    /// `IndexName`, which is unique among the indexes of its table.
     pub name: String,
     /// The attributes that choose an entry's partition.
     pub partition_key: Vec<String>,
@@ -81,8 +150,9 @@ pub struct GlobalIndexDefinition {
     pub sort_key: Vec<String>,
     /// The attributes that it shows besides the keys, unless it shows all.
     pub projected: Option<Vec<String>>,
-    /// Its throughput, and its settings without effect.
-    pub billing: Billing,
+    /// An index uses only the three throughputs.
+    #[serde(rename = "billing")]
+    pub extensions: Extensions,
     /// The table that clients read. `None` until the index is filled for the first time.
     pub serving: Option<u64>,
     /// The table that is being filled, and takes the place of `serving` afterwards.
@@ -96,7 +166,7 @@ pub struct GlobalIndexDefinition {
 /// A table into which a log's entries go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Consumer {
-    /// Its id.
+    /// The id of the index's or the stream's own table.
     pub id: TableId,
     /// Its index in [`Definition::global_indexes`], or in [`Definition::streams`].
     pub index: usize,
@@ -140,9 +210,14 @@ impl Definition {
     }
 
     /// The names and types of the attributes in its key.
-    pub fn keys(&self) -> Vec<(String, String)> {
+    pub fn keys(&self) -> Vec<TypedAttribute> {
         let names = std::iter::once(&self.partition_key).chain(&self.sort_key);
-        names.filter_map(|name| self.attributes.iter().find(|(attribute, _)| attribute == name).cloned()).collect()
+        names.filter_map(|name| self.attribute(name).cloned()).collect()
+    }
+
+    /// The key attribute of this name, of the table or of an index.
+    pub fn attribute(&self, name: &str) -> Option<&TypedAttribute> {
+        self.attributes.iter().find(|attribute| attribute.name == name)
     }
 
     /// The tables of its global indexes.
@@ -167,9 +242,10 @@ impl Definition {
 
     /// Its own table, its former copies, and the tables of its present and former indexes.
     pub fn ids(&self) -> impl Iterator<Item = TableId> {
-        let indexes = self.index_tables().map(|consumer| consumer.id).chain(self.retired.iter().copied().map(TableId));
-        let former = self.billing.replica.former.iter().map(|former| TableId(former.id));
-        std::iter::once(TableId(self.id)).chain(indexes).chain(former)
+        let indexes = self.index_tables().map(|consumer| consumer.id);
+        let retired = self.retired.iter().copied().map(TableId);
+        let former = self.extensions.replica.former.iter().map(|former| TableId(former.id));
+        std::iter::once(TableId(self.id)).chain(indexes).chain(retired).chain(former)
     }
 }
 
@@ -177,7 +253,7 @@ impl Definition {
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct IndexDefinition {
-    /// Its name.
+    /// `IndexName`, which is unique among the indexes of its table.
     pub name: String,
     /// The attribute that orders it.
     pub sort_key: String,
@@ -185,20 +261,19 @@ pub struct IndexDefinition {
     pub projected: Option<Vec<String>>,
 }
 
-/// A table's or an index's throughput, and further settings.
+/// The part of a table's or an index's definition that a release can extend without locking older nodes out. A node
+/// ignores the fields here that it does not know, and drops them when it changes the definition.
 ///
-/// A cluster may limit a table to its throughput. The other settings are kept only so that tools find what they have
-/// set. Pairs are for reads and writes.
-///
-/// A node ignores the fields here that it does not know, and drops them when it changes the definition.
+/// It holds the throughput, to which a cluster may limit a table, the settings that are kept so that tools find what
+/// they have set, and some state of a table with other regions. Its stored name is `billing`.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Billing {
-    /// `None` means `PAY_PER_REQUEST`.
-    pub provisioned: Option<[i64; 2]>,
+pub struct Extensions {
+    /// `ProvisionedThroughput`. `None` means `PAY_PER_REQUEST`.
+    pub provisioned: Option<Units<i64>>,
     /// `OnDemandThroughput`.
-    pub on_demand: [Option<i64>; 2],
+    pub on_demand: Units<Option<i64>>,
     /// `WarmThroughput`.
-    pub warm: [Option<i64>; 2],
+    pub warm: Units<Option<i64>>,
     /// `TableClass`.
     pub class: Option<String>,
     /// When the table last changed to `PAY_PER_REQUEST`, unless that was at its creation.
@@ -216,6 +291,35 @@ pub struct Billing {
     /// Whether it is split, and its former copies.
     #[serde(default, skip_serializing_if = "ReplicaState::is_empty")]
     pub replica: ReplicaState,
+}
+
+/// Capacity units a second. They are stored as a pair.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(from = "[T; 2]", into = "[T; 2]")]
+pub struct Units<T: Copy> {
+    /// A unit is 4 KiB, read consistently.
+    pub read: T,
+    /// A unit is 1 KiB.
+    pub write: T,
+}
+
+impl<T: Copy> Units<T> {
+    /// Converts both figures in the same way.
+    pub fn map<U: Copy>(self, convert: impl Fn(T) -> U) -> Units<U> {
+        Units { read: convert(self.read), write: convert(self.write) }
+    }
+}
+
+impl<T: Copy> From<[T; 2]> for Units<T> {
+    fn from([read, write]: [T; 2]) -> Self {
+        Self { read, write }
+    }
+}
+
+impl<T: Copy> From<Units<T>> for [T; 2] {
+    fn from(units: Units<T>) -> Self {
+        [units.read, units.write]
+    }
 }
 
 /// An `SSESpecification` that is enabled.
@@ -242,7 +346,7 @@ pub trait TableSchema: Sized + Send + Sync + 'static {
 
 /// A table, as its entry in the catalog describes it.
 pub struct Table<S> {
-    /// Its name.
+    /// `TableName`. A later table may have the same name, but has another id.
     pub name: Arc<str>,
     /// The number under which its items are stored.
     pub id: TableId,

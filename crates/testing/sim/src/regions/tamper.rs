@@ -55,7 +55,7 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
         }
         (BadRegions::SettingsAsWhole, Work::Link(LinkCall::Heartbeat(Json(heartbeat)))) => {
             for table in heartbeat.tables.iter_mut().flatten() {
-                table.setting_times = Some(SettingTimes::all_at(table.settings.0));
+                table.setting_times = Some(SettingTimes::all_at(table.settings.time_us));
             }
         }
         (BadRegions::CompleteWhenPromised, Work::Link(LinkCall::Heartbeat(Json(heartbeat)))) => {

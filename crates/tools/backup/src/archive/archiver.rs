@@ -7,7 +7,10 @@ use std::{sync::Arc, time::Duration};
 
 use dynamo_archiver::{ClusterIdentity, Settings};
 use dynamo_client::Records;
-use dynamo_wire::v1::{Coverage, DescribeDatasetsResponse, archive_request::Call};
+use dynamo_wire::{
+    NEW_CLUSTER_FLAG,
+    v1::{Coverage, DescribeDatasetsResponse, archive_request::Call},
+};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -138,7 +141,7 @@ async fn check_may_write(
         refuse!(
             OtherCluster,
             "{} holds the data of another cluster ({other}, not {cluster}): nothing was written; name another place, \
-             or add --new-cluster if this cluster replaces that one",
+             or add {NEW_CLUSTER_FLAG} if this cluster replaces that one",
             archive.outer.location
         );
     }

@@ -13,7 +13,10 @@ mod writer;
 
 use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed};
 
-use dynamo_wire::v1::{Coverage, Dataset, DescribeDatasetsResponse};
+use dynamo_wire::{
+    NEW_CLUSTER_FLAG,
+    v1::{Coverage, Dataset, DescribeDatasetsResponse},
+};
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -214,7 +217,7 @@ impl Repository {
             refuse!(
                 OtherCluster,
                 "{location} holds the data of another cluster ({other}, not {own}): nothing was written; name another \
-                 place, or add --new-cluster if this cluster replaces that one"
+                 place, or add {NEW_CLUSTER_FLAG} if this cluster replaces that one"
             );
         }
         Ok(())

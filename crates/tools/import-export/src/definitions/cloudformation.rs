@@ -18,7 +18,7 @@ const NOT_IN_SIMPLE: [Setting; 7] = [
     Setting::Limits,
     Setting::Stream,
     Setting::Ttl,
-    Setting::Protection,
+    Setting::DeletionProtection,
     Setting::Class,
 ];
 /// A global table that is billed by capacity has rules for auto scaling, and no units.

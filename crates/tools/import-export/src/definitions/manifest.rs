@@ -1,15 +1,11 @@
 //! Reads and writes the resource `DynamoTable`. Its fields have the names of DynamoDB's API, with a small first letter.
 
-use dynamo_dynamodb_client::definition::Setting;
 use serde_json::{Value, json};
 
 use super::{TableDefinition, list, members};
 
 /// The fields that are about the resource, and not about its table.
 const OWN_FIELDS: [&str; 3] = ["Cluster", "DeletionPolicy", "Adopt"];
-
-/// The settings for which the resource has no fields.
-pub const LACKING: [Setting; 3] = [Setting::Provisioning, Setting::IndexThroughput, Setting::Class];
 
 /// The input of `CreateTable`, with the resource's defaults.
 pub fn read(resource: &Value) -> Value {

@@ -45,7 +45,7 @@ const ENDINGS: [&str; 8] = ["json", "yaml", "yml", "template", "jsonl", "ndjson"
 /// The settings that have calls of their own, and so are no parameters of `CreateTable`.
 const NOT_IN_CREATE_TABLE: [Setting; 2] = [Setting::Ttl, Setting::Recovery];
 /// What `DescribeTable` does not tell. Old descriptions, and those of emulators, also lack the protection.
-const NOT_IN_DESCRIPTION: [Setting; 4] = [Setting::Ttl, Setting::Recovery, Setting::Tags, Setting::Protection];
+const NOT_IN_DESCRIPTION: [Setting; 4] = [Setting::Ttl, Setting::Recovery, Setting::Tags, Setting::DeletionProtection];
 /// The members that tell a description from the parameters of `CreateTable`.
 const ONLY_IN_DESCRIPTION: [&str; 4] = ["TableStatus", "TableArn", "TableId", "CreationDateTime"];
 
@@ -143,7 +143,7 @@ impl Definitions {
             _ if has("Resources") => cloudformation::add(self, document, references, &Value::Null),
             _ if has("DataModel") => workbench::add(self, document),
             _ if document["kind"] == "DynamoTable" => {
-                self.add_table(&manifest::read(document), None, &manifest::LACKING)?;
+                self.add_table(&manifest::read(document), None, &Setting::NOT_IN_DYNAMO_TABLE)?;
                 Ok(())
             }
             _ => inner.map_or(Ok(()), |inner| self.add(inner, path, references)),

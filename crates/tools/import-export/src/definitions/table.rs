@@ -118,7 +118,7 @@ pub(super) fn unstated(given: &Value, lacking: &[Setting]) -> Vec<Setting> {
         Setting::Stream => has("StreamSpecification"),
         Setting::Ttl => has("TimeToLiveSpecification"),
         Setting::Recovery => has("PointInTimeRecoverySpecification"),
-        Setting::Protection => has("DeletionProtectionEnabled"),
+        Setting::DeletionProtection => has("DeletionProtectionEnabled"),
         Setting::Class => has("TableClass"),
         Setting::Tags => has("Tags"),
     };

@@ -272,7 +272,7 @@ Resources:
     ] {
         let table = read(&[("t.yaml", &template(replicas))], &[]).unwrap().tables.remove(0);
         let definition = table.definition;
-        assert_eq!((definition.recovery_days, definition.protected), (Some(30), true), "{replicas}");
+        assert_eq!((definition.recovery_days, definition.deletion_protection_enabled), (Some(30), true), "{replicas}");
         assert_eq!([definition.throughput, definition.indexes[0].throughput], [limits(10, 20), limits(30, 40)]);
         assert_eq!(table.other_regions, ["eu-west-1"]);
     }

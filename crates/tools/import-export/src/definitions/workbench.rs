@@ -18,7 +18,7 @@ const LACKING: [Setting; 10] = [
     Setting::Stream,
     Setting::Ttl,
     Setting::Recovery,
-    Setting::Protection,
+    Setting::DeletionProtection,
     Setting::Class,
     Setting::Tags,
 ];

@@ -35,8 +35,13 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
     let input = context.input::<TransactionInput>()?;
     let token = input.client_request_token.as_deref();
     let detail = Detail::parse(input.return_consumed_capacity.as_deref());
-    let members = checks_of_list(input.transact_statements.as_ref(), "transactStatements");
-    check_all([checked_token(token).map(drop)].into_iter().chain(members).chain([detail.clone().map(drop)]))?;
+
+    // One error lists the faults of all three parameters, in this order.
+    let token_check = checked_token(token).map(drop);
+    let statement_checks = checks_of_list(input.transact_statements.as_ref(), "transactStatements");
+    let detail_check = detail.clone().map(drop);
+    check_all([token_check].into_iter().chain(statement_checks).chain([detail_check]))?;
+
     let inputs = input.transact_statements.as_ref().map_or(&[][..], |list| &list.0);
     let detail = detail?;
     // A wrong value in any statement is reported before the statements' own faults.

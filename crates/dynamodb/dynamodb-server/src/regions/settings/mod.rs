@@ -1,13 +1,16 @@
-//! The part of a definition that all regions share: indexes, TTL and billing (rule 7). Each setting has its own time,
-//! and its last writer wins. Each region builds its own indexes.
+//! The part of a definition that all regions share: indexes, TTL and billing (REGIONS.md, rule 7, "Settings"). Each
+//! setting has its own time, and its last writer wins. Each region builds its own indexes.
 
 mod parts;
 
 use std::collections::BTreeSet;
 
 use dynamo_table_layer::{
-    definition::{Billing, Definition, GlobalIndexDefinition, IndexDefinition},
-    regions::{SettingTimes, calls::Shared},
+    definition::{Definition, Extensions, GlobalIndexDefinition, IndexDefinition, TypedAttribute},
+    regions::{
+        SettingTimes,
+        calls::{DatedTemplate, Shared},
+    },
 };
 use serde::{Deserialize, Serialize};
 
@@ -28,24 +31,24 @@ pub(super) struct SharedSettings {
 }
 
 impl SharedSettings {
-    /// Those of a definition. Protection and tags belong to each region.
+    /// Those of a definition. Deletion protection and tags belong to each region.
     pub fn of(definition: &Definition) -> Self {
-        let shared = Definition { deletion_protection: false, tags: Default::default(), ..definition.clone() };
+        let shared = Definition { deletion_protection_enabled: false, tags: Default::default(), ..definition.clone() };
         let whole_us = definition.global.as_ref().map_or(0, |global| global.settings_us);
-        let times = definition.billing.setting_times.clone().unwrap_or(SettingTimes::all_at(whole_us));
+        let times = definition.extensions.setting_times.clone().unwrap_or(SettingTimes::all_at(whole_us));
         Self { template: template::write(&shared), times, whole_us }
     }
 
     /// Those in another region's heartbeat.
     pub fn sent_in(shared: &Shared) -> Self {
-        let (whole_us, template) = shared.settings.clone();
+        let DatedTemplate { time_us: whole_us, template } = shared.settings.clone();
         Self { template, times: shared.setting_times.clone().unwrap_or(SettingTimes::all_at(whole_us)), whole_us }
     }
 
     /// Stores the times in a definition, without the values.
     pub fn store_times(&self, definition: &mut Definition) {
         definition.global.as_mut().expect("only a global table shares settings").settings_us = self.whole_us;
-        definition.billing.setting_times = Some(self.times.clone());
+        definition.extensions.setting_times = Some(self.times.clone());
     }
 
     /// The one that wins as a whole.
@@ -146,19 +149,43 @@ fn has_same_keys(wanted: &Definition, table: &Definition) -> bool {
 }
 
 /// These attributes, each with its type.
-fn types<'a>(table: &Definition, names: impl IntoIterator<Item = &'a String>) -> Vec<(String, String)> {
-    names.into_iter().filter_map(|name| table.attributes.iter().find(|(defined, _)| defined == name).cloned()).collect()
+fn types<'a>(table: &Definition, names: impl IntoIterator<Item = &'a String>) -> Vec<TypedAttribute> {
+    names.into_iter().filter_map(|name| table.attribute(name).cloned()).collect()
 }
 
 /// Gives a table the wanted settings. A global index keeps its tables only if its entries would be the same.
 fn adopt(table: &mut Definition, wanted: &Definition, backend: &dyn Backend) {
+    // Without `..`, so that the compiler asks whether regions share a new setting.
+    let Definition {
+        attributes,
+        ttl_attribute,
+        extensions,
+        global_indexes,
+        // These never change.
+        partition_key: _,
+        sort_key: _,
+        indexes: _,
+        // These belong to each region.
+        id: _,
+        created_ms: _,
+        deleting: _,
+        deletion_protection_enabled: _,
+        tags: _,
+        retired: _,
+        streams: _,
+        former_stream_ms: _,
+        recovery_days: _,
+        restore: _,
+        global: _,
+    } = wanted;
+
     let shape = |of: &Definition, index: &GlobalIndexDefinition| {
         (index.name.clone(), types(of, &index.partition_key), types(of, &index.sort_key), index.projected.clone())
     };
     let mut old = std::mem::take(&mut table.global_indexes);
-    for mut index in wanted.global_indexes.iter().cloned() {
+    for mut index in global_indexes.iter().cloned() {
         match old.iter().position(|own| shape(table, own) == shape(wanted, &index)) {
-            Some(position) => index = GlobalIndexDefinition { billing: index.billing, ..old.remove(position) },
+            Some(position) => index = GlobalIndexDefinition { extensions: index.extensions, ..old.remove(position) },
             None => {
                 index.refill(backend.random(), backend.losses());
             }
@@ -167,13 +194,19 @@ fn adopt(table: &mut Definition, wanted: &Definition, backend: &dyn Backend) {
     }
     table.retired.extend(old.into_iter().flat_map(|index| [index.serving, index.filling]).flatten());
 
-    // These three belong to each region.
-    table.billing = Billing {
-        encryption: table.billing.encryption.take(),
-        on_demand_since_ms: table.billing.on_demand_since_ms,
-        replica: std::mem::take(&mut table.billing.replica),
-        ..wanted.billing.clone()
+    table.extensions = Extensions {
+        provisioned: extensions.provisioned,
+        on_demand: extensions.on_demand,
+        warm: extensions.warm,
+        class: extensions.class.clone(),
+        // No template has these two, so they are reset. The caller then stores the merged times.
+        has_ignored_policy: extensions.has_ignored_policy,
+        setting_times: extensions.setting_times.clone(),
+        // These three belong to each region.
+        encryption: table.extensions.encryption.take(),
+        on_demand_since_ms: table.extensions.on_demand_since_ms,
+        replica: std::mem::take(&mut table.extensions.replica),
     };
-    table.attributes = wanted.attributes.clone();
-    table.ttl_attribute = wanted.ttl_attribute.clone();
+    table.attributes = attributes.clone();
+    table.ttl_attribute = ttl_attribute.clone();
 }

@@ -18,7 +18,9 @@ use crate::{error::Result, parameters::parse, tables::template};
 const ATTRIBUTES: &str = "AttributeDefinitions";
 const INDEXES: &str = "GlobalSecondaryIndexes";
 const PROVISIONED: &str = "ProvisionedThroughput";
+/// The members of a global index that merge apart from its shape.
 const OF_INDEX: [&str; 3] = [PROVISIONED, "OnDemandThroughput", "WarmThroughput"];
+/// The members of a template that regions share, beside the indexes. A merge drops a setting that is missing here.
 const OF_TABLE: [&str; 5] =
     [PROVISIONED, "OnDemandThroughput", "WarmThroughput", "TableClass", "TimeToLiveSpecification"];
 

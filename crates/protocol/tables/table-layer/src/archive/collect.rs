@@ -1,7 +1,7 @@
 //! Reads the new entries of one partition's logs for the archiver. Any node does this.
 //!
 //! A request first raises the partition's clock, and then reads each log from its window's cursor on. The response has
-//! the *resolved time*, up to which the partition will get no further entries (rule 1 of the archive).
+//! the *resolved time*, up to which the partition will get no further entries (CHANGE-LOG.md, "The archive", rule 1).
 
 use bytes::Bytes;
 use dynamo_item::{
@@ -29,7 +29,7 @@ const RESPONSE_BYTES: usize = 4 << 20;
 /// The archiver's request about one partition. It may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Collect {
-    /// The partition.
+    /// The partition whose logs are read.
     pub partition: u16,
     /// The highest clock that the archiver has seen in any partition.
     pub at_least_us: u64,
@@ -90,9 +90,9 @@ pub struct Run {
 pub struct Archived {
     /// Its position in the log.
     pub position: u64,
-    /// Its time.
+    /// When it was made, by its partition's clock.
     pub time_us: u64,
-    /// The item.
+    /// The key of the item that has changed.
     pub key: Key,
     /// Its new value.
     pub value: Option<Bytes>,

@@ -100,7 +100,7 @@ pub enum BackupStage {
     Creating,
     /// It can be restored.
     Available {
-        /// Its items.
+        /// How many items it has.
         items: u64,
         /// Their size.
         bytes: u64,

@@ -40,7 +40,7 @@ pub enum Done {
     Backup {
         /// Its ID.
         id: String,
-        /// Its items.
+        /// How many items it has.
         items: u64,
         /// Their size.
         bytes: u64,
@@ -96,7 +96,7 @@ pub struct Orders {
 /// A table of the cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct OrderedTable {
-    /// Its name.
+    /// The `TableName` by which clients know it.
     pub name: String,
     /// The number in its id.
     pub id: u64,

@@ -47,9 +47,9 @@ pub enum LocalCall {
     },
     /// Changes a table's regions.
     Decide {
-        /// The table.
+        /// By the name and the id that all its regions share.
         table: GlobalName,
-        /// The change.
+        /// What has happened to the table's regions.
         event: Json<Event>,
     },
     /// Stores the response of a relayed call.
@@ -57,11 +57,11 @@ pub enum LocalCall {
     /// Gets a [`RoundResponse`](dynamo_item::region::RoundResponse), and the closed timestamp that was made. An old
     /// lock lowers that.
     Round {
-        /// The table.
+        /// By its id in this region.
         table: TableId,
-        /// The partition.
+        /// By its number in this region's ring.
         partition: u16,
-        /// The write.
+        /// The write that the partition replicates.
         round: Round,
     },
     /// Waits until a log grows that the node leads, or for a second. Gets the next `since`, and a list of [`Grown`].
@@ -75,9 +75,9 @@ pub enum LocalCall {
     Read(Vec<MissingEntries>),
     /// Gets a page of versions, and whether it is the last one.
     Scan {
-        /// The table.
+        /// By its id in this region.
         table: TableId,
-        /// The partition.
+        /// By its number in this region's ring.
         partition: u16,
         /// Whether it reads the tombstones, and not the items.
         of_tombstones: bool,
@@ -88,9 +88,9 @@ pub enum LocalCall {
     Inspect(Inspection),
     /// Waits until the present locks have ended, and gets the log's last position.
     OutlastLocks {
-        /// The table.
+        /// By its id in this region.
         table: TableId,
-        /// The partition.
+        /// By its number in this region's ring.
         partition: u16,
     },
 }
@@ -124,23 +124,23 @@ impl LinkCall {
 pub enum Inspection {
     /// Gets the keys and digests of a page, and where the next one begins.
     List {
-        /// The table.
+        /// By the name and the id that all its regions share.
         table: GlobalName,
         /// A partition, and the key after which the page begins.
         from: (u16, Option<Key>),
     },
     /// Gets the digests of those of the items that exist.
     Lookup {
-        /// The table.
+        /// By the name and the id that all its regions share.
         table: GlobalName,
-        /// The items.
+        /// The keys of the items, as they are stored.
         keys: Vec<Key>,
     },
     /// Gets the keys as people write them.
     Show {
-        /// The table.
+        /// By the name and the id that all its regions share.
         table: GlobalName,
-        /// The items.
+        /// The keys of the items, as they are stored.
         keys: Vec<Key>,
     },
 }
@@ -164,7 +164,7 @@ pub type Grown = ((TableId, u16), u64);
 pub struct MissingEntries {
     /// The log's table.
     pub table: TableId,
-    /// Its partition.
+    /// The partition that has the log.
     pub partition: u16,
     /// The link's cursor.
     pub link: TableId,
@@ -195,7 +195,7 @@ pub struct Run {
 /// Writes of one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
-    /// The table.
+    /// By the name and the id that all its regions share.
     pub table: GlobalName,
     /// The generation under which they were read.
     pub generation: Generation,
@@ -226,11 +226,11 @@ pub struct Survey {
 /// A table with other regions.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Surveyed {
-    /// Its name.
+    /// The table's name, which is the same in all its regions.
     pub name: String,
     /// The number in its [`TableId`].
     pub id: u64,
-    /// Its regions.
+    /// Its regions, and this region's state among them.
     pub global: Global,
     /// The part of its definition that all regions share.
     pub template: String,
@@ -247,7 +247,7 @@ pub struct Surveyed {
     pub age_rule: AgeRule,
 }
 
-/// What the replicator needs to judge the age of a table's disks (rule 9).
+/// What the replicator needs to judge the age of a table's disks (REGIONS.md, rule 9, "Old disks").
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct AgeRule {
     /// A partition may go back this far.
@@ -258,11 +258,55 @@ pub struct AgeRule {
     pub catalog_partition: u16,
 }
 
+/// Which cluster is at one end of a link. It travels as a pair.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(from = "(String, u64)", into = "(String, u64)")]
+pub struct SiteIdentity {
+    /// See [`Site::region`].
+    pub region: String,
+    /// See [`Site::id`].
+    pub id: u64,
+}
+
+impl From<(String, u64)> for SiteIdentity {
+    fn from((region, id): (String, u64)) -> Self {
+        Self { region, id }
+    }
+}
+
+impl From<SiteIdentity> for (String, u64) {
+    fn from(site: SiteIdentity) -> Self {
+        (site.region, site.id)
+    }
+}
+
+/// A table's shared settings, with the time of their last change. It travels as a pair.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(from = "(u64, String)", into = "(u64, String)")]
+pub struct DatedTemplate {
+    /// See [`Global::settings_us`].
+    pub time_us: u64,
+    /// See [`Surveyed::template`].
+    pub template: String,
+}
+
+impl From<(u64, String)> for DatedTemplate {
+    fn from((time_us, template): (u64, String)) -> Self {
+        Self { time_us, template }
+    }
+}
+
+impl From<DatedTemplate> for (u64, String) {
+    fn from(dated: DatedTemplate) -> Self {
+        (dated.time_us, dated.template)
+    }
+}
+
 /// What a link tells the other region, about once a second.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// The sender's region, and its [`Site::id`].
-    pub from: (String, u64),
+    /// The cluster that sends it.
+    pub from: SiteIdentity,
     /// The regions to which the sender has links.
     pub links: Vec<String>,
     /// The tables that both have. `None` until the link has found the right cluster.
@@ -274,14 +318,14 @@ pub struct Heartbeat {
 /// A table, as one of its regions has it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Shared {
-    /// Its name.
+    /// The table's name, which is the same in all its regions.
     pub name: String,
-    /// Its regions.
+    /// The table's regions, as far as the sender knows them.
     pub membership: Membership,
     /// See [`Global::is_filled`].
     pub is_filled: bool,
-    /// See [`Global::settings_us`] and [`Surveyed::template`].
-    pub settings: (u64, String),
+    /// The settings that all regions share, as the sender has them.
+    pub settings: DatedTemplate,
     /// When each setting has changed. `None` shows a region before release 0.5, which gets [`Found::too_old`].
     pub setting_times: Option<SettingTimes>,
     /// A new region begins with such a stream.
@@ -296,8 +340,8 @@ pub struct Shared {
 /// The response to a [`Heartbeat`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Reply {
-    /// The region that answers, and its [`Site::id`].
-    pub from: (String, u64),
+    /// The cluster that answers.
+    pub from: SiteIdentity,
     /// Its cluster's time.
     pub now_us: u64,
     /// One for each table of the heartbeat, or why the region does not listen.
@@ -312,7 +356,7 @@ impl Reply {
         for (index, found) in reply.tables.iter_mut().flatten().enumerate() {
             let report = &json["tables"]["Ok"][index]["Member"][1];
             if report.is_object() && report.get("floors").is_none() {
-                *found = Found::too_old(&reply.from.0);
+                *found = Found::too_old(&reply.from.region);
             }
         }
         Some(reply)

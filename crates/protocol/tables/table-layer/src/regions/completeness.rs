@@ -1,5 +1,5 @@
-//! Up to which time a region has the writes of another one (rule 8). The status, the console and the metrics all show
-//! this one result.
+//! Up to which time a region has the writes of another one (REGIONS.md, rule 8, "Watermarks"). The status, the console
+//! and the metrics all show this one result.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! Closes the copy that a rejoin replaces, and later finds the items in which it differs from the new one (rule 10).
+//! Closes the copy that a rejoin replaces, and later finds the items in which it differs from the new one (REGIONS.md,
+//! rule 10, "Splits").
 
 use std::collections::BTreeMap;
 
@@ -44,7 +45,7 @@ pub struct Difference {
 /// Where a page of differences begins. Each partition has first its items, and then its tombstones.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FormerCursor {
-    /// The partition.
+    /// The partitions before this one are done.
     pub partition: u16,
     /// Whether its items are done.
     pub of_tombstones: bool,

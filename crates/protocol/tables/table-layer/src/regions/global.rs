@@ -1,5 +1,5 @@
 //! The regions of a table. Each region stores them in the table's definition, and merges what the others report. So no
-//! region is a master (rules 5 and 6).
+//! region is a master (REGIONS.md, rules 5, "Generations", and 6, "Events").
 //!
 //! A [`Membership`] only grows, so all regions reach the same one in any order of messages. This module decides no
 //! consequences for the table itself: `split` does.
@@ -82,8 +82,9 @@ pub struct Global {
     pub losses: u64,
     /// When the indexes, the TTL or the billing last changed, in any region.
     pub settings_us: u64,
-    /// `DisassociationProtectionEnabled`.
-    pub is_protected: bool,
+    /// Whether a `Disassociate` is refused here. Deletion protection is another setting.
+    #[serde(rename = "is_protected")]
+    pub disassociation_protection_enabled: bool,
     /// How often an administrator has asked for a comparison.
     pub checks: u64,
     /// The regions that could not be added, each with the reason.
@@ -194,7 +195,7 @@ impl Global {
             drained: None,
             losses,
             settings_us: 0,
-            is_protected: true,
+            disassociation_protection_enabled: true,
             checks: 0,
             failures: BTreeMap::new(),
             overrides: BTreeMap::new(),

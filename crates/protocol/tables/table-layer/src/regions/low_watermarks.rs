@@ -1,5 +1,5 @@
-//! The low watermarks that regions have stored (rule 9). The other regions remember them. So a region whose disks have
-//! gone back can tell whether it lacks deletions whose tombstones are gone.
+//! The low watermarks that regions have stored (REGIONS.md, rule 9, "Old disks"). The other regions remember them. So a
+//! region whose disks have gone back can tell whether it lacks deletions whose tombstones are gone.
 
 use std::collections::BTreeMap;
 

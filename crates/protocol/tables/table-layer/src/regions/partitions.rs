@@ -118,7 +118,8 @@ async fn read_run(backend: &dyn Backend, route: LogRoute<'_>, wanted: MissingEnt
 
     let mut run = Run { last: entries.end, ..Run::default() };
     for (_, entry) in entries.list {
-        // A received write has no write timestamp in its entry, so no link sends it on (rule 2).
+        // A received write has no write timestamp in its entry, so no link sends it on (REGIONS.md, rule 2,
+        // "Receiving").
         let Entry::Changed(Change { key, new: value, write_timestamp: Some(write_timestamp), time_us, .. }) = entry
         else {
             continue;

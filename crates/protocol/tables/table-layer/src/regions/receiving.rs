@@ -1,4 +1,5 @@
-//! Stores another region's writes (rule 2), and judges its expiries by this region's clock and settings (rule 4).
+//! Stores another region's writes, and judges its expiries by this region's clock and settings (REGIONS.md, rules 2,
+//! "Receiving", and 4, "Expiry").
 
 use std::collections::BTreeMap;
 
@@ -55,7 +56,7 @@ pub enum Reception {
 
 /// Stores one batch.
 pub struct Receiver<'a, S> {
-    /// The cluster.
+    /// The receiving region's cluster.
     pub backend: &'a dyn Backend,
     /// Gives the writes their permits.
     pub admission: &'a dyn LinkAdmission,

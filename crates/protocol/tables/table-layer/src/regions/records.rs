@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dynamo_item::TableId;
 use serde::{Deserialize, Serialize};
 
-use super::{Member, Membership, Stage, StoredLowWatermarks, Watermark};
+use super::{Member, Membership, Stage, StoredLowWatermarks, Watermark, calls::GlobalName};
 use crate::mailbox::MailboxRecord;
 
 /// A replicator that has not reported for this long counts as gone.
@@ -21,7 +21,7 @@ pub const SKEW_MAX_MS: u64 = 5000;
 /// This region, as its replicator has last reported it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Site {
-    /// Its name.
+    /// The name by which the other regions know this one.
     pub region: String,
     /// A random number. It tells the cluster from others with this name, and is lost with its disks.
     pub id: u64,
@@ -130,7 +130,7 @@ pub struct Check {
 /// What another region has last told this one. The record exists once that region's tables all exist here.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// Its name.
+    /// The other region's name.
     pub region: String,
     /// The regions to which it has links.
     pub links: Vec<String>,
@@ -158,7 +158,7 @@ pub struct Departure {
     pub own_incarnation: u32,
 }
 
-/// How far a region's links have come with one table (rule 3).
+/// How far a region's links have come with one table (REGIONS.md, rule 3, "Tombstones").
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// The hash of the generation. The times count only under it.
@@ -195,11 +195,11 @@ pub struct Relay {
     pub requested_ms: u64,
     /// The other region.
     pub region: String,
-    /// The table's name, and its [`Membership::id`].
-    pub table: (String, u64),
+    /// The only table to which the call has rights there.
+    pub table: GlobalName,
     /// The operation's name.
     pub operation: String,
-    /// Its parameters.
+    /// The operation's parameters, in JSON.
     pub body: String,
     /// The response, or the type and the message of the error.
     #[serde(rename = "answer")]

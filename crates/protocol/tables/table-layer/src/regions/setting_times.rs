@@ -1,4 +1,5 @@
-//! The write timestamps of the settings that all regions of a table share (rule 7). Only the API knows their values.
+//! The write timestamps of the settings that all regions of a table share (REGIONS.md, rule 7, "Settings"). Only the
+//! API knows their values.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! A *split* table has had other regions, and can't show that it is current (rule 10). It is a separate table with a
-//! new membership, so it neither sends nor receives. Only a person ends that: the table rejoins, or is kept as it is.
+//! A *split* table has had other regions, and can't show that it is current (REGIONS.md, rule 10, "Splits"). It is a
+//! separate table with a new membership, so it neither sends nor receives. Only a person ends that: the table rejoins,
+//! or is kept as it is.
 //!
 //! This module also decides what becomes of a table whose region leaves, or whose last other region does.
 
@@ -74,20 +75,20 @@ impl ReplicaState {
 impl Definition {
     /// Set while the table is split.
     pub fn split(&self) -> Option<&Split> {
-        self.global.as_ref().filter(|global| global.is_alone()).and(self.billing.replica.split.as_ref())
+        self.global.as_ref().filter(|global| global.is_alone()).and(self.extensions.replica.split.as_ref())
     }
 
     /// What a backup records: all regions of the table, or none if it has only this one.
     pub fn region_names(&self) -> Vec<String> {
         match self.global.as_ref().filter(|global| !global.is_alone()) {
             Some(global) => global.membership.present().map(|(region, _)| region.to_owned()).collect(),
-            None => self.billing.replica.split.iter().flat_map(|split| split.regions.clone()).collect(),
+            None => self.extensions.replica.split.iter().flat_map(|split| split.regions.clone()).collect(),
         }
     }
 
     /// Records that the table stands in for a global one with these regions, unless a person has decided its regions.
     pub fn note_restored(&mut self, regions: Vec<String>, now_ms: u64) {
-        let split = &mut self.billing.replica.split;
+        let split = &mut self.extensions.replica.split;
         if self.global.is_none() {
             *split = Some(Split { cause: SplitCause::Restored, since_ms: now_ms, regions, view: None });
         } else if let Some(split) = split
@@ -123,8 +124,9 @@ impl Definition {
         let regions = global.membership.members.keys().cloned().collect();
         global.separate(backend.random());
         global.is_filled = matches!(cause, SplitCause::Removed | SplitCause::Restored);
-        self.billing.replica.is_dismissed = false;
-        self.billing.replica.split = Some(Split { cause, since_ms: approximate_now_ms(backend), regions, view: None });
+        self.extensions.replica.is_dismissed = false;
+        self.extensions.replica.split =
+            Some(Split { cause, since_ms: approximate_now_ms(backend), regions, view: None });
         assert!(self.split().is_some(), "a separate table counts as split");
     }
 
@@ -138,12 +140,12 @@ impl Definition {
             matches!(event, Event::MergeMembership(region, theirs) if global.has_forgotten_member(region, theirs));
         global.apply(event, backend.random());
         // A client of this region sets the stage directly. So an event that does so comes from another region.
-        self.billing.replica.is_dismissed |= before.stage <= Stage::Open && global.is_deleting();
+        self.extensions.replica.is_dismissed |= before.stage <= Stage::Open && global.is_deleting();
 
         let has_old_disks = *event == Event::OldDisks(before.incarnation) && !global.is_alone();
         if (has_gone_back && global.is_filled) || has_old_disks {
             self.split_off(SplitCause::OldDisks, backend);
-        } else if has_gone_back && self.billing.replica.former.is_empty() {
+        } else if has_gone_back && self.extensions.replica.former.is_empty() {
             // Its copy so far may come from old disks. The other regions create it again.
             self.delete();
         }
@@ -159,7 +161,7 @@ impl Definition {
     /// Ends what nothing holds up any more: this region's wait for copies, or its leaving.
     pub fn settle_regions(&mut self, backend: &dyn Backend) {
         let Some(global) = &mut self.global else { return };
-        let replica = &mut self.billing.replica;
+        let replica = &mut self.extensions.replica;
         global.failures.retain(|region, _| global.membership.stage_of(region) == Stage::Left);
         global.overrides.retain(|region, _| global.membership.stage_of(region) != Stage::Left);
 
@@ -184,7 +186,8 @@ impl Definition {
         }
 
         // A table that has never opened has no writes of its own. Another region can't give up a former copy.
-        let is_unwanted = (global.is_deleting() && !self.deletion_protection) || (is_removed && !global.is_filled);
+        let is_unwanted =
+            (global.is_deleting() && !self.deletion_protection_enabled) || (is_removed && !global.is_filled);
         if is_unwanted && replica.former.is_empty() {
             self.delete();
         } else if is_removed || global.is_deleting() || !global.is_filled {

@@ -10,7 +10,7 @@ use crate::{
     Backend, TableSchema,
     backend::ResponseExt,
     catalog::{self, Catalog},
-    definition::Table,
+    definition::{Table, TypedAttribute},
     error::Result,
 };
 
@@ -23,8 +23,8 @@ pub struct ReadableStream {
     /// The table's name.
     pub table: String,
     /// See [`Definition::keys`](crate::definition::Definition::keys).
-    pub keys: Vec<(String, String)>,
-    /// The stream.
+    pub keys: Vec<TypedAttribute>,
+    /// As it is, or last was, in the table's definition.
     pub stream: Stream,
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn remove(backend: &dyn Backend, ended: &ReadableStream) -> Res
     Ok(())
 }
 
-/// Some ended streams after a [sort key](Readable::sort_key), of one table or of all. Empty at the end.
+/// Some ended streams after a [sort key](ReadableStream::sort_key), of one table or of all. Empty at the end.
 pub async fn page(backend: &dyn Backend, table: Option<&str>, after: &[u8]) -> Result<Vec<ReadableStream>> {
     let Key { partition_key, sort_key: first } = key(table.unwrap_or_default(), 0);
     let from = first.max([after, &[0]].concat().into());

@@ -1,4 +1,4 @@
-//! Reads the records of a shard, and replaces shards by their children (rules 1 and 2 of streams).
+//! Reads the records of a shard, and replaces shards by their children (CHANGE-LOG.md, "Streams", rules 1 and 2).
 //!
 //! A shard numbers its records by *position*. The records of one write share a *chunk*, which is one item under the
 //! position of its last record. [Tasks](crate::tasks) decide when a shard is closed or trimmed.

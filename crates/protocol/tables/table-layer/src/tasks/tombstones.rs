@@ -68,7 +68,7 @@ impl Tombstones {
         let record = context.request(self.table.fence(), Action::Get(FENCE)).await.item()?;
         let fence = record.map(log::decode::<Fence>).transpose()?.unwrap_or_default();
         if !self.global.is_alone() {
-            // Rule 9: no further than the low watermarks that the other regions have stored.
+            // No further than the low watermarks that the other regions have stored (REGIONS.md, rule 9, "Old disks").
             let peers = mailbox::list::<Peer>(context.backend, "").await?;
             let peers = Vec::from_iter(peers.into_iter().map(|(peer, _)| peer));
             return Ok(fence.low_watermark_us.min(StoredLowWatermarks::tombstone_limit_us(&peers, &self.global)));

@@ -24,7 +24,8 @@ const POLL_MS: u64 = 6000;
 // These are tenths of `Backend::token_ms`, and so minutes outside the simulator.
 /// A decision stays this long after its attempt began.
 const KEPT_TENTHS: u64 = 16;
-/// Its deletion raises the partition's horizon to this long after its attempt began (rule 8).
+/// Its deletion raises the partition's horizon to this long after its attempt began
+/// (TABLES.md, "Transactions", rule 8).
 const HORIZON_TENTHS: u64 = 11;
 /// The rest between two passes.
 const REST_TENTHS: u64 = 4;

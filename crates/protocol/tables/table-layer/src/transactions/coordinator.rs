@@ -67,7 +67,8 @@ pub struct CallIdentity<'a> {
 async fn begin(backend: &dyn Backend, identity: CallIdentity<'_>) -> Result<Attempt> {
     let CallIdentity { token, request_hash, arrived_ms } = identity;
 
-    // A decision is forgotten by its attempt's time, so that must be the cluster's time (rule 8).
+    // A decision is forgotten by its attempt's time, so that must be the cluster's time (TABLES.md, "Transactions",
+    // rule 8).
     let until_ms = backend.now_ms() + CLOCK_WAIT_MS;
     while backend.cluster_ms().is_none() {
         if backend.now_ms() >= until_ms {
@@ -193,7 +194,8 @@ async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, item_count
     };
 
     locks.end(Some(&decided)).await;
-    // A resolver or another attempt with the same token may have decided first. Only the decision counts (rule 3).
+    // A resolver or another attempt with the same token may have decided first. Only the decision counts (TABLES.md,
+    // "Transactions", rule 3).
     if decided.attempt.id != proposed.attempt.id || decided.verdict != proposed.verdict {
         return Ok(ending_of(decided, &proposed.attempt, item_count));
     }

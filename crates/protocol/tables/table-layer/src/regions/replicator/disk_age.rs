@@ -1,4 +1,4 @@
-//! Whether a table's partitions are recent enough to send (rule 9).
+//! Whether a table's partitions are recent enough to send (REGIONS.md, rule 9, "Old disks").
 //!
 //! A partition's highest low watermark never falls, unless its disks go back. A low watermark lies a day back, so a
 //! partition has the deletions of about a day after its low watermark. The other regions keep the tombstones above the

@@ -16,7 +16,8 @@ impl Since {
     }
 }
 
-/// A report for the low watermark, which waits until the link has sent the entries from before it (rule 3).
+/// A report for the low watermark, which waits until the link has sent the entries from before it (REGIONS.md, rule 3,
+/// "Tombstones").
 pub(super) struct PendingReport {
     pub closed_us: u64,
     /// The position that the link must reach in each partition's log.
@@ -25,7 +26,8 @@ pub(super) struct PendingReport {
     pub is_sealed: bool,
 }
 
-/// A log has each write up to this position that was acknowledged before this time of the other region (rule 8).
+/// A log has each write up to this position that was acknowledged before this time of the other region (REGIONS.md,
+/// rule 8, "Watermarks").
 #[derive(Clone, Copy)]
 pub(super) struct LogEnd {
     pub position: u64,

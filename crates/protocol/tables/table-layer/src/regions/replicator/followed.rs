@@ -133,7 +133,8 @@ impl Followed {
         peers.iter().find(|peer| peer.region == from).map_or(0, |peer| peer.delivered_us(self.report_key(), to))
     }
 
-    /// The reports of all links between all regions. The lowest one is the low watermark (rule 3).
+    /// The reports of all links between all regions. The lowest one is the low watermark (REGIONS.md, rule 3,
+    /// "Tombstones").
     pub fn reports_us(&self, peers: &[Peer]) -> Vec<u64> {
         let mut reports_us: Vec<_> = self.flows.values().map(|flow| flow.delivered_us).collect();
         for from in self.flows.keys() {
@@ -321,7 +322,7 @@ impl Followed {
     }
 
     /// Updates the links' reports and watermarks. A link reports a closed timestamp once it has copied, and has sent
-    /// the entries from before that closed timestamp (rule 5).
+    /// the entries from before that closed timestamp (REGIONS.md, rule 5, "Generations").
     pub fn review(&mut self) {
         let closed_us = self.closed_us();
         for flow in self.flows.values_mut().filter(|flow| !flow.is_broken) {
@@ -372,7 +373,7 @@ impl Followed {
         is_drained.then_some((Event::Drained(self.generation.hash), "the other regions have all writes of this one"))
     }
 
-    /// Why all regions have to copy again, if they have to (rule 6).
+    /// Why all regions have to copy again, if they have to (REGIONS.md, rule 6, "Events").
     fn restart_cause(&self) -> Option<&'static str> {
         if self.restart.is_some() {
             return self.restart;

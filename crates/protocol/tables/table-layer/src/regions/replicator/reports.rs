@@ -3,7 +3,7 @@
 use super::followed::Followed;
 use crate::regions::{
     Event, Membership, Stage, Watermark,
-    calls::{Found, Shared, Surveyed},
+    calls::{DatedTemplate, Found, Shared, Surveyed},
     records::{FlowReport, FlowState, Progress, SKEW_MAX_MS},
 };
 
@@ -32,7 +32,7 @@ impl Followed {
             name: name.clone(),
             membership: global.membership.clone(),
             is_filled: global.is_filled,
-            settings: (global.settings_us, template.clone()),
+            settings: DatedTemplate { time_us: global.settings_us, template: template.clone() },
             setting_times: Some(setting_times.clone()),
             view: *view,
             wants_encryption: *wants_encryption,

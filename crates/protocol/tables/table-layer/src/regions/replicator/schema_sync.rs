@@ -8,7 +8,7 @@ use dynamo_item::TableId;
 use super::{FollowedId, Replicator, Route, Settings, State, SurveyedClock, UNREADABLE, followed::Followed};
 use crate::regions::{
     Event, StoredLowWatermarks,
-    calls::{Found, GlobalName, Heartbeat, Json, LinkCall, LocalCall, Reply, Survey},
+    calls::{Found, GlobalName, Heartbeat, Json, LinkCall, LocalCall, Reply, SiteIdentity, Survey},
     records::{LinkReport, Relay, Site},
 };
 
@@ -211,7 +211,8 @@ impl Replicator<'_> {
         }
         let links = self.settings.links.keys().cloned().collect();
         let tables = has_tables.then_some(tables);
-        Some((ids, Heartbeat { from: (self.settings.region.clone(), id), links, tables, certificates }))
+        let from = SiteIdentity { region: self.settings.region.clone(), id };
+        Some((ids, Heartbeat { from, links, tables, certificates }))
     }
 
     /// Updates the link's report. Returns what the region has found for each table, or `None` if the link fails.
@@ -221,7 +222,7 @@ impl Replicator<'_> {
         let own_id = state.id;
         let cluster_ms = state.cluster_ms(now_ms);
         let link = state.links.get_mut(region)?;
-        let found = reply.and_then(|Reply { from: (name, id), now_us, tables }| {
+        let found = reply.and_then(|Reply { from: SiteIdentity { region: name, id }, now_us, tables }| {
             self.check_identity(link, &name, Some(id) == own_id)?;
             state.clocks_us.insert(region.to_owned(), now_us);
             link.id = Some(id);

@@ -319,7 +319,7 @@ impl Replicator<'_> {
         let CopyPage { of_tombstones, after } = job.page.clone();
         let call = LocalCall::Scan { table: job.id.table, partition: job.partition, of_tombstones, after };
         let (versions, is_last_page): (Vec<Version>, bool) = self.local(Route::Partition(job.partition), call).await?;
-        // Items from old disks could undo deletions whose tombstones are gone (rule 9).
+        // Items from old disks could undo deletions whose tombstones are gone (REGIONS.md, rule 9, "Old disks").
         if !of_tombstones && !versions.is_empty() {
             self.check_disks(job.id, job.partition).await?;
         }

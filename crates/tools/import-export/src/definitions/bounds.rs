@@ -19,12 +19,12 @@ pub fn check_json(text: &str) -> Result<(), String> {
     let values = Cell::new(0);
     let counter = Counter { values: &values, limit: JSON_VALUES_MAX };
     let mut documents = serde_json::Deserializer::from_str(text);
-    // The end of the text is an error too.
+    // The loop ends at the limit, at a fault, or at the end of the text, which the parser also reports as an error.
     while counter.deserialize(&mut documents).is_ok() {}
     counter.check()
 }
 
-/// The same for YAML.
+/// Checks the size, the brackets and the number of values of YAML documents, with their aliases expanded.
 pub fn check_yaml(text: &str) -> Result<(), String> {
     if text.len() > YAML_BYTES_MAX {
         return Err(format!("it is larger than the limit of {} MiB for YAML", YAML_BYTES_MAX >> 20));
@@ -32,6 +32,7 @@ pub fn check_yaml(text: &str) -> Result<(), String> {
     check_brackets(text)?;
     let values = Cell::new(0);
     let counter = Counter { values: &values, limit: YAML_VALUES_MAX };
+    // The counter remembers an exceeded limit. Any other error is left to the parser that builds the document.
     let _ = serde_yaml::Deserializer::from_str(text).try_for_each(|document| counter.deserialize(document));
     counter.check()
 }
@@ -133,6 +134,7 @@ impl<'de> Visitor<'de> for Counter<'_> {
 
     /// A value with a tag.
     fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<(), A::Error> {
-        tagged.variant::<IgnoredAny>()?.1.newtype_variant_seed(self)
+        let (_tag, value) = tagged.variant::<IgnoredAny>()?;
+        value.newtype_variant_seed(self)
     }
 }

@@ -1,28 +1,31 @@
 //! Reads the tables of a CloudFormation or SAM template. It evaluates only the settings that a table keeps, so a
 //! reference to a key of KMS or to a queue needs no value.
+//!
+//! [`Template::evaluate`] walks a value, and replaces each function, such as `{"Ref": "Stage"}`, by its result. A
+//! reference that only the user can supply does not end the walk. It is noted in [`References`], and its name stands in
+//! for its value, so that one message can name all missing values. An error that follows from such a stand-in is
+//! dropped.
 
 use std::cell::Cell;
 
-use dynamo_dynamodb_client::definition::Setting;
+use dynamo_dynamodb_server::DEFAULT_ACCOUNT;
 use serde_json::{Map, Value, json};
 
-use super::{Definitions, GUARDS, SETTINGS, global_table, is_known, list, members, references::References, text};
+use super::{
+    Definitions, GUARDS, SETTINGS,
+    error::ReadError,
+    format::Format,
+    global_table, is_known, list, members,
+    references::{Missing, References},
+    text,
+};
 
-const TABLE_TYPES: [&str; 3] = ["AWS::DynamoDB::Table", GLOBAL, SIMPLE];
-const GLOBAL: &str = "AWS::DynamoDB::GlobalTable";
-const SIMPLE: &str = "AWS::Serverless::SimpleTable";
-/// The settings for which a simple table has no properties.
-const NOT_IN_SIMPLE: [Setting; 7] = [
-    Setting::GlobalIndexes,
-    Setting::LocalIndexes,
-    Setting::Limits,
-    Setting::Stream,
-    Setting::Ttl,
-    Setting::Protection,
-    Setting::Class,
-];
-/// A global table that is billed by capacity has rules for auto scaling, and no units.
-const NOT_IN_PROVISIONED_GLOBAL: [Setting; 2] = [Setting::Provisioning, Setting::IndexThroughput];
+const TABLE: &str = "AWS::DynamoDB::Table";
+const GLOBAL_TABLE: &str = "AWS::DynamoDB::GlobalTable";
+const SIMPLE_TABLE: &str = "AWS::Serverless::SimpleTable";
+const TABLE_TYPES: [&str; 3] = [TABLE, GLOBAL_TABLE, SIMPLE_TABLE];
+/// The resources that include another template.
+const NESTED_STACK_TYPES: [&str; 2] = ["AWS::CloudFormation::Stack", "AWS::Serverless::Application"];
 /// What CloudFormation and SAM allow beside a resource's properties.
 const OF_RESOURCE: [&str; 11] = [
     "Type",
@@ -37,96 +40,130 @@ const OF_RESOURCE: [&str; 11] = [
     "Connectors",
     "IgnoreGlobals",
 ];
-/// Stands for a variable of the Serverless Framework that has no value: its text, and the parameter that supplies it.
-pub const MISSING: &str = "Fn::Missing";
 /// The pseudo parameter with the region for which a template is evaluated.
 pub const REGION: &str = "AWS::Region";
-/// The values that the nodes' ARNs have.
-pub const PSEUDO: [(&str, &str); 4] = [
-    (REGION, "us-east-1"),
-    ("AWS::AccountId", "000000000000"),
-    ("AWS::Partition", "aws"),
-    ("AWS::URLSuffix", "amazonaws.com"),
-];
+/// The region of a template, unless the user or the service names one.
+pub const DEFAULT_REGION: &str = "us-east-1";
 /// Only a circle of references gets so deep.
 const DEPTH_MAX: u32 = 64;
 
 type Evaluated = Result<Value, String>;
 
-/// `pseudo` has the values of pseudo parameters that the caller knows.
-pub fn add(found: &mut Definitions, document: &Value, references: &References, pseudo: &Value) -> Result<(), String> {
-    let template = Template { document, references, pseudo, depth: Cell::new(0) };
+/// Adds the tables of a template. `pseudo_parameters` has those that the caller knows, such as `AWS::StackName`.
+pub fn add(
+    found: &mut Definitions,
+    document: &Value,
+    references: &References,
+    pseudo_parameters: &Value,
+) -> Result<(), ReadError> {
+    let template = Template { document, references, pseudo_parameters, depth: Cell::new(0) };
     for (name, parameter) in members(&document["Parameters"]) {
-        let allowed = Vec::from_iter(list(&parameter["AllowedValues"]).filter_map(text));
-        let is_wrong = |given: &&str| {
-            !allowed.is_empty()
-                && given.split(',').any(|part| !allowed.iter().any(|one| one == part.trim() || one == given))
-        };
-        if let Some(given) = references.get(name).filter(is_wrong) {
-            return Err(format!("the parameter {name} is one of {}, and not {given}", allowed.join(", ")));
+        if let Some(given) = references.get(name) {
+            check_allowed(name, parameter, given)?;
         }
     }
+
     // The other tables are evaluated after an error too, so that one message names all missing values.
     let mut first_error = Ok(());
     for (name, resource) in members(&document["Resources"]) {
         let kind = resource["Type"].as_str().unwrap_or_default();
+        let is_misspelt_table = kind.to_lowercase().contains("::dynamo") && !kind.starts_with("Custom::");
         if TABLE_TYPES.contains(&kind) {
             first_error = first_error.and(template.add_table(found, name, resource));
-        } else if kind.to_lowercase().contains("::dynamo") && !kind.starts_with("Custom::") {
-            return Err(format!("the resource {name} has the type {kind}, and not {}: correct that", TABLE_TYPES[0]));
-        } else if resource.get(MISSING).is_some() {
+        } else if is_misspelt_table {
+            return Err(format!("the resource {name} has the type {kind}, and not {TABLE}: correct that").into());
+        } else if Missing::at(resource).is_some() {
+            // It may be a table. The evaluation notes that it is missing.
             template.evaluate(resource)?;
-        } else if name.starts_with("Fn::")
-            || ["AWS::CloudFormation::Stack", "AWS::Serverless::Application"].contains(&kind)
-        {
+        } else if name.starts_with("Fn::") || NESTED_STACK_TYPES.contains(&kind) {
             found.notes.push(format!("{name} is not expanded, so tables in it are left out"));
         }
     }
     first_error
 }
 
+/// Checks a value of `--param` against the parameter's `AllowedValues`. Of a list, each element has to be allowed.
+fn check_allowed(name: &str, parameter: &Value, given: &str) -> Result<(), String> {
+    let allowed = Vec::from_iter(list(&parameter["AllowedValues"]).filter_map(text));
+    let is_allowed = |value: &str| allowed.iter().any(|one| one == value);
+    if allowed.is_empty() || is_allowed(given) || given.split(',').all(|element| is_allowed(element.trim())) {
+        return Ok(());
+    }
+    Err(format!("the parameter {name} is one of {}, and not {given}", allowed.join(", ")))
+}
+
+/// The values that the nodes' ARNs have.
+fn default_of_pseudo_parameter(name: &str) -> Option<&'static str> {
+    match name {
+        REGION => Some(DEFAULT_REGION),
+        "AWS::AccountId" => Some(DEFAULT_ACCOUNT),
+        "AWS::Partition" => Some("aws"),
+        "AWS::URLSuffix" => Some("amazonaws.com"),
+        _ => None,
+    }
+}
+
+/// Evaluates the parts of one template.
 pub struct Template<'a> {
     document: &'a Value,
     references: &'a References<'a>,
-    pseudo: &'a Value,
+    pseudo_parameters: &'a Value,
+    /// The calls of [`Self::evaluate`] that are under way.
     depth: Cell<u32>,
 }
 
+/// A resource of a template, as a table.
+struct EvaluatedTable {
+    /// With the members of `CreateTable`.
+    settings: Value,
+    format: Format,
+    /// The regions of a global table that have other settings.
+    other_regions: Vec<String>,
+}
+
 impl Template<'_> {
-    fn add_table(&self, found: &mut Definitions, name: &str, resource: &Value) -> Result<(), String> {
-        let in_resource = |why| format!("the resource {name}: {why}");
-        let misses = self.references.misses();
+    fn add_table(&self, found: &mut Definitions, name: &str, resource: &Value) -> Result<(), ReadError> {
+        let place = format!("the resource {name}");
         if let Some(condition) = resource["Condition"].as_str()
-            && !self.holds(condition).map_err(in_resource)?
-            && self.references.misses() == misses
+            && self.is_known_to_fail(condition).map_err(|why| format!("{place}: {why}"))?
         {
             found.notes.push(format!("{name} is left out, because its condition {condition} does not hold"));
             return Ok(());
         }
-        if let Some((key, _)) = members(resource).find(|(key, _)| !OF_RESOURCE.contains(&key.as_str())) {
-            return Err(in_resource(format!("{key} stands beside its Properties: move it there, or correct it")));
-        }
+        let table = self.evaluate_table(resource).map_err(|error| error.within(&place))?;
+        found.add_table(&table.settings, Some(name), table.format)?.other_regions = table.other_regions;
+        Ok(())
+    }
 
-        let properties = self.take_branch(&resource["Properties"]).map_err(in_resource)?;
+    /// A condition that rests on a missing value may hold once the user gives it.
+    fn is_known_to_fail(&self, condition: &str) -> Result<bool, String> {
+        let misses = self.references.misses();
+        Ok(!self.holds(condition)? && self.references.misses() == misses)
+    }
+
+    fn evaluate_table(&self, resource: &Value) -> Result<EvaluatedTable, ReadError> {
+        if let Some((key, _)) = members(resource).find(|(key, _)| !OF_RESOURCE.contains(&key.as_str())) {
+            return Err(format!("{key} stands beside its Properties: move it there, or correct it").into());
+        }
+        let properties = self.take_branch(&resource["Properties"])?;
         let mut settings = json!({});
         for (key, value) in members(&properties) {
-            settings[key] = self.evaluate_property(key, value).map_err(in_resource)?;
+            settings[key] = self.evaluate_property(key, value)?;
         }
 
-        let mut lacking: &[Setting] = &[];
+        let mut format = Format::Template;
         let mut other_regions = Vec::new();
-        if resource["Type"] == SIMPLE {
-            expand_primary_key(&mut settings).map_err(in_resource)?;
-            lacking = &NOT_IN_SIMPLE;
-        } else if resource["Type"] == GLOBAL || !properties["Replicas"].is_null() {
-            other_regions = global_table::add_replica(self, &properties, &mut settings).map_err(in_resource)?;
+        if resource["Type"] == SIMPLE_TABLE {
+            expand_primary_key(&mut settings)?;
+            format = Format::SimpleTable;
+        } else if resource["Type"] == GLOBAL_TABLE || !properties["Replicas"].is_null() {
+            other_regions = global_table::add_replica(self, &properties, &mut settings)?;
             if settings["BillingMode"] == "PROVISIONED" || settings.get("WriteProvisionedThroughputSettings").is_some()
             {
-                lacking = &NOT_IN_PROVISIONED_GLOBAL;
+                format = Format::ProvisionedGlobalTable;
             }
         }
-        found.add_table(&settings, Some(name), lacking)?.other_regions = other_regions;
-        Ok(())
+        Ok(EvaluatedTable { settings, format, other_regions })
     }
 
     /// The region for which the template is evaluated.
@@ -186,7 +223,7 @@ impl Template<'_> {
         Ok(guard)
     }
 
-    /// `AWS::NoValue` gives null.
+    /// Replaces the functions at all levels of a value. `AWS::NoValue` gives null, and leaves a list.
     pub fn evaluate(&self, value: &Value) -> Evaluated {
         if self.depth.get() >= DEPTH_MAX {
             return Err(format!("its references go round in a circle, or have over {DEPTH_MAX} levels"));
@@ -195,6 +232,7 @@ impl Template<'_> {
         self.depth.update(|depth| depth + 1);
         let misses = self.references.misses();
         let result = match value {
+            _ if let Some(missing) = Missing::at(value) => Ok(self.stand_in_for(missing)),
             _ if let Some((name, argument)) = function_in(value) => {
                 self.call(name.trim_start_matches("Fn::"), argument)
             }
@@ -207,7 +245,7 @@ impl Template<'_> {
                 .map(|value| self.evaluate(value))
                 .filter(|element| *element != Ok(Value::Null))
                 .collect(),
-            Value::String(text) => Ok(self.dynamic(text)),
+            Value::String(text) => Ok(self.replace_dynamic_references(text)),
             scalar => Ok(scalar.clone()),
         };
         self.depth.update(|depth| depth - 1);
@@ -220,59 +258,69 @@ impl Template<'_> {
         self.evaluate(value).and_then(|found| text(&found).ok_or_else(|| format!("{value} is no text")))
     }
 
+    /// Evaluates a list. Elements that are no texts are left out.
+    fn texts(&self, value: &Value) -> Result<Vec<String>, String> {
+        Ok(list(&self.evaluate(value)?).filter_map(text).collect())
+    }
+
+    /// The result of a function, whose name is given without `Fn::`.
     fn call(&self, function: &str, argument: &Value) -> Evaluated {
-        let texts = |value: &Value| Ok::<_, String>(Vec::from_iter(list(&self.evaluate(value)?).filter_map(text)));
-        let truths = || texts(argument).map(|all| Vec::from_iter(all.iter().map(|word| word == "true")));
+        let is_true = |word: &String| word == "true";
         Ok(match function {
             "Ref" => self.reference(&self.text(argument)?)?,
-            "Sub" if argument.is_array() => self.substitute(&self.text(&argument[0])?, &argument[1])?,
-            "Sub" => self.substitute(
-                argument.as_str().map_or_else(|| self.text(argument), |pattern| Ok(pattern.to_owned()))?.as_str(),
-                &Value::Null,
-            )?,
-            "Join" => {
-                let parts = texts(&argument[1])?;
-                let separator = self.text(&argument[0])?;
-                self.references.spend(parts.len() * separator.len())?;
-                parts.join(&separator).into()
-            }
+            "Sub" => match argument {
+                Value::Array(_) => self.substitute(&self.text(&argument[0])?, &argument[1])?,
+                Value::String(pattern) => self.substitute(pattern, &Value::Null)?,
+                _ => self.substitute(&self.text(argument)?, &Value::Null)?,
+            },
+            "Join" => self.join(&argument[0], &argument[1])?,
             "Split" => self.list_of(self.text(&argument[1])?.split(&self.text(&argument[0])?))?,
-            "Select" => {
-                let at = self.text(&argument[0])?;
-                let all = self.evaluate(&argument[1])?;
-                at.parse()
-                    .ok()
-                    .and_then(|at: usize| all.get(at).cloned())
-                    .ok_or(format!("{all} has no element {at}"))?
-            }
-            "FindInMap" => {
-                let [map, first, second] =
-                    [self.text(&argument[0])?, self.text(&argument[1])?, self.text(&argument[2])?];
-                let found = self.document["Mappings"][&map][&first].get(&second).or(argument[3].get("DefaultValue"));
-                self.evaluate(found.ok_or(format!("the mapping {map} has no {first}.{second}"))?)?
-            }
+            "Select" => self.select(&argument[0], &argument[1])?,
+            "FindInMap" => self.find_in_map(argument)?,
             "If" => self.evaluate(self.branch(argument)?)?,
             "Condition" => self.holds(&self.text(argument)?)?.into(),
             "Equals" => (text(&self.evaluate(&argument[0])?) == text(&self.evaluate(&argument[1])?)).into(),
-            "And" => truths()?.into_iter().all(|holds| holds).into(),
-            "Or" => truths()?.into_iter().any(|holds| holds).into(),
-            "Not" => (!truths()?.into_iter().any(|holds| holds)).into(),
-            "GetAtt" if argument.is_array() => self.supplied("the attribute", &texts(argument)?.join(".")),
+            "And" => self.texts(argument)?.iter().all(is_true).into(),
+            "Or" => self.texts(argument)?.iter().any(is_true).into(),
+            "Not" => (!self.texts(argument)?.iter().any(is_true)).into(),
+            "GetAtt" if argument.is_array() => self.supplied("the attribute", &self.texts(argument)?.join(".")),
             "GetAtt" => self.supplied("the attribute", &self.text(argument)?),
-            "ImportValue" => {
-                let misses = self.references.misses();
-                let name = self.text(argument)?;
-                if self.references.misses() > misses { name.into() } else { self.supplied("the export", &name) }
-            }
-            "Missing" => {
-                let [reference, name] = [0, 1].map(|at| argument[at].as_str().unwrap_or_default());
-                self.references.note_missing(reference, name);
-                name.into()
-            }
+            "ImportValue" => self.import_value(argument)?,
             other => return Err(format!("this command can't evaluate Fn::{other}: write its result into the file")),
         })
     }
 
+    fn join(&self, separator: &Value, parts: &Value) -> Evaluated {
+        let parts = self.texts(parts)?;
+        let separator = self.text(separator)?;
+        self.references.spend(parts.len() * separator.len())?;
+        Ok(parts.join(&separator).into())
+    }
+
+    fn select(&self, index: &Value, elements: &Value) -> Evaluated {
+        let index = self.text(index)?;
+        let elements = self.evaluate(elements)?;
+        let element = index.parse().ok().and_then(|index: usize| elements.get(index));
+        element.cloned().ok_or_else(|| format!("{elements} has no element {index}"))
+    }
+
+    /// The arguments are the name of a mapping, two keys, and perhaps an object with a `DefaultValue`.
+    fn find_in_map(&self, arguments: &Value) -> Evaluated {
+        let map = self.text(&arguments[0])?;
+        let first = self.text(&arguments[1])?;
+        let second = self.text(&arguments[2])?;
+        let found = self.document["Mappings"][&map][&first].get(&second).or(arguments[3].get("DefaultValue"));
+        self.evaluate(found.ok_or(format!("the mapping {map} has no {first}.{second}"))?)
+    }
+
+    fn import_value(&self, name: &Value) -> Evaluated {
+        let misses = self.references.misses();
+        let name = self.text(name)?;
+        // A name that rests on a missing value is not the export's real name, so the user is not asked for it yet.
+        Ok(if self.references.misses() > misses { name.into() } else { self.supplied("the export", &name) })
+    }
+
+    /// Collects a list. Each element counts as a step.
     fn list_of<'a>(&self, parts: impl Iterator<Item = &'a str>) -> Evaluated {
         parts.map(|part| self.references.spend(0).map(|()| part)).collect()
     }
@@ -282,36 +330,42 @@ impl Template<'_> {
         Ok(text(&self.evaluate(defined)?).as_deref() == Some("true"))
     }
 
+    /// The result of `Ref`: the value of a parameter, or the name of a table.
     fn reference(&self, name: &str) -> Evaluated {
         let parameter = &self.document["Parameters"][name];
         let resource = &self.document["Resources"][name];
         let kind = parameter["Type"].as_str().unwrap_or_default();
         // The default of a parameter from SSM is the name of its value.
         let default = if kind.starts_with("AWS::SSM::Parameter::Value") { None } else { parameter.get("Default") };
-        let pseudo =
-            self.pseudo[name].as_str().or(PSEUDO.iter().find(|(own, _)| *own == name).map(|(_, value)| *value));
-        let value = match (self.references.get(name).or(pseudo), default) {
-            _ if name == "AWS::NoValue" => return Ok(Value::Null),
-            (Some(given), _) => given.into(),
-            (None, Some(default)) => self.evaluate(default)?,
-            _ if TABLE_TYPES.iter().any(|kind| resource["Type"] == *kind) => {
-                resource["Properties"].get("TableName").map_or(Ok(name.into()), |own| self.evaluate(own))?
-            }
-            _ => self.supplied(if resource.is_null() { "the parameter" } else { "the resource" }, name),
+        let pseudo = self.pseudo_parameters[name].as_str().or(default_of_pseudo_parameter(name));
+        let given = self.references.get(name).or(pseudo);
+
+        let value = if name == "AWS::NoValue" {
+            Value::Null
+        } else if let Some(given) = given {
+            given.into()
+        } else if let Some(default) = default {
+            self.evaluate(default)?
+        } else if TABLE_TYPES.iter().any(|kind| resource["Type"] == *kind) {
+            resource["Properties"].get("TableName").map_or(Ok(name.into()), |table| self.evaluate(table))?
+        } else {
+            self.supplied(if resource.is_null() { "the parameter" } else { "the resource" }, name)
         };
+        // A parameter of a type such as `CommaDelimitedList` is given as one text.
         Ok(match value.as_str() {
             Some(joined) if kind.contains("List") => self.list_of(joined.split(',').map(str::trim))?,
             _ => value,
         })
     }
 
-    fn substitute(&self, pattern: &str, own: &Value) -> Evaluated {
+    /// The result of `Fn::Sub`. `${NAME}` is one of its `variables`, an attribute or a reference. `${!NAME}` stays.
+    fn substitute(&self, pattern: &str, variables: &Value) -> Evaluated {
         self.references.spend(pattern.len())?;
         let mut parts = pattern.split("${");
         let mut result = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let (name, rest) = part.split_once('}').ok_or(format!("a brace is missing in {pattern:?}"))?;
-            result += &match (name.strip_prefix('!'), own.get(name.trim())) {
+            result += &match (name.strip_prefix('!'), variables.get(name.trim())) {
                 (Some(literal), _) => format!("${{{literal}}}"),
                 (None, Some(value)) => self.text(value)?,
                 _ if name.contains('.') => self.text(&json!({ "Fn::GetAtt": name.trim() }))?,
@@ -319,11 +373,11 @@ impl Template<'_> {
             };
             result += rest;
         }
-        Ok(self.dynamic(&result))
+        Ok(self.replace_dynamic_references(&result))
     }
 
     /// Replaces each `{{resolve:ssm:NAME}}`, unless a `Fn::Sub` has yet to complete it.
-    fn dynamic(&self, text: &str) -> Value {
+    fn replace_dynamic_references(&self, text: &str) -> Value {
         let mut parts = text.split("{{resolve:");
         let first = parts.next().unwrap_or_default().to_owned();
         let replaced = parts.map(|part| match part.split_once("}}") {
@@ -335,13 +389,19 @@ impl Template<'_> {
         String::from_iter([first].into_iter().chain(replaced)).into()
     }
 
-    /// A value that only the user knows. Without one, the evaluation goes on with its name, to find all others.
+    /// A value that only the user knows. `what` says what kind of thing has this name.
     fn supplied(&self, what: &str, name: &str) -> Value {
-        let given = self.references.get(name);
-        if given.is_none() {
-            self.references.note_missing(&format!("{what} {name}"), name);
+        match self.references.get(name) {
+            Some(given) => given.into(),
+            None => self.stand_in_for(Missing { reference: format!("{what} {name}"), parameter: name.to_owned() }),
         }
-        given.unwrap_or(name).into()
+    }
+
+    /// Notes a missing value. The evaluation goes on with its name, to find all others.
+    fn stand_in_for(&self, missing: Missing) -> Value {
+        let stand_in = missing.parameter.as_str().into();
+        self.references.note_missing(missing);
+        stand_in
     }
 }
 

@@ -13,27 +13,38 @@ use crate::{
     manifest::unreadable,
 };
 
+/// The endings of files that have only items.
+const ITEM_ENDINGS: [&str; 4] = ["csv", "tsv", "jsonl", "ndjson"];
+/// The endings of files that are checked against the limits for YAML.
+const YAML_ENDINGS: [&str; 3] = ["yaml", "yml", "template"];
 /// A larger file has only items. A template has at most 1 MB, and a data model few items.
 const BYTES_MAX: u64 = 32 << 20;
 /// Each kind of definition has one of these words.
-const SIGNS: [&str; 7] = ["KeySchema", "keySchema", "\"DataModel\"", "AWS::", "service:", "\"service\":", "Resources:"];
+const KEYWORDS: [&str; 7] =
+    ["KeySchema", "keySchema", "\"DataModel\"", "AWS::", "service:", "\"service\":", "Resources:"];
 /// A file with one of these words in its first [`HEAD_BYTES`] is meant as a definition.
-const HEAD_SIGNS: [&str; 4] = ["\"DataModel\"", "\"ModelName\"", "\"KeySchema\"", "AWS::DynamoDB"];
+const HEAD_KEYWORDS: [&str; 4] = ["\"DataModel\"", "\"ModelName\"", "\"KeySchema\"", "AWS::DynamoDB"];
 const HEAD_BYTES: usize = 64 << 10;
 /// The header of an export has a table's definition too, but the file is one of items.
 const EXPORT_START: &str = "{\"export\"";
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
+/// Whether a file in a folder is read. `.gz` may follow its ending.
+pub fn has_known_ending(file: &Path) -> bool {
+    let ending = ending(file);
+    ending == "json" || YAML_ENDINGS.contains(&ending.as_str()) || ITEM_ENDINGS.contains(&ending.as_str())
+}
+
 /// The documents of a file. The list is empty if it can only be a file of items.
 pub fn read_if_definition(path: &Path) -> Result<Vec<Value>, String> {
     let ending = ending(path);
-    if ["csv", "tsv", "jsonl", "ndjson"].contains(&ending.as_str()) {
+    if ITEM_ENDINGS.contains(&ending.as_str()) {
         return path.metadata().map(|_| Vec::new()).map_err(|error| unreadable(path, &error));
     }
     let bytes = read_bounded(path)?;
     let head = String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD_BYTES)]);
-    let is_yaml = ["yaml", "yml", "template"].contains(&ending.as_str());
-    let begins_as_definition = HEAD_SIGNS.iter().any(|sign| head.contains(sign)) && !head.starts_with(EXPORT_START);
+    let is_yaml = YAML_ENDINGS.contains(&ending.as_str());
+    let begins_as_definition = HEAD_KEYWORDS.iter().any(|word| head.contains(word)) && !head.starts_with(EXPORT_START);
     // A definition that is too large is an error. Any other large file is taken for items.
     if is_yaml || begins_as_definition {
         check_size(&bytes, path)?;
@@ -43,7 +54,7 @@ pub fn read_if_definition(path: &Path) -> Result<Vec<Value>, String> {
     }
 
     let text = dynamo_text::decode(bytes).map_err(|why| format!("{}: {why}", input::name(path)))?;
-    let may_be_definition = SIGNS.iter().any(|sign| text.contains(sign)) && !text.starts_with(EXPORT_START);
+    let may_be_definition = KEYWORDS.iter().any(|word| text.contains(word)) && !text.starts_with(EXPORT_START);
     if may_be_definition {
         return parse(&text, path);
     }
@@ -79,6 +90,7 @@ fn read_bounded(path: &Path) -> Result<Vec<u8>, String> {
 
 /// Parses the documents as JSON, or else as YAML, which also reads JSON with trailing commas.
 fn parse(text: &str, path: &Path) -> Result<Vec<Value>, String> {
+    // JSON has no comments, but people write them. An empty line in their place keeps the line numbers of errors.
     let uncommented =
         Vec::from_iter(text.lines().map(|line| if line.trim_start().starts_with("//") { "" } else { line })).join("\n");
     let in_file = |why| format!("{}: {why}", input::name(path));
@@ -115,6 +127,7 @@ fn parse_yaml(text: &str) -> Result<Vec<Value>, serde_yaml::Error> {
     Ok(documents)
 }
 
+/// Converts YAML to JSON. `!Sub x` becomes `{"Fn::Sub": x}`, and the names of members become strings.
 fn from_yaml(value: Yaml) -> Value {
     match value {
         Yaml::Sequence(elements) => elements.into_iter().map(from_yaml).collect(),

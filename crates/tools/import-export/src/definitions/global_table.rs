@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     cloudformation::{REGION, Template},
+    error::ReadError,
     list, members, text,
 };
 
@@ -22,6 +23,7 @@ const OTHERS_OF_REPLICA: [&str; 7] = [
     "GlobalTableSettingsReplicationMode",
     "SSESpecification",
 ];
+/// What an index may have within a replica.
 const OF_REPLICA_INDEX: [&str; 4] =
     ["IndexName", READ_LIMIT.section, "ReadProvisionedThroughputSettings", "ContributorInsightsSpecification"];
 const INDEXES: &str = "GlobalSecondaryIndexes";
@@ -45,28 +47,28 @@ struct Replica {
 
 /// Adds the limits and the own replica's settings to the evaluated `settings`. If the user has named no region, it
 /// returns the regions whose settings it has passed over.
-pub fn add_replica(template: &Template, properties: &Value, settings: &mut Value) -> Result<Vec<String>, String> {
+pub fn add_replica(template: &Template, properties: &Value, settings: &mut Value) -> Result<Vec<String>, ReadError> {
     let mut replicas = read_replicas(template, properties)?;
     for replica in &mut replicas {
         move_unknown_members(template, replica, settings)?;
     }
-    let own = choose(template, &replicas)?;
+    let own = own_replica(template, &replicas)?;
 
     // A replica's limit for reads replaces that of the whole table.
     for limit in [READ_LIMIT, WRITE_LIMIT] {
-        limit.transfer(template, properties, settings)?;
+        limit.copy(template, properties, settings)?;
     }
     for index in indexes_mut(settings) {
         let given = index.clone();
         for limit in [READ_LIMIT, WRITE_LIMIT] {
-            limit.transfer(template, &given, index)?;
+            limit.copy(template, &given, index)?;
         }
     }
     let Some(own) = own else { return Ok(Vec::new()) };
     for (key, value) in members(&own.properties).filter(|(key, _)| OF_REPLICA.contains(&key.as_str())) {
         settings[key] = template.evaluate(value)?;
     }
-    READ_LIMIT.transfer(template, &own.properties, settings)?;
+    READ_LIMIT.copy(template, &own.properties, settings)?;
     add_read_limits_of_indexes(template, own, settings)?;
 
     if template.is_region_given() {
@@ -106,8 +108,9 @@ fn move_unknown_members(template: &Template, replica: &mut Replica, settings: &m
     Ok(())
 }
 
-/// `None` if there is no replica.
-fn choose<'a>(template: &Template, replicas: &'a [Replica]) -> Result<Option<&'a Replica>, String> {
+/// The replica whose settings the table gets: that of the template's region, or any if all are alike. `None` if there
+/// is no replica.
+fn own_replica<'a>(template: &Template, replicas: &'a [Replica]) -> Result<Option<&'a Replica>, ReadError> {
     let region = template.region()?;
     // The default region may also be the name of another replica.
     let by_reference = replicas.iter().find(|replica| replica.is_always_own);
@@ -118,10 +121,10 @@ fn choose<'a>(template: &Template, replicas: &'a [Replica]) -> Result<Option<&'a
         return Ok(replicas.first());
     }
     let regions = Vec::from_iter(replicas.iter().map(|replica| replica.region.as_str())).join(", ");
-    Err(format!(
+    Err(ReadError::NeedsParameter(format!(
         "its replicas in {regions} have different settings, and none is in {region}: choose one with --param \
          {REGION}=NAME"
-    ))
+    )))
 }
 
 fn add_read_limits_of_indexes(template: &Template, replica: &Replica, settings: &mut Value) -> Result<(), String> {
@@ -134,7 +137,7 @@ fn add_read_limits_of_indexes(template: &Template, replica: &Replica, settings: 
             let known = Vec::from_iter(list(&settings[INDEXES]).map(|index| index["IndexName"].to_string()));
             return Err(format!("a replica has the index {name}, and the table has only [{}]", known.join(", ")));
         };
-        READ_LIMIT.transfer(template, &given, index)?;
+        READ_LIMIT.copy(template, &given, index)?;
     }
     Ok(())
 }
@@ -147,7 +150,7 @@ fn indexes_mut(settings: &mut Value) -> impl Iterator<Item = &mut Value> {
 
 impl Limit {
     /// Copies this limit from a table, an index or a replica into the `OnDemandThroughput` of an object.
-    fn transfer(&self, template: &Template, given: &Value, target: &mut Value) -> Result<(), String> {
+    fn copy(&self, template: &Template, given: &Value, target: &mut Value) -> Result<(), String> {
         let Self { section, member } = *self;
         let limits = template.evaluate(&given[section])?;
         if !limits.is_null() && !limits.is_object() {

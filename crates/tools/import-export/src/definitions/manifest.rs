@@ -1,6 +1,5 @@
 //! Reads and writes the resource `DynamoTable`. Its fields have the names of DynamoDB's API, with a small first letter.
 
-use dynamo_dynamodb_client::definition::Setting;
 use serde_json::{Value, json};
 
 use super::{TableDefinition, list, members};
@@ -8,8 +7,10 @@ use super::{TableDefinition, list, members};
 /// The fields that are about the resource, and not about its table.
 const OWN_FIELDS: [&str; 3] = ["Cluster", "DeletionPolicy", "Adopt"];
 
-/// The settings for which the resource has no fields.
-pub const LACKING: [Setting; 3] = [Setting::Provisioning, Setting::IndexThroughput, Setting::Class];
+/// The longest name of a resource in Kubernetes.
+const NAME_CHARS_MAX: usize = 253;
+/// The words that YAML 1.1 reads as a boolean or as null, unless they have quotes.
+const YAML_KEYWORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
 
 /// The input of `CreateTable`, with the resource's defaults.
 pub fn read(resource: &Value) -> Value {
@@ -28,7 +29,8 @@ pub fn read(resource: &Value) -> Value {
     settings
 }
 
-/// The resource has no provisioned throughput and no class, and its indexes have no limits.
+/// The resource for a table, in YAML. It has no provisioned throughput and no class, and its indexes have no
+/// limits.
 pub fn write(table: &TableDefinition, cluster: &str) -> String {
     let mut spec = json!({ "Cluster": cluster });
     let is_field = |name: &str| !["BillingMode", "ProvisionedThroughput", "TableClass"].contains(&name);
@@ -39,11 +41,12 @@ pub fn write(table: &TableDefinition, cluster: &str) -> String {
     for index in indexes.filter_map(Value::as_object_mut) {
         index.retain(|name, _| !name.ends_with("Throughput"));
     }
+
     let name = table.name.to_lowercase().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
     let resource = json!({
         "apiVersion": "dynamo-k8s.io/v1alpha1",
         "kind": "DynamoTable",
-        "metadata": { "name": format!("{name:.253}").trim_matches('-') },
+        "metadata": { "name": format!("{name:.NAME_CHARS_MAX$}").trim_matches('-') },
         "spec": renamed(&spec, char::to_ascii_lowercase),
     });
     block(&resource).join("\n") + "\n"
@@ -60,38 +63,40 @@ fn renamed(value: &Value, first: fn(&char) -> char) -> Value {
     }
 }
 
-/// The lines of an object. serde_yaml would leave `N` without quotes, and kubectl reads that as false.
+/// The lines of an object in YAML's block style. serde_yaml would leave `N` without quotes, and kubectl reads that as
+/// false.
 fn block(object: &Value) -> Vec<String> {
     let mut lines = Vec::new();
     for (name, value) in members(object) {
-        let element = |other: &Value| match flow(other) {
-            Some(line) => vec![format!("- {line}")],
-            None => (0..)
-                .zip(block(other))
-                .map(|(at, line)| format!("{} {line}", if at == 0 { '-' } else { ' ' }))
-                .collect(),
-        };
-        let (own, below) = match flow(value) {
-            Some(line) if name != "metadata" => (format!(" {line}"), Vec::new()),
-            _ if value.is_array() => (String::new(), list(value).flat_map(element).collect()),
-            _ => (String::new(), block(value)),
-        };
-        lines.push(format!("{name}:{own}"));
-        lines.extend(below.into_iter().map(|line| format!("  {line}")));
+        // `metadata` would fit on one line, but manifests have it as a block by custom.
+        if name != "metadata"
+            && let Some(line) = flow(value)
+        {
+            lines.push(format!("{name}: {line}"));
+            continue;
+        }
+        let nested = if value.is_array() { list(value).flat_map(list_element).collect() } else { block(value) };
+        lines.push(format!("{name}:"));
+        lines.extend(nested.into_iter().map(|line| format!("  {line}")));
     }
     lines
 }
 
-/// A value on one line, unless it has a list of objects.
+/// The lines of a list's element, with a dash before the first.
+fn list_element(element: &Value) -> Vec<String> {
+    let lines = flow(element).map_or_else(|| block(element), |line| vec![line]);
+    lines.iter().enumerate().map(|(at, line)| format!("{} {line}", if at == 0 { '-' } else { ' ' })).collect()
+}
+
+/// A value on one line, in YAML's flow style. `None` if it has a list of objects.
 fn flow(value: &Value) -> Option<String> {
-    const NO_TEXTS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
-    let is_bare = |text: &str| {
+    let needs_no_quotes = |text: &str| {
         text.starts_with(|first: char| first.is_ascii_alphabetic())
             && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-./".contains(letter))
-            && !NO_TEXTS.contains(&text.to_lowercase().as_str())
+            && !YAML_KEYWORDS.contains(&text.to_lowercase().as_str())
     };
     Some(match value {
-        Value::String(text) if is_bare(text) => text.clone(),
+        Value::String(text) if needs_no_quotes(text) => text.clone(),
         Value::Array(elements) if elements.iter().any(Value::is_object) => return None,
         Value::Array(elements) => format!("[{}]", elements.iter().map(flow).collect::<Option<Vec<_>>>()?.join(", ")),
         Value::Object(members) => {

@@ -14,9 +14,9 @@ use super::{manifest, text};
 /// A table that a file or the command line defines.
 #[derive(Debug, Clone)]
 pub struct TableDefinition {
-    /// Its name.
+    /// The `TableName`, or else the name of its resource.
     pub name: String,
-    /// Its name in a template.
+    /// The name of its resource in a template. `None` for other formats.
     pub resource: Option<String>,
     /// The parameters of `CreateTable`. They may also have `TimeToLiveSpecification` and
     /// `PointInTimeRecoverySpecification`, which need calls of their own.
@@ -79,7 +79,10 @@ impl TableDefinition {
         Ok(self)
     }
 
-    /// What checks its items.
+    /// The format that checks its items.
+    ///
+    /// # Errors
+    /// `CreateTable` would refuse the settings.
     pub fn format(&self) -> Result<ItemFormat, String> {
         let format = ItemFormat::of_new_table(&self.settings.to_string());
         format.map_err(|error| format!("the table {}: {}", self.name, error.message()))
@@ -89,38 +92,19 @@ impl TableDefinition {
     pub fn lacking_in_manifest(&self) -> Vec<&'static str> {
         let has_index_limits = settings::list(&self.settings["GlobalSecondaryIndexes"])
             .any(|index| index.get("OnDemandThroughput").is_some());
-        let own = ["ProvisionedThroughput", "TableClass", "SSESpecification"]
-            .into_iter()
-            .filter(|name| self.settings.get(name).is_some());
-        own.chain(has_index_limits.then_some("limits of indexes"))
-            .chain((!self.items.is_empty()).then_some("items"))
-            .collect()
+        let mut lacking = vec!["ProvisionedThroughput", "TableClass", "SSESpecification"];
+        lacking.retain(|name| self.settings.get(name).is_some());
+        if has_index_limits {
+            lacking.push("limits of indexes");
+        }
+        if !self.items.is_empty() {
+            lacking.push("items");
+        }
+        lacking
     }
 
     /// The resource `DynamoTable` for a cluster, in YAML.
     pub fn manifest(&self, cluster: &str) -> String {
         manifest::write(self, cluster)
     }
-}
-
-/// Those settings that a format lacks, and that this file of it does not have either. Each format may borrow the
-/// members of the others.
-pub(super) fn unstated(given: &Value, lacking: &[Setting]) -> Vec<Setting> {
-    let has = |member: &str| !given[member].is_null();
-    let has_throughput =
-        |index: &Value| !index["ProvisionedThroughput"].is_null() || !index["OnDemandThroughput"].is_null();
-    let is_stated = |setting: Setting| match setting {
-        Setting::GlobalIndexes => has("GlobalSecondaryIndexes"),
-        Setting::LocalIndexes => has("LocalSecondaryIndexes"),
-        Setting::Provisioning => has("ProvisionedThroughput") || given["BillingMode"] == "PAY_PER_REQUEST",
-        Setting::Limits => has("OnDemandThroughput"),
-        Setting::IndexThroughput => settings::list(&given["GlobalSecondaryIndexes"]).any(has_throughput),
-        Setting::Stream => has("StreamSpecification"),
-        Setting::Ttl => has("TimeToLiveSpecification"),
-        Setting::Recovery => has("PointInTimeRecoverySpecification"),
-        Setting::Protection => has("DeletionProtectionEnabled"),
-        Setting::Class => has("TableClass"),
-        Setting::Tags => has("Tags"),
-    };
-    lacking.iter().copied().filter(|setting| !is_stated(*setting)).collect()
 }

@@ -125,6 +125,47 @@ resources:
     assert!(names(&[("serverless.yml", service)], &[]).contains("need ${file(table.yml)}"));
 }
 
+/// The name of a service's only table, or the refusal. Its queue has a text that can't be completed.
+fn name_in_service(name: &str, parameters: &[(&str, &str)]) -> String {
+    let service = format!(
+        "service: shop
+custom: {{stage: {{Ref: Stage}}, alias: '${{self:custom.names}}', names: {{table: '${{ssm:/table}}'}}}}
+resources:
+  Parameters: {{Stage: {{Type: String, Default: live}}}}
+  Resources:
+    Queue: {{Type: 'AWS::SQS::Queue', Properties: {{Name: 'queue-${{self:custom.stage}}'}}}}
+    Orders: {{Type: 'AWS::DynamoDB::Table', Properties: {{KEYS, TableName: '{name}'}}}}"
+    );
+    names(&[("serverless.yml", &service)], parameters)
+}
+
+#[test]
+fn the_text_around_a_variable_that_is_no_text_is_not_dropped() {
+    assert_eq!(name_in_service("${self:custom.stage}", &[]), "live");
+    assert_eq!(name_in_service("${self:custom.stage} ", &[]), "live");
+    for (name, parameter) in [("t-${self:custom.stage}", "self:custom.stage"), ("t-${opt:suffix, null}", "suffix")] {
+        let refusal = name_in_service(name, &[]);
+        assert!(refusal.contains("is no text") && refusal.contains(&format!("{parameter}=VALUE")), "{refusal}");
+        assert_eq!(name_in_service(name, &[(parameter, "x")]), "t-x");
+    }
+}
+
+#[test]
+fn a_missing_variable_keeps_its_name_behind_another_variable() {
+    let refusal = name_in_service("${self:custom.alias.table}", &[]);
+    assert!(refusal.contains("the variable ${ssm:/table} has no value"), "{refusal}");
+}
+
+#[test]
+fn a_template_defines_tables_even_if_they_need_a_parameter() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("t.yaml");
+    for (name, defines_tables) in [("abc", true), ("!Ref Owner", true), ("!Base64 x", false)] {
+        fs::write(&path, template(name).replace("KEYS, ", KEYS)).unwrap();
+        assert_eq!(Definitions::are_in(&path), defines_tables, "{name}");
+    }
+}
+
 #[test]
 fn a_description_and_a_manifest_give_the_table_that_they_came_from() {
     let key = |name: &str| json!([{ "AttributeName": name, "KeyType": "HASH" }]);

@@ -2,73 +2,83 @@
 
 use std::{collections::BTreeMap, io::Write};
 
-use dynamo_dynamodb_client::definition::Setting;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::{Definitions, list, members};
+use super::{Definitions, format::Format, list, members, one_or_many};
 use crate::plain;
 
-/// A model has only keys, global indexes, and perhaps a billing mode.
-const LACKING: [Setting; 10] = [
-    Setting::LocalIndexes,
-    Setting::Provisioning,
-    Setting::Limits,
-    Setting::IndexThroughput,
-    Setting::Stream,
-    Setting::Ttl,
-    Setting::Recovery,
-    Setting::Protection,
-    Setting::Class,
-    Setting::Tags,
-];
-
+/// Adds the tables of a model, each with a temporary file of its items.
 pub fn add(found: &mut Definitions, model: &Value) -> Result<(), String> {
     list(&model["DataModel"]).try_for_each(|table| add_table(found, table))
 }
 
-/// The attributes of a table's or an index's key, each with its role.
-fn keys(keyed: &Value) -> impl Iterator<Item = (&Value, &str)> {
-    [("PartitionKey", "HASH"), ("SortKey", "RANGE")].into_iter().flat_map(|(part, role)| {
-        let part = &keyed["KeyAttributes"][part];
-        let attributes = part.as_array().map_or(std::slice::from_ref(part), Vec::as_slice).iter();
-        attributes
-            .filter(|value| value["AttributeName"].as_str().is_some_and(|name| !name.is_empty()))
-            .map(move |value| (value, role))
-    })
+/// An attribute of a table's or an index's key.
+struct KeyPart<'a> {
+    /// It has an `AttributeName` and an `AttributeType`.
+    attribute: &'a Value,
+    /// `HASH` or `RANGE`.
+    key_type: &'static str,
 }
 
-fn key_schema(keyed: &Value) -> Value {
-    keys(keyed).map(|(value, role)| json!({ "AttributeName": value["AttributeName"], "KeyType": role })).collect()
+/// The key of a table or an index. An attribute without a name does not count.
+fn key_parts(table_or_index: &Value) -> Vec<KeyPart<'_>> {
+    let mut parts = Vec::new();
+    for (member, key_type) in [("PartitionKey", "HASH"), ("SortKey", "RANGE")] {
+        for attribute in one_or_many(&table_or_index["KeyAttributes"][member]) {
+            if attribute["AttributeName"].as_str().is_some_and(|name| !name.is_empty()) {
+                parts.push(KeyPart { attribute, key_type });
+            }
+        }
+    }
+    parts
 }
 
-fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
-    let indexes = || list(&given["GlobalSecondaryIndexes"]);
+fn key_schema(table_or_index: &Value) -> Value {
+    let element = |part: KeyPart| json!({ "AttributeName": part.attribute["AttributeName"], "KeyType": part.key_type });
+    key_parts(table_or_index).into_iter().map(element).collect()
+}
+
+/// The attributes in the keys of a table and of its indexes, each once.
+fn key_attributes(table: &Value) -> Vec<&Value> {
+    let mut parts = key_parts(table);
+    parts.extend(list(&table["GlobalSecondaryIndexes"]).flat_map(key_parts));
+
     let mut attributes: Vec<&Value> = Vec::new();
-    for (attribute, _) in [given].into_iter().chain(indexes()).flat_map(keys) {
+    for KeyPart { attribute, .. } in parts {
         if attributes.iter().all(|other| other["AttributeName"] != attribute["AttributeName"]) {
             attributes.push(attribute);
         }
     }
-    let index = |value: &Value| {
-        let projection = value.get("Projection").cloned().unwrap_or(json!({ "ProjectionType": "ALL" }));
-        json!({ "IndexName": value["IndexName"], "KeySchema": key_schema(value), "Projection": projection })
+    attributes
+}
+
+/// The input of `CreateTable` for a table of the model.
+fn settings_of(table: &Value, key_attributes: &[&Value]) -> Value {
+    let index_settings = |index: &Value| {
+        let projection = index.get("Projection").cloned().unwrap_or(json!({ "ProjectionType": "ALL" }));
+        json!({ "IndexName": index["IndexName"], "KeySchema": key_schema(index), "Projection": projection })
     };
-    let settings = json!({
-        "TableName": given["TableName"],
-        "AttributeDefinitions": attributes,
-        "KeySchema": key_schema(given),
-        "GlobalSecondaryIndexes": Vec::from_iter(indexes().map(index)),
-        "BillingMode": given["BillingMode"],
-        "ProvisionedThroughput": given["ProvisionedCapacitySettings"]["ProvisionedThroughput"],
-    });
-    let table = found.add_table(&settings, None, &LACKING)?;
+    json!({
+        "TableName": table["TableName"],
+        "AttributeDefinitions": key_attributes,
+        "KeySchema": key_schema(table),
+        "GlobalSecondaryIndexes": Vec::from_iter(list(&table["GlobalSecondaryIndexes"]).map(index_settings)),
+        "BillingMode": table["BillingMode"],
+        "ProvisionedThroughput": table["ProvisionedCapacitySettings"]["ProvisionedThroughput"],
+    })
+}
+
+fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
+    let attributes = key_attributes(given);
+    let table = found.add_table(&settings_of(given, &attributes), None, Format::Workbench)?;
     let format = table.format()?;
     let key_names = Vec::from_iter(attributes.iter().filter_map(|attribute| attribute["AttributeName"].as_str()));
 
     // By key, because a later item replaces an earlier one.
     let mut lines = BTreeMap::new();
     let mut replaced = 0;
+    // A facet is a view of the table with items of its own. It has them in the same member as the table.
     for facet in [given].into_iter().chain(list(&given["TableFacets"])) {
         for (number, item) in (1..).zip(list(&facet["TableData"])) {
             let line = json!({ "Item": repaired(item, &key_names) }).to_string();

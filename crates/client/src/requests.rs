@@ -14,11 +14,11 @@ pub struct Found {
 /// A put.
 #[derive(Debug, Clone)]
 pub struct Put {
-    /// The bucket.
+    /// The name of the key's bucket.
     pub bucket: String,
-    /// The key.
+    /// Bytes, which need not be text.
     pub key: Bytes,
-    /// The value.
+    /// The bytes to store under the key.
     pub value: Bytes,
     /// The context from a get or put of this key. Empty if the key was not read. In a table, a put with a context
     /// fails if the item has changed since.
@@ -37,9 +37,9 @@ impl Put {
 /// A delete.
 #[derive(Debug, Clone)]
 pub struct Delete {
-    /// The bucket.
+    /// The name of the key's bucket.
     pub bucket: String,
-    /// The key.
+    /// Bytes, which need not be text.
     pub key: Bytes,
     /// The context from a get.
     pub context: Bytes,

@@ -1,6 +1,7 @@
 //! Medians over the runs of a combination, and ratios of our medians to those of other stores.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
@@ -13,8 +14,8 @@ pub struct Median {
     pub row: Row,
     /// The number of runs.
     pub runs: usize,
-    /// The least and the most operations a second.
-    pub spread: (f64, f64),
+    /// The operations a second, from the slowest run to the fastest.
+    pub spread: RangeInclusive<f64>,
 }
 
 /// Compares our store with another one in a combination. Each figure is ours divided by theirs.
@@ -77,7 +78,7 @@ fn summarize(runs: &[&Row]) -> Median {
         ..runs[0].clone()
     };
     let rates = || runs.iter().map(|row| row.ops_per_s);
-    let spread = (rates().fold(f64::INFINITY, f64::min), rates().fold(0.0, f64::max));
+    let spread = rates().fold(f64::INFINITY, f64::min)..=rates().fold(0.0, f64::max);
     Median { row, runs: runs.len(), spread }
 }
 
@@ -189,7 +190,7 @@ pub(crate) mod tests {
             medians.iter().map(|median| format!("{} {}", median.row.store, median.row.read_percent)).collect();
         assert_eq!(names, ["dynamo 50", "cassandra 50", "dynamo-tls 50", "dynamo 95", "cassandra 95"]);
         assert_eq!((medians[0].row.ops_per_s, medians[0].runs, medians[0].row.errors), (15_000.0, 2, 2));
-        assert_eq!((medians[1].row.ops_per_s, medians[1].spread), (3_000.0, (2_000.0, 9_000.0)));
+        assert_eq!((medians[1].row.ops_per_s, &medians[1].spread), (3_000.0, &(2_000.0..=9_000.0)));
         assert!(median(std::iter::empty()).is_nan());
     }
 

@@ -45,7 +45,7 @@ const STEPS: u32 = 200;
 pub struct Curve {
     /// The name in the legend.
     pub name: String,
-    /// The points from left to right.
+    /// The points as (x, y), from left to right.
     pub points: Vec<(f64, f64)>,
     /// The number of the colour.
     pub colour: usize,

@@ -20,7 +20,7 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Row {
-    /// The store.
+    /// The name of the measured store, such as `cassandra`. Ours begin with `dynamo`.
     pub store: String,
     /// When the store acknowledges a write.
     pub durability: String,
@@ -89,7 +89,7 @@ impl Row {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OpenRow {
-    /// The store.
+    /// The name of the measured store, such as `cassandra`. Ours begin with `dynamo`.
     pub store: String,
     /// When the store acknowledges a write.
     pub durability: String,

@@ -64,7 +64,7 @@ fn median_table(medians: &[Median]) -> String {
             row.store.clone(),
             row.durability.clone(),
             format!("{:.0}", row.ops_per_s),
-            format!("{:.0}-{:.0}", spread.0, spread.1),
+            format!("{:.0}-{:.0}", spread.start(), spread.end()),
             format!("{:.2}", row.p50_ms),
             format!("{:.2}", row.p99_ms),
             format!("{:.2}", row.p999_ms),

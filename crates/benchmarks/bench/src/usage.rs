@@ -49,9 +49,9 @@ pub struct Usage {
 /// The size of a measurement.
 #[derive(Clone, Copy)]
 pub struct Weight {
-    /// Its operations.
+    /// How many operations were measured.
     pub operations: f64,
-    /// Its duration.
+    /// How long the measurement took.
     pub seconds: f64,
 }
 

@@ -14,6 +14,7 @@ use clap::{
     Args,
     builder::{PathBufValueParser, TypedValueParser},
 };
+use dynamo_import_export::import::TypedName;
 pub use dynamo_terminal::formatting::display_key;
 
 pub use self::endpoint::Endpoint;
@@ -81,9 +82,9 @@ pub fn key_bytes(key: &OsStr, is_base64: bool) -> Result<Bytes, Failure> {
 }
 
 /// Parses an attribute of a DynamoDB table's key: its name and its type.
-pub fn key_attribute(text: &str) -> Result<(String, String), &'static str> {
-    let attribute = text.rsplit_once(':').map(|(name, kind)| (name.to_owned(), kind.to_uppercase()));
-    let attribute = attribute.filter(|(name, kind)| !name.is_empty() && ["S", "N", "B"].contains(&kind.as_str()));
+pub fn key_attribute(text: &str) -> Result<TypedName, &'static str> {
+    let attribute = text.rsplit_once(':').map(|(name, kind)| TypedName::new(name, &kind.to_uppercase()));
+    let attribute = attribute.filter(|key| !key.name.is_empty() && ["S", "N", "B"].contains(&key.kind.as_str()));
     attribute.ok_or("give a name and a type, such as id:S for strings, id:N for numbers or id:B for binary keys")
 }
 

@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use dynamo_client::Client;
+use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1::ReceiptResponse;
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{preview::counted, watch};
+use super::watch;
 use crate::failure::Failure;
 
 /// The pause between two requests.
@@ -65,9 +66,9 @@ pub fn text(proof: &ReceiptResponse) -> String {
     format!(
         "{node} must not be switched off for good yet. At epoch {epoch} it owns {}, is a home of {}, has records left \
          of {}, and holds {} for others.{missing}",
-        counted(*tokens, "token"),
-        counted(*replicas, "partition"),
-        counted(*leftovers, "partition"),
+        counted_ungrouped(*tokens, "token"),
+        counted_ungrouped(*replicas, "partition"),
+        counted_ungrouped(*leftovers, "partition"),
         if *hints == 1 { "1 hint".to_owned() } else { format!("{hints} hints") },
     )
 }

@@ -69,7 +69,7 @@ pub struct SavedPlan {
     pub version: u64,
     /// The losses that the user accepts.
     pub risks: AcceptedRisks,
-    /// The edits.
+    /// What the plan changes in the ring.
     pub edits: Vec<RingEdit>,
 }
 

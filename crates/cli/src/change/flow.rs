@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use dynamo_client::{Client, Code};
+use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1::{ApplyRequest, ApplyResponse, PlanRequest, PlanResponse, RingEdit};
 use serde_json::{Value, json};
 
@@ -44,7 +45,7 @@ impl ApplyFlags {
 
 /// A change to make.
 pub struct Change {
-    /// The edits.
+    /// They are applied together, as one change of the ring.
     pub edits: Vec<RingEdit>,
     /// The losses that the user accepts.
     pub risks: AcceptedRisks,
@@ -194,7 +195,7 @@ impl AppliedChange {
             (None, change) => format!(
                 "Change {change} has begun, {}. It goes on by itself: `{dynamo} ring status --watch` shows how far it \
                  is, `{dynamo} ring cancel` takes it back",
-                preview::counted(self.steps, "step"),
+                counted_ungrouped(self.steps, "step"),
                 dynamo = hints::program()
             ),
             (Some(ChangeEnd { epoch, followed_by: None, .. }), change) => {

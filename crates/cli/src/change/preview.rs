@@ -1,5 +1,6 @@
 //! Shows a plan: each node and zone before and after, how much data moves, and what prevents the change.
 
+use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1::{PlanResponse, PlannedNode, PlannedZone};
 use serde_json::{Value, json};
 
@@ -107,15 +108,18 @@ fn totals(plan: &PlanResponse) -> String {
     let skips = match plan.skips {
         0 => String::new(),
         skips => {
-            format!("\nAfterwards the walk of {} passes over a node to spread zones.", counted(skips, "partition"))
+            format!(
+                "\nAfterwards the walk of {} passes over a node to spread zones.",
+                counted_ungrouped(skips, "partition")
+            )
         }
     };
     format!(
         "{} change hands; {} of partitions are made ({least}).\nAbout {} move in {}: {}.{skips}",
-        counted(plan.tokens_moved, "token"),
-        counted(plan.replicas_moved, "copy"),
+        counted_ungrouped(plan.tokens_moved, "token"),
+        counted_ungrouped(plan.replicas_moved, "copy"),
         output::bytes_for_people(plan.bytes_moved),
-        counted(plan.steps, "step"),
+        counted_ungrouped(plan.steps, "step"),
         expected_time(plan)
     )
 }
@@ -145,15 +149,6 @@ fn share_changes(node: &PlannedNode) -> bool {
     (node.tokens_before, node.replicas_before) != (node.tokens_after, node.replicas_after)
 }
 
-/// "1 step", "2 steps", "3 copies".
-pub fn counted(count: u32, one: &str) -> String {
-    match (count, one.strip_suffix('y')) {
-        (1, _) => format!("1 {one}"),
-        (_, Some(stem)) => format!("{count} {stem}ies"),
-        (_, None) => format!("{count} {one}s"),
-    }
-}
-
 /// An approximate time.
 pub fn time_for_people(seconds: u64) -> String {
     // Each unit is rounded to the nearest. Minutes reach to 90, and hours to 48.
@@ -175,12 +170,6 @@ mod tests {
         let shown: Vec<String> =
             [0, 1, 89, 90, 5399, 5400, 172_799, 172_800].into_iter().map(time_for_people).collect();
         assert_eq!(shown, ["a moment", "1 s", "89 s", "2 min", "90 min", "2 h", "48 h", "2 days"]);
-    }
-
-    #[test]
-    fn one_is_not_counted_like_many() {
-        assert_eq!([counted(1, "copy"), counted(2, "copy"), counted(1, "step")], ["1 copy", "2 copies", "1 step"]);
-        assert_eq!(counted(0, "token"), "0 tokens");
     }
 
     #[test]

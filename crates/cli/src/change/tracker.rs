@@ -7,12 +7,10 @@
 
 use std::{collections::VecDeque, time::Duration};
 
+use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1::{ProgressResponse, RingChange};
 
-use super::{
-    preview::{counted, time_for_people},
-    watch::CURRENT_CHANGE,
-};
+use super::{preview::time_for_people, watch::CURRENT_CHANGE};
 use crate::output::bytes_for_people;
 
 /// The rate is the average over this time.
@@ -181,7 +179,8 @@ impl UnderWay {
     /// "12 of 40 copies, 1.2 GiB, 16.0 MiB/s, about 3 min left".
     pub fn statistics(&self) -> String {
         let RingChange { copies, copies_done, bytes_moved, .. } = &self.change;
-        let mut parts = vec![format!("{copies_done} of {}", counted(*copies, "copy")), bytes_for_people(*bytes_moved)];
+        let mut parts =
+            vec![format!("{copies_done} of {}", counted_ungrouped(*copies, "copy")), bytes_for_people(*bytes_moved)];
         if let Some(rate) = self.rate {
             parts.push(format!("{}/s", bytes_for_people(rate as u64)));
         }

@@ -1,12 +1,16 @@
 //! `dynamo import`: writes what `dynamo export` or DynamoDB has exported.
 
-use std::{ffi::OsString, path::PathBuf, time::Instant};
+use std::{
+    ffi::OsString,
+    path::{Path, PathBuf},
+    time::Instant,
+};
 
 use clap::Args;
 use dynamo_import_export::{
     Name,
     definitions::Definitions,
-    import::{Import, Imported, TYPES, Winner},
+    import::{Counts, Import, Imported, TYPES, TypedName, Winner},
 };
 use serde_json::{Value, json};
 
@@ -52,13 +56,13 @@ pub struct Command {
     table: Option<String>,
     /// Create the table with this partition key. The type is S, N or B
     #[arg(long, value_name = "NAME:TYPE", value_parser = args::key_attribute, conflicts_with = "bucket")]
-    partition_key: Option<(String, String)>,
+    partition_key: Option<TypedName>,
     /// The new table's sort key
     #[arg(long, value_name = "NAME:TYPE", value_parser = args::key_attribute, requires = "partition_key")]
-    sort_key: Option<(String, String)>,
+    sort_key: Option<TypedName>,
     /// The type of a column of CSV, such as amount:N or paid:BOOL; may be given often
     #[arg(long = "type", value_name = "NAME:TYPE", value_parser = column_type, conflicts_with = "bucket")]
-    types: Vec<(String, String)>,
+    types: Vec<TypedName>,
     /// Remove the apostrophe before a text such as +47 or =1, also from CSV without a header such as id:S
     #[arg(long, conflicts_with = "bucket")]
     strip_apostrophes: bool,
@@ -91,10 +95,10 @@ pub struct Command {
     output: args::Output,
 }
 
-fn column_type(text: &str) -> Result<(String, String), String> {
-    let column = text.rsplit_once(':').map(|(name, kind)| (name.to_owned(), kind.to_uppercase()));
+fn column_type(text: &str) -> Result<TypedName, String> {
+    let column = text.rsplit_once(':').map(|(name, kind)| TypedName::new(name, &kind.to_uppercase()));
     let wrong = || format!("give a name and a type, such as amount:N. The types are {}", TYPES.join(", "));
-    column.filter(|(_, kind)| TYPES.contains(&kind.as_str())).ok_or_else(wrong)
+    column.filter(|column| TYPES.contains(&column.kind.as_str())).ok_or_else(wrong)
 }
 
 impl Command {
@@ -125,7 +129,10 @@ impl Command {
             let started = Instant::now();
             let imported = import.run(&listeners, &progress).await;
             progress.finish();
-            let imported = imported.map_err(|failure| or_definition(failure, &paths, &self.endpoint))?;
+            let imported = match imported {
+                Ok(imported) => imported,
+                Err(failure) => return Err(stopped(result, or_definition(failure, &paths, &self.endpoint))),
+            };
             let seconds = started.elapsed().as_secs_f64();
             let printed = if self.output.json() {
                 output::document(&document(&imported, import.dry_run, seconds))
@@ -133,20 +140,38 @@ impl Command {
                 output::line(sentence(&imported, &import, seconds))
             };
             // Missing keys decide the exit code, even if the summary could not be written.
-            result = result.and(verdict(imported, import.winner).and(printed));
+            result = first_failure(result, check_complete(imported, import.winner));
+            result = first_failure(result, printed);
         }
         result
     }
 }
 
+/// A closed pipe ends the command with the exit code 0, so it must not hide a later failure.
+fn first_failure(earlier: Result<(), Failure>, later: Result<(), Failure>) -> Result<(), Failure> {
+    match earlier {
+        Ok(()) | Err(Failure::BrokenPipe) if later.is_err() => later,
+        _ => earlier,
+    }
+}
+
+/// For a `failure` that keeps the remaining tables from being imported. An earlier failure keeps its exit code, and
+/// the message tells of both.
+fn stopped(earlier: Result<(), Failure>, failure: Failure) -> Failure {
+    match (earlier, failure) {
+        (Ok(()) | Err(Failure::BrokenPipe), failure) => failure,
+        (Err(Failure::Silent(exit)), Failure::Message(_, why)) => Failure::Message(exit, why),
+        (Err(first), Failure::Message(_, why)) => first.and(&format!("The import has stopped at a later table: {why}")),
+        (Err(first), Failure::Silent(_) | Failure::BrokenPipe) => first,
+    }
+}
+
 /// Names the right command if the input was refused because it defines tables.
 fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &ApiEndpoint) -> Failure {
-    let defines = |path: &PathBuf| match Definitions::read(std::slice::from_ref(path), &[]) {
-        Ok(found) => !found.tables.is_empty(),
-        Err(failure) => failure.message().contains("--param"),
-    };
+    // A stream can't be read a second time.
+    let defines_tables = |path: &Path| (path.is_file() || path.is_dir()) && Definitions::are_in(path);
     match (&failure, paths) {
-        (Failure::Message(Exit::Usage, _), [path]) if (path.is_file() || path.is_dir()) && defines(path) => {
+        (Failure::Message(Exit::Usage, _), [path]) if defines_tables(path) => {
             let create = endpoint.command(&format!("table create --from {}", hints::shell_quote(path)));
             failure.and(&format!("The input defines tables. To create them, use\n  {create}"))
         }
@@ -154,24 +179,51 @@ fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &ApiEndpoint) ->
     }
 }
 
+/// The lines that were not written, because their key had another value.
+enum Conflicts {
+    None,
+    /// No line repeats a key, so each of them stands for a key whose value in the cluster stays.
+    Keys(u64),
+    /// Some lines repeat a key, so the value that stays may be that of an earlier line.
+    Lines(u64),
+}
+
+impl Conflicts {
+    fn of(counts: &Counts) -> Self {
+        if counts.kept == 0 {
+            Self::None
+        } else if counts.repeated == 0 {
+            Self::Keys(counts.kept)
+        } else {
+            Self::Lines(counts.kept)
+        }
+    }
+}
+
 /// Fails if a key of the input has not reached the cluster, unless the user has accepted that with `--winner`.
-fn verdict(Imported { counts, result: ended, .. }: Imported, winner: Option<Winner>) -> Result<(), Failure> {
+fn check_complete(Imported { counts, result: ended, .. }: Imported, winner: Option<Winner>) -> Result<(), Failure> {
     ended?;
-    if counts.kept > 0 && counts.repeated > 0 && winner.is_none() {
-        return Err(Failure::not_found(format!(
-            "{} met another value, from the cluster or from an earlier line, which stays. If the keys are right, run \
-             the import again with --winner file to replace such values, or with --winner cluster to accept them",
-            counted(counts.kept, "line")
-        )));
+    if winner.is_none() {
+        match Conflicts::of(&counts) {
+            Conflicts::None => {}
+            Conflicts::Lines(lines) => {
+                return Err(Failure::general(format!(
+                    "{} met another value, from the cluster or from an earlier line, which stays. If the keys are \
+                     right, run the import again with --winner file to replace such values, or with --winner cluster \
+                     to accept them",
+                    counted(lines, "line")
+                )));
+            }
+            Conflicts::Keys(keys) => {
+                return Err(Failure::general(format!(
+                    "{} had another value in the cluster, and kept it. Run the import again with \
+                     --winner file to replace such values, or with --winner cluster to accept them",
+                    counted(keys, "key")
+                )));
+            }
+        }
     }
-    if counts.kept > 0 && winner.is_none() {
-        return Err(Failure::not_found(format!(
-            "{} had another value in the cluster, and kept it. Run the import again with \
-             --winner file to replace such values, or with --winner cluster to accept them",
-            counted(counts.kept, "key")
-        )));
-    }
-    if counts.failures > 0 { Err(Failure::Silent(Exit::NotFound)) } else { Ok(()) }
+    if counts.failures > 0 { Err(Failure::Silent(Exit::General)) } else { Ok(()) }
 }
 
 fn document(
@@ -214,12 +266,38 @@ fn sentence(Imported { name, created, counts, .. }: &Imported, import: &Import, 
     let replaces = import.winner == Some(Winner::File) && !import.dry_run;
     mention(counts.keys_with_siblings, "key", "with siblings");
     mention(counts.repeated, "line", if replaces { "replaced an earlier one" } else { "repeated a key" });
-    // If lines repeat a key, the value that stays may be that of an earlier line.
-    if counts.repeated == 0 {
-        mention(counts.kept, "key", "kept another value");
-    } else {
-        mention(counts.kept, "line", "left out");
+    match Conflicts::of(counts) {
+        Conflicts::None => {}
+        Conflicts::Keys(keys) => mention(keys, "key", "kept another value"),
+        Conflicts::Lines(lines) => mention(lines, "line", "left out"),
     }
     mention(counts.failures, "line", "failed");
     sentence
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_that_stops_the_import_does_not_replace_an_earlier_one() {
+        let stop = || Failure::unavailable("no node answers");
+        let both = stopped(Err(Failure::general("1 key was kept")), stop());
+        assert!(matches!(both, Failure::Message(Exit::General, _)));
+        assert_eq!(both.message(), "1 key was kept. The import has stopped at a later table: no node answers");
+
+        let after_bad_lines = stopped(Err(Failure::Silent(Exit::General)), stop());
+        assert!(matches!(after_bad_lines, Failure::Message(Exit::General, why) if why == "no node answers"));
+        for earlier in [Ok(()), Err(Failure::BrokenPipe)] {
+            assert!(matches!(stopped(earlier, stop()), Failure::Message(Exit::Unavailable, _)));
+        }
+    }
+
+    #[test]
+    fn a_closed_pipe_does_not_hide_the_missing_keys_of_a_later_table() {
+        let missing_keys = || Err(Failure::Silent(Exit::General));
+        assert!(matches!(first_failure(Err(Failure::BrokenPipe), missing_keys()), Err(Failure::Silent(_))));
+        assert!(matches!(first_failure(missing_keys(), Err(Failure::BrokenPipe)), Err(Failure::Silent(_))));
+        assert!(matches!(first_failure(Err(Failure::BrokenPipe), Ok(())), Err(Failure::BrokenPipe)));
+    }
 }

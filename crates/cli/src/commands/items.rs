@@ -11,16 +11,14 @@ use dynamo_dynamodb_client::{
 use dynamo_dynamodb_http::Api;
 use dynamo_dynamodb_server::Operation;
 use dynamo_import_export::plain;
+use dynamo_text::escape_controls;
 use serde_json::{Value, json};
 
 use crate::{
     args,
     failure::{Exit, Failure},
     hints, output,
-    tables::{
-        cells::{self, escape_controls},
-        find::ApiEndpoint,
-    },
+    tables::{cells, find::ApiEndpoint},
 };
 
 /// A table, and the values that the user has given for its key.
@@ -49,7 +47,8 @@ impl Item {
         let key = self.whole_key()?;
         let get = GetItem { table_name: name.to_owned(), key, consistent_read: is_consistent };
         match self.api.send(&get).await? {
-            Some(item) => output::line(cells::json(&item, &self.table, &self.table.key_names(), is_typed)),
+            Some(item) if is_typed => output::line(cells::typed_json(&item)),
+            Some(item) => output::line(cells::plain_json(&item, &self.table, &self.table.key_names())),
             None => Err(Failure::not_found(format!("the table {name} has no item {}", self.shown(&get.key)))),
         }
     }

@@ -89,7 +89,7 @@ impl Command {
 pub fn print_summary(summary: &Summary, verb: &str, as_json: bool) -> Result<(), Failure> {
     let printed = if as_json { output::document(&summary.document()) } else { output::line(summary.text(verb)) };
     match printed {
-        Err(Failure::BrokenPipe) | Ok(()) if summary.failures > 0 => Err(Failure::Silent(Exit::NotFound)),
+        Err(Failure::BrokenPipe) | Ok(()) if summary.failures > 0 => Err(Failure::Silent(Exit::General)),
         printed => printed,
     }
 }

@@ -169,5 +169,5 @@ impl Common {
 
 /// Scripts switch a node off only after exit code 0.
 fn check_complete(proofs: &[ReceiptResponse]) -> Result<(), Failure> {
-    if proofs.iter().all(|proof| proof.complete) { Ok(()) } else { Err(Failure::Silent(Exit::NotFound)) }
+    if proofs.iter().all(|proof| proof.complete) { Ok(()) } else { Err(Failure::Silent(Exit::General)) }
 }

@@ -7,11 +7,12 @@ use dynamo_copy_and_trigger::trigger::{
     Gap, Handler, Settings, State, Store, Trigger,
     filter::{self, PATTERNS_MAX, Pattern},
 };
-use dynamo_copy_and_trigger_host::HttpFunction;
+use dynamo_copy_and_trigger_host::HttpHandler;
 use dynamo_dynamodb_client::{host::Transport, stream::Start};
 use dynamo_dynamodb_http::{HttpTransport, Process, failure, unsent, wall_ms};
 use dynamo_dynamodb_server::streams::Watermark;
 use dynamo_process::signals::Stop;
+use dynamo_text::escape_controls;
 use indicatif::HumanCount;
 use reqwest::Url;
 use serde_json::{Value, json};
@@ -23,7 +24,7 @@ use crate::{
     moment::time,
     output,
     progress::{Progress, counted},
-    tables::{cells::escape_controls, find::ApiEndpoint},
+    tables::find::ApiEndpoint,
     timeout,
 };
 
@@ -199,7 +200,7 @@ impl Command {
     fn handler(&self) -> Result<Handler, Failure> {
         let url = self.url.clone().expect("clap requires it");
         Ok(Handler {
-            function: Box::new(HttpFunction::new(url, self.headers.clone(), self.timeout)?),
+            client: Box::new(HttpHandler::new(url, self.headers.clone(), self.timeout)?),
             timeout_ms: self.timeout.as_millis() as u64,
             grace_ms: self.grace.as_millis() as u64,
             reports_items: self.lambda.function_response_types.is_some(),
@@ -286,7 +287,7 @@ impl Command {
         } else {
             output::line(self.text(&states))?;
         }
-        if states.iter().any(|state| state.gap.is_some()) { Err(Failure::Silent(Exit::NotFound)) } else { Ok(()) }
+        if states.iter().any(|state| state.gap.is_some()) { Err(Failure::Silent(Exit::General)) } else { Ok(()) }
     }
 
     fn document(&self, state: &State) -> Value {

@@ -197,7 +197,7 @@ impl Command {
     }
 
     fn missed(&self) -> Failure {
-        Failure::not_found(format!(
+        Failure::general(format!(
             "the stream of {} has deleted old records that were not printed yet. Export the table to see its state, \
              and begin again without the file of --resume",
             self.table
@@ -209,7 +209,7 @@ impl Command {
             StreamEnd::Closed => "all its records are printed",
             StreamEnd::Gone => "its records are deleted, also any that were not printed",
         };
-        Failure::not_found(format!(
+        Failure::general(format!(
             "the stream of {} has ended, and {records}. It was switched off, its table was deleted, or the cluster has \
              reported a possible loss. To read a new stream, begin again without the file of --resume",
             self.table

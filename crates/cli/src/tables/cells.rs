@@ -2,36 +2,55 @@
 
 use dynamo_dynamodb_client::types::TableDescription;
 use dynamo_import_export::plain;
-pub use dynamo_text::escape_controls;
-use dynamo_text::is_terminal_control;
+use dynamo_text::{escape_controls, is_terminal_control};
 use serde_json::Value;
 
-/// An item on one line: as plain JSON with the attributes `first` in front, or as DynamoDB JSON.
-pub fn json(item: &Value, table: &TableDescription, first: &[String], is_typed: bool) -> String {
-    let text = if is_typed { item.to_string() } else { plain::print(item, first, |name| table.type_of(name) == "B") };
-    escape_controls(&text).into_owned()
+/// What stands before a binary value in a cell.
+const BINARY_PREFIX: &str = "base64:";
+/// What stands around the elements of a set in a cell, as in PartiQL.
+const SET_START: &str = "<<";
+const SET_END: &str = ">>";
+
+/// An item on one line, as DynamoDB JSON.
+pub fn typed_json(item: &Value) -> String {
+    escape_controls(&item.to_string()).into_owned()
+}
+
+/// An item of `table` on one line, as plain JSON with the attributes `first` in front.
+pub fn plain_json(item: &Value, table: &TableDescription, first: &[String]) -> String {
+    escape_controls(&plain::print(item, first, |name| table.type_of(name) == "B")).into_owned()
 }
 
 /// A value in a table for people. A string has quotes only if it could be taken for something else.
 pub fn for_terminal(value: &Value) -> String {
-    let is_clear = |text: &&str| {
-        !text.is_empty()
-            && text.trim() == *text
-            && !text.starts_with(['"', '{', '['])
-            && !text.starts_with("<<")
-            && !text.starts_with("base64:")
-            && !text.contains(is_terminal_control)
-            && !plain::is_number(text.as_bytes())
-            && !["true", "false", "null"].contains(text)
-    };
+    if let Some(text) = value["S"].as_str()
+        && !needs_quotes(text)
+    {
+        return text.to_owned();
+    }
+    if let Some(base64) = value["B"].as_str() {
+        return format!("{BINARY_PREFIX}{base64}");
+    }
+
+    // Plain JSON prints a set as a list. A server may also send a set that is no list, which is then shown as it is.
     let printed = plain::print_bare(value);
     let is_set = ["SS", "NS", "BS"].iter().any(|kind| value.get(kind).is_some());
-    match (value["S"].as_str().filter(is_clear), value["B"].as_str()) {
-        (Some(text), _) => text.to_owned(),
-        (_, Some(base64)) => format!("base64:{base64}"),
-        _ if is_set => format!("<<{}>>", escape_controls(&printed[1..printed.len() - 1])),
+    match printed.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        Some(elements) if is_set => format!("{SET_START}{}{SET_END}", escape_controls(elements)),
         _ => escape_controls(&printed).into_owned(),
     }
+}
+
+fn needs_quotes(text: &str) -> bool {
+    // An empty cell stands for an absent attribute, and the padding of a column hides blanks.
+    let is_invisible = text.is_empty() || text.trim() != text;
+    // Only within quotes is it plain that a backslash begins an escape.
+    let needs_escapes = text.contains(is_terminal_control);
+    let looks_like_json = text.starts_with(['"', '{', '['])
+        || plain::is_number(text.as_bytes())
+        || ["true", "false", "null"].contains(&text);
+    let looks_like_set_or_binary = text.starts_with(SET_START) || text.starts_with(BINARY_PREFIX);
+    is_invisible || needs_escapes || looks_like_json || looks_like_set_or_binary
 }
 
 #[cfg(test)]
@@ -54,5 +73,11 @@ mod tests {
         ] {
             assert_eq!(for_terminal(&value), cell);
         }
+    }
+
+    #[test]
+    fn a_set_that_is_no_list_is_shown_as_it_is() {
+        assert_eq!(for_terminal(&json!({ "SS": 1 })), "1");
+        assert_eq!(for_terminal(&json!({ "BS": "ab" })), "\"ab\"");
     }
 }

@@ -146,8 +146,11 @@ impl ApiError {
         Self::validation(message.to_string())
     }
 
+    /// DynamoDB's message for a missing table, if it does not name the table. `dynamo sql` then adds the name.
+    pub const NOT_FOUND_MESSAGE: &str = "Requested resource not found";
+
     pub(crate) fn not_found() -> Self {
-        Self::new(ErrorKind::NotFound, "Requested resource not found")
+        Self::new(ErrorKind::NotFound, Self::NOT_FOUND_MESSAGE)
     }
 
     pub(crate) fn condition_failed(item: Option<Document>) -> Self {

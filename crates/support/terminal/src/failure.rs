@@ -7,8 +7,9 @@ use dynamo_client::Code;
 /// The exit codes. `dynamo --help` lists them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// The key does not exist, a load or verify had failures, or a node must not be switched off.
-    NotFound = 1,
+    /// The command has run, and its result is negative. For example, a key does not exist, a load or verify had
+    /// failures, or a node must not be switched off.
+    General = 1,
     /// The command line, the bucket or the context is wrong. The same command fails again.
     Usage = 2,
     /// There were not enough replicas, no node could be reached, or something broke. The same command may succeed
@@ -42,9 +43,14 @@ impl Failure {
         Self::Message(Exit::Unavailable, message.into())
     }
 
-    /// Something does not exist.
+    /// The command has found a conflict, a difference or damage, or has done only a part of its work.
+    pub fn general(message: impl Into<String>) -> Self {
+        Self::Message(Exit::General, message.into())
+    }
+
+    /// The key, item or other thing that the user has named does not exist. It has the general exit code.
     pub fn not_found(message: impl Into<String>) -> Self {
-        Self::Message(Exit::NotFound, message.into())
+        Self::general(message)
     }
 
     /// A file can't be used. `doing` says what the command tried.
@@ -93,7 +99,7 @@ pub fn exit_of(code: &Code) -> Exit {
     match code {
         Code::InvalidArgument | Code::UnknownBucket | Code::BadContext | Code::BucketConflict => Exit::Usage,
         Code::BadEndpoint | Code::NotAllowed | Code::BadCredentials | Code::Untrusted => Exit::Usage,
-        Code::UnknownNode => Exit::NotFound,
+        Code::UnknownNode => Exit::General,
         _ => Exit::Unavailable,
     }
 }
@@ -129,7 +135,7 @@ mod tests {
         for code in [Code::NotEnoughReplicas, Code::Unreachable, Code::Timeout, Code::DiskFull, Code::RingConflict] {
             assert_eq!(exit_of(&code), Exit::Unavailable);
         }
-        assert_eq!(exit_of(&Code::UnknownNode), Exit::NotFound);
+        assert_eq!(exit_of(&Code::UnknownNode), Exit::General);
     }
 
     #[test]

@@ -13,4 +13,4 @@ mod words;
 
 pub use decode::{NotText, Text, decode, text};
 pub use lines::{LineError, Lines, lines};
-pub use words::{counted, escape_controls, is_terminal_control};
+pub use words::{counted, counted_ungrouped, escape_controls, is_terminal_control};

@@ -44,7 +44,7 @@ pub enum LoadError {
     /// The file is missing or not readable.
     #[error("{}: {error}", .file.display())]
     Io {
-        /// The file.
+        /// Its path, as it was configured.
         file: PathBuf,
         /// The error of the system.
         error: io::Error,
@@ -52,7 +52,7 @@ pub enum LoadError {
     /// The contents are wrong.
     #[error("{}: {what}", .file.display())]
     Bad {
-        /// The file.
+        /// Its path, as it was configured.
         file: PathBuf,
         /// What is wrong with it.
         what: String,
@@ -143,7 +143,7 @@ impl Trust {
 pub struct Material {
     /// The certificate and its chain.
     pub chain: Vec<CertificateDer<'static>>,
-    /// Its key.
+    /// The private key of the chain's first certificate.
     pub(crate) key: PrivateKeyDer<'static>,
     /// The trusted authorities.
     pub trust: Trust,

@@ -53,9 +53,9 @@ impl Role {
 /// The node or client that a certificate belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Name {
-    /// The cluster.
+    /// The name of the cluster for which the certificate was issued.
     pub cluster: String,
-    /// Its role.
+    /// What the holder may do in that cluster.
     pub role: Role,
     /// Its name in the cluster. [`ANY`] stands for any node.
     pub name: String,

@@ -51,9 +51,9 @@ impl fmt::Display for State {
 /// A backup in a listing.
 #[derive(Debug, Clone, Serialize)]
 pub struct Listed {
-    /// Its name.
+    /// The ID by which commands name the backup.
     pub id: String,
-    /// Its state.
+    /// Whether it is known to be damaged or partial.
     pub state: State,
     /// `None` if it can't be read.
     pub summary: Option<Summary>,

@@ -14,7 +14,7 @@ const LABELS_SHOWN_MAX: usize = 8;
 /// Names a dataset. A bucket and a DynamoDB table may have the same name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Label {
-    /// Its name.
+    /// The name of the bucket or the table, without its kind.
     pub name: String,
     /// Whether it is a DynamoDB table.
     pub dynamodb: bool,

@@ -70,7 +70,7 @@ impl Error {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let exit = match &error {
-            Error::Damaged(_) => Exit::NotFound,
+            Error::Damaged(_) => Exit::General,
             _ if error.is_refusal() => Exit::Usage,
             _ => Exit::Unavailable,
         };

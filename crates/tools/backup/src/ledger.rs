@@ -27,7 +27,7 @@ impl Release {
 /// A backup that has finished and was not pruned, but whose manifest is gone.
 #[derive(Debug, Clone)]
 pub struct MissingBackup {
-    /// Its name.
+    /// The ID that the ledger has recorded.
     pub id: String,
     /// The name of its manifest within the location.
     pub object: String,

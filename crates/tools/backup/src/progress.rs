@@ -26,7 +26,7 @@ pub enum Phase {
 /// The totals since a phase began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// The phase.
+    /// The phase that is under way.
     pub phase: Phase,
     /// The steps that are done. Their unit depends on the phase.
     pub done: u64,

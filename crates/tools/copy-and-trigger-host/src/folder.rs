@@ -114,13 +114,13 @@ impl Folder for StateFolder {
         self.keys.set(key, value).map_err(|why| self.error(why))
     }
 
-    fn range(&self, after: &[u8], before: &[u8], most: usize) -> Result<Vec<Entry>, Error> {
+    fn range(&self, after: &[u8], before: &[u8], limit: usize) -> Result<Vec<Entry>, Error> {
         let read = |entry: fjall::Guard| {
             let (key, value) = entry.into_inner().map_err(|why| self.error(why))?;
             Ok(Entry { key: key.to_vec(), value: value.to_vec() })
         };
         let range = (Bound::Excluded(after), Bound::Excluded(before));
-        self.keys.space.range::<&[u8], _>(range).take(most).map(read).collect()
+        self.keys.space.range::<&[u8], _>(range).take(limit).map(read).collect()
     }
 
     fn commit(&self, entries: Vec<Entry>) -> Result<(), Error> {
@@ -133,7 +133,7 @@ impl Folder for StateFolder {
         committed.and_then(|()| self.keys.seal_if_full()).map_err(|why| self.error(why))
     }
 
-    fn export(&self, name: &str, lines: &str) -> Result<String, Error> {
+    fn append_to_file(&self, name: &str, lines: &str) -> Result<String, Error> {
         let folder = self.path.join(SAVED);
         let path = folder.join(name);
         let append = || -> io::Result<()> {

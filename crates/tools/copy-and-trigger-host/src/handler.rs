@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_copy_and_trigger::{
-    host::{Function, Invocation},
+    host::{HandlerClient, Invocation},
     trigger::BODY_BYTES_MAX,
 };
 use dynamo_dynamodb_client::host::{HttpResponse, LocalBoxFuture};
@@ -23,14 +23,14 @@ use reqwest::{
 const OWN_HEADERS: [&str; 4] = ["content-type", "content-length", "transfer-encoding", "connection"];
 
 /// A handler that takes each batch of records as one POST.
-pub struct HttpFunction {
+pub struct HttpHandler {
     url: Url,
     /// A folder with a file for each header. It is read for each call, so a new password needs no restart.
     headers: Option<PathBuf>,
     client: Client,
 }
 
-impl HttpFunction {
+impl HttpHandler {
     /// `timeout` is that of a whole call.
     pub fn new(url: Url, headers: Option<PathBuf>, timeout: Duration) -> Result<Self, Failure> {
         if let Some(folder) = &headers {
@@ -59,7 +59,7 @@ impl HttpFunction {
     }
 }
 
-impl Function for HttpFunction {
+impl HandlerClient for HttpHandler {
     fn post(&self, body: String) -> LocalBoxFuture<'_, Invocation> {
         Box::pin(async {
             let headers = match self.headers.as_deref().map(read_headers).transpose() {
@@ -74,7 +74,7 @@ impl Function for HttpFunction {
         })
     }
 
-    fn shown(&self) -> String {
+    fn redacted_address(&self) -> String {
         self.url.origin().ascii_serialization()
     }
 }

@@ -34,7 +34,7 @@ impl Borrow<Error> for CallError {
 impl From<CallError> for Failure {
     fn from(CallError(error): CallError) -> Self {
         match error {
-            Error::Differs(why) => Self::not_found(why),
+            Error::Differs(why) => Self::general(why),
             _ if error.is("ConditionalCheckFailedException") || error.is("DuplicateItemException") => {
                 Self::Message(Exit::ConditionFailed, format!("{error}. Nothing was changed"))
             }

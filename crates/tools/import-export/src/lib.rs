@@ -2,7 +2,6 @@
 //!
 //! - `header`, `line`: the JSON lines
 //! - `manifest`: the folder of DynamoDB's export format
-//! - `written`: the manifests of a new export in that format
 //! - `input`: the records of a file or a stream
 //! - `checkpoint`: the file from which an interrupted command resumes
 //! - `export`, `import`: the two directions
@@ -25,7 +24,6 @@ mod manifest;
 pub mod plain;
 pub mod store;
 pub mod typed_csv;
-pub mod written;
 
 use std::{fmt, path::Path};
 

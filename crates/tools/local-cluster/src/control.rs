@@ -50,9 +50,9 @@ pub enum Request {
 /// A node in `cluster.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {
-    /// Its name.
+    /// The node's name, such as `node-1`.
     pub id: String,
-    /// Its zone.
+    /// The zone that it has in the ring.
     pub zone: String,
     /// The id of its last process.
     pub pid: u32,
@@ -64,7 +64,7 @@ pub struct NodeEntry {
     /// Its address for metrics and probes.
     #[serde(default)]
     pub http: String,
-    /// Its directory.
+    /// The folder with its files.
     pub dir: String,
 }
 

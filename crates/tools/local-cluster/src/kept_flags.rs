@@ -16,7 +16,7 @@ use crate::{layout::Layout, settings::Settings};
 /// The keys of the section `dynamodb` that protect the API.
 const PROTECTING: [&str; 3] = ["keys_dir", "certificate_file", "key_file"];
 
-/// The flags.
+/// The contents of `flags.yaml`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct KeptFlags {

@@ -55,7 +55,7 @@ impl Layout {
         }
     }
 
-    /// The directory.
+    /// The folder that holds all of the cluster's files.
     pub fn dir(&self) -> &Path {
         &self.dir
     }

@@ -23,7 +23,7 @@ const ZONE_BYTES: usize = 253;
 pub struct Added {
     /// The node's name is `node-NUMBER`.
     pub number: u16,
-    /// Its zone.
+    /// The zone in which it joins the ring.
     pub zone: String,
     /// Its share of the load when it joins.
     pub weight: u32,

@@ -15,7 +15,7 @@ const HTTP_PORT_OFFSET: u16 = 2000;
 pub struct NodePlan {
     /// Its name, such as `node-1`.
     pub id: String,
-    /// Its zone.
+    /// The zone that it has in the ring.
     pub zone: String,
     /// Its share of the load when it joins.
     pub weight: u32,

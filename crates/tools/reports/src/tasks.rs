@@ -21,7 +21,7 @@ pub enum Nodes {
 /// The tasks of some nodes.
 #[derive(Default)]
 pub struct TaskReport {
-    /// The responses.
+    /// One for each node that has answered.
     pub lists: Vec<ListTasksResponse>,
     /// The nodes that have sent none.
     pub unlisted: Vec<UnlistedNode>,

@@ -1,7 +1,7 @@
 //! `dynamo-bench disk`: measures stores that have more data than memory, and records where their time goes.
 //!
-//! Filling such a store takes minutes. So, unlike `compare`, this fills each store once and crashes ours only at the
-//! end.
+//! Filling such a store takes minutes. So, unlike `compare`, this fills each store once. At the end it crashes each
+//! store of ours, and checks that no acknowledged write is lost.
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
@@ -21,7 +21,7 @@ use crate::{
     show::{self, Format},
     stores::peers::Peer,
     usage::until_settled,
-    workload::measure::RunResult,
+    workload::{Load, measure::RunResult},
 };
 
 const EXAMPLES: &str = "\
@@ -102,11 +102,12 @@ impl Command {
         let first = self.cells.0[0];
         let one_size = self.cells.0.iter().all(|cell| cell.value_bytes == first.value_bytes);
         ensure!(one_size, "--cells: all need the same size of values, because the stores are filled once");
-        let only_cassandra = self.comparison.peers.iter().all(|peer| peer.label().0.starts_with("cassandra"));
+        let only_cassandra = self.comparison.peers.iter().all(|peer| peer.is_cassandra());
         ensure!(only_cassandra, "--peers: only Cassandra's script can limit memory");
-        let has_both = [Peer::Cassandra, Peer::CassandraLwt].iter().all(|peer| self.comparison.peers.contains(peer));
-        if has_both {
-            // Both use one cluster, which switches to transactions after the first measurement.
+        // Cassandra with and without transactions is one cluster, so it is started and filled once.
+        let repeats_with_transactions =
+            [Peer::Cassandra, Peer::CassandraLwt].iter().all(|peer| self.comparison.peers.contains(peer));
+        if repeats_with_transactions {
             self.comparison.peers.retain(|peer| *peer != Peer::CassandraLwt);
         }
 
@@ -118,7 +119,7 @@ impl Command {
             store.limit_memory(self.memory_mib)?;
         }
 
-        let load = session.load(first);
+        let load = session.load_for(first);
         let mut settled = Vec::new();
         for store in 0..session.stores.len() {
             session.fill_one(store, load).await?;
@@ -128,13 +129,12 @@ impl Command {
         }
 
         let mut rows = self.measure(&mut session, &settled).await?;
-        let last = session.stores.len() - 1;
-        if has_both && let Some(heat) = session.stores[last].begin_transactions() {
-            session.heat(last, load, heat).await?;
-            session.stores[last].pause()?;
+        if repeats_with_transactions {
+            switch_to_transactions(&mut session, load).await?;
             rows.extend(self.measure(&mut session, &settled).await?);
         }
 
+        // This leaves the peers alone.
         for store in 0..session.stores.len() {
             session.crash(store, load).await?;
         }
@@ -145,6 +145,7 @@ impl Command {
         }
     }
 
+    /// Runs each combination on all stores. `settled` has an entry for each store.
     async fn measure(&self, session: &mut Session, settled: &[bool]) -> Result<Vec<Row>> {
         let mut rows = Vec::new();
         for &cell in &self.cells.0 {
@@ -191,21 +192,38 @@ impl Command {
     }
 }
 
+/// Lets the store that is plain Cassandra use lightweight transactions from now on, and warms its JVM up for them.
+async fn switch_to_transactions(session: &mut Session, load: Load) -> Result<()> {
+    for store in 0..session.stores.len() {
+        if let Some(warmup) = session.stores[store].begin_transactions() {
+            session.heat(store, load, warmup).await?;
+            session.stores[store].pause()?;
+        }
+    }
+    Ok(())
+}
+
+/// A column of the table for people.
+struct Column {
+    title: &'static str,
+    cell: fn(&Row) -> String,
+}
+
+const COLUMNS: [Column; 10] = [
+    Column { title: "STORE", cell: |row| row.run.label().to_string() },
+    Column { title: "LOAD", cell: |row| row.run.cell().to_string() },
+    Column { title: "OPS/S", cell: |row| format!("{:.1}", row.run.ops_per_s) },
+    Column { title: "P99 MS", cell: |row| format!("{:.1}", row.run.p99_ms) },
+    Column { title: "USER US/OP", cell: |row| format!("{:.1}", row.user_us_per_op) },
+    Column { title: "SYSTEM US/OP", cell: |row| format!("{:.1}", row.system_us_per_op) },
+    Column { title: "DISK READS/OP", cell: |row| format!("{:.1}", row.disk_reads_per_op) },
+    Column { title: "KIB READ/OP", cell: |row| format!("{:.1}", row.disk_read_kib_per_op) },
+    Column { title: "IOWAIT %", cell: |row| format!("{:.1}", row.iowait_percent) },
+    Column { title: "ERRORS", cell: |row| row.run.errors.to_string() },
+];
+
 fn text(rows: &[Row]) -> String {
-    let line = |row: &Row| {
-        let figures = [
-            row.run.ops_per_s,
-            row.run.p99_ms,
-            row.user_us_per_op,
-            row.system_us_per_op,
-            row.disk_reads_per_op,
-            row.disk_read_kib_per_op,
-            row.iowait_percent,
-        ];
-        let names = [row.run.label().to_string(), row.run.cell().to_string()];
-        let figures = figures.map(|figure| format!("{figure:.1}"));
-        names.into_iter().chain(figures).chain([row.run.errors.to_string()]).collect()
-    };
-    let header = "STORE|LOAD|OPS/S|P99 MS|USER US/OP|SYSTEM US/OP|DISK READS/OP|KIB READ/OP|IOWAIT %|ERRORS";
-    show::table(header, rows.iter().map(line))
+    let header = COLUMNS.map(|column| column.title).join("|");
+    let line = |row: &Row| COLUMNS.iter().map(|column| (column.cell)(row)).collect();
+    show::table(&header, rows.iter().map(line))
 }

@@ -92,7 +92,7 @@ impl Command {
         let cell = Cell { value_bytes: 1024, read_percent: self.subject.read_percent(), clients: self.clients.into() };
         let report = self.measure(&mut session, cell).await?;
         for store in 0..session.stores.len() {
-            session.crash(store, session.load(cell)).await?;
+            session.crash(store, session.load_for(cell)).await?;
         }
         session.end().await?;
         show::print(&report)
@@ -108,7 +108,7 @@ impl Command {
 
     async fn measure(&self, session: &mut Session, cell: Cell) -> Result<String> {
         for store in 0..session.stores.len() {
-            session.fill_one(store, session.load(cell)).await?;
+            session.fill_one(store, session.load_for(cell)).await?;
             session.stores[store].pause()?;
         }
         let mut rows = Vec::new();

@@ -14,7 +14,10 @@ use crate::{
     cell::Cell,
     costs::CompilersFirst,
     drivers::Connected,
-    stores::{Store, check::Checked},
+    stores::{
+        Store,
+        check::{Checked, LostWrite},
+    },
     usage::until_quiet,
     workload::{
         Load, SharedLoad,
@@ -73,7 +76,7 @@ impl Session {
     /// # Errors
     /// A store can't be started or filled.
     pub async fn fill(&mut self, value_bytes: usize) -> Result<()> {
-        let load = self.load(Cell { value_bytes, read_percent: 50, clients: HEAT_CLIENTS });
+        let load = self.load_for(Cell { value_bytes, read_percent: 50, clients: HEAT_CLIENTS });
         for store in 0..self.stores.len() {
             self.renew(store, load).await?;
         }
@@ -177,7 +180,7 @@ impl Session {
     /// # Errors
     /// The store failed, or lost acknowledged writes.
     pub async fn closed(&mut self, store: usize, cell: Cell, round: u32) -> Result<RunResult> {
-        let load = self.load(cell);
+        let load = self.load_for(cell);
         let mut tries = 1;
         loop {
             let shared = self.prepare(store, load, round, self.loading.seconds, &cell.to_string()).await?;
@@ -198,7 +201,7 @@ impl Session {
     /// # Errors
     /// As for [`Session::closed`].
     pub async fn side_by_side(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<RunResult>> {
-        let load = self.load(cell);
+        let load = self.load_for(cell);
         for store in 0..self.stores.len() {
             self.prepare(store, load, round, 0, &cell.to_string()).await?;
             self.stop_ticking();
@@ -216,7 +219,7 @@ impl Session {
     /// # Errors
     /// A store failed.
     pub async fn in_slices(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<RunResult>> {
-        let load = self.load(cell);
+        let load = self.load_for(cell);
         let mut outcomes: Vec<Option<RunResult>> = self.stores.iter().map(|_| None).collect();
         for slice in 0..slices {
             for store in rotated(self.stores.len(), slice + round) {
@@ -258,7 +261,7 @@ impl Session {
     /// # Errors
     /// As for [`Session::closed`].
     pub async fn open(&mut self, store: usize, cell: Cell, round: u32, rate: f64, slices: u32) -> Result<OpenResult> {
-        let load = self.load(Cell { clients: IN_FLIGHT_MAX, ..cell });
+        let load = self.load_for(Cell { clients: IN_FLIGHT_MAX, ..cell });
         let mut tries = 1;
         loop {
             let what = format!("{rate:.0} requests/s");
@@ -319,7 +322,7 @@ impl Session {
         let label = self.stores[store].label().clone();
         self.bar.set_message(format!("{label}: kill -9 of all nodes, and what they had acknowledged"));
         if let Some(Checked { keys, lost }) = self.stores[store].crash(load, self.loading.check_keys).await? {
-            if let Some((key, fault)) = lost.first() {
+            if let Some(LostWrite { key, fault }) = lost.first() {
                 bail!(
                     "{label} LOST acknowledged writes when all nodes were killed: of {} of {keys} keys that were read \
                      (key {key}: {fault:?})",
@@ -361,8 +364,8 @@ impl Session {
         self.bar.suspend(|| dynamo_output::errln!("{}", line.as_ref()));
     }
 
-    /// The load for a combination.
-    pub fn load(&self, cell: Cell) -> Load {
+    /// Describes the load of a combination. It sends nothing.
+    pub fn load_for(&self, cell: Cell) -> Load {
         let Cell { value_bytes, read_percent, clients } = cell;
         Load { keys: self.keys, value_bytes, read_percent, clients }
     }

@@ -41,7 +41,7 @@ impl Versions for Ours {
 
 /// Shared by all editors of a run.
 pub struct Editing<V> {
-    /// The store.
+    /// Where the editors read and write their versions.
     pub store: V,
     /// The acknowledged writes of all runs.
     pub ledger: Arc<Ledger>,

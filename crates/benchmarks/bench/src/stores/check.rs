@@ -27,7 +27,16 @@ pub struct Checked {
     /// The number of keys that were read.
     pub keys: u64,
     /// The keys that lost an acknowledged write.
-    pub lost: Vec<(u64, Fault)>,
+    pub lost: Vec<LostWrite>,
+}
+
+/// A key that lacks an acknowledged write.
+#[derive(Debug)]
+pub struct LostWrite {
+    /// The number of the key.
+    pub key: u64,
+    /// What is wrong with its values.
+    pub fault: Fault,
 }
 
 /// Reads a sample of the keys with acknowledged writes, or all of them if there are no more.
@@ -49,7 +58,7 @@ pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Res
                     with_retries(|| driver.siblings(client as usize, key)).await.with_context(|| unreadable(key))?;
                 let stamps = found.iter().map(|value| draw::timestamp_of(value, key));
                 if let Err(fault) = ledger.judge(key, stamps) {
-                    checked.lost.push((key, fault));
+                    checked.lost.push(LostWrite { key, fault });
                 }
             }
             anyhow::Ok(checked)

@@ -92,7 +92,8 @@ impl Store {
     /// # Errors
     /// Its script was not found.
     pub fn peer(peer: Peer) -> Result<Self> {
-        let (store, durability) = peer.label();
+        let store = peer.name();
+        let durability = peer.durability();
         let label = Label { store: store.to_owned(), durability: durability.to_owned() };
         Ok(Self::new(label, Kind::Peer(peers::Cluster::find(peer)?)))
     }
@@ -114,13 +115,14 @@ impl Store {
         Ok(())
     }
 
-    /// See [`peers::Cluster::begin_transactions`]. The store keeps its keys.
+    /// Switches plain Cassandra to lightweight transactions, and returns how long it has to warm up for them. The store
+    /// keeps its keys. Any other store stays as it is, and gives `None`.
     pub fn begin_transactions(&mut self) -> Option<Duration> {
         let Kind::Peer(cluster) = &mut self.kind else { return None };
-        let heat = cluster.begin_transactions()?;
-        self.label.store = cluster.peer().label().0.to_owned();
+        let warmup = cluster.begin_transactions()?;
+        self.label.store = cluster.peer().name().to_owned();
         self.driver = None;
-        Some(heat)
+        Some(warmup)
     }
 
     /// Whether it is this project's store, and the load goes to a table.
@@ -148,10 +150,10 @@ impl Store {
     /// # Errors
     /// The store can't be started, or does not accept the keys.
     pub async fn load(&mut self, load: Load, done: impl Fn() + Clone + Send + 'static) -> Result<Duration> {
-        let heat = self.start_empty(load).await?;
+        let warmup = self.start_empty(load).await?;
         let _compilers = CompilersFirst::of(&self.pids());
         self.connect(load).await?.preload(done).await?;
-        Ok(heat)
+        Ok(warmup)
     }
 
     /// Starts the store without keys. Returns how long it has to warm up.
@@ -164,7 +166,7 @@ impl Store {
         let size = load.value_bytes;
         let values = self.text.clone().map_or_else(|| Values::new(size), |text| Values::of_text(size, text));
         self.loaded = Some(Loaded { ledger, contexts: Contexts::new(load.keys), values });
-        let heat = match &mut self.kind {
+        let warmup = match &mut self.kind {
             Kind::Ours { settings, cluster } => {
                 // The old cluster and its files go first.
                 *cluster = None;
@@ -175,7 +177,7 @@ impl Store {
         };
         let shared = self.connect(load).await?;
         check::with_retries(|| shared.driver.create()).await?;
-        Ok(heat)
+        Ok(warmup)
     }
 
     /// Starts the store if needed, and connects to it for this load.

@@ -55,15 +55,28 @@ impl Peer {
         }
     }
 
-    /// The store's name and promise, as in the rows.
-    pub fn label(self) -> (&'static str, &'static str) {
+    /// Whether it is Cassandra, in any of its variants.
+    pub fn is_cassandra(self) -> bool {
+        matches!(self, Self::Cassandra | Self::CassandraGroup | Self::CassandraBatch | Self::CassandraLwt)
+    }
+
+    /// The store's name, as in the rows.
+    pub fn name(self) -> &'static str {
         match self {
-            Self::Cassandra => ("cassandra", "periodic"),
-            Self::CassandraGroup => ("cassandra", "group"),
-            Self::CassandraBatch => ("cassandra", "batch"),
-            Self::CassandraLwt => ("cassandra-lwt", "periodic"),
-            Self::Etcd => ("etcd", "fsync"),
-            Self::EtcdSerializable => ("etcd-serializable", "fsync"),
+            Self::Cassandra | Self::CassandraGroup | Self::CassandraBatch => "cassandra",
+            Self::CassandraLwt => "cassandra-lwt",
+            Self::Etcd => "etcd",
+            Self::EtcdSerializable => "etcd-serializable",
+        }
+    }
+
+    /// When the store syncs a write, as in the rows.
+    pub fn durability(self) -> &'static str {
+        match self {
+            Self::Cassandra | Self::CassandraLwt => "periodic",
+            Self::CassandraGroup => "group",
+            Self::CassandraBatch => "batch",
+            Self::Etcd | Self::EtcdSerializable => "fsync",
         }
     }
 
@@ -116,7 +129,7 @@ impl Cluster {
     /// # Errors
     /// The variable is not set, or the folder does not exist.
     pub fn find(peer: Peer) -> Result<Self> {
-        let (name, _) = peer.label();
+        let name = peer.name();
         let folder = env::var_os(VARIABLE).with_context(|| {
             format!(
                 "no {name} can be started: {VARIABLE} is not set. Set it to docs/bench/peers; without --peers ours \
@@ -138,7 +151,7 @@ impl Cluster {
         self.memory = Some(limit);
     }
 
-    /// The store.
+    /// The variant that runs now. [`Self::begin_transactions`] changes it.
     pub fn peer(&self) -> Peer {
         self.peer
     }
@@ -225,7 +238,7 @@ impl Cluster {
         // The script gets its own process group, so that Ctrl-C does not stop its nodes without our knowledge.
         command.process_group(0);
         if self.peer.folder() == "cassandra" {
-            command.env("SYNC", self.peer.label().1);
+            command.env("SYNC", self.peer.durability());
         }
         command
     }

@@ -47,7 +47,7 @@ pub struct Load {
 
 /// Shared by all clients of a run.
 pub struct SharedLoad<D> {
-    /// The store.
+    /// Sends the operations to the measured store.
     pub driver: D,
     /// The acknowledged writes of all runs of this store.
     pub ledger: Arc<Ledger>,

@@ -96,7 +96,7 @@ impl Command {
         let printed = self.print(&pruned, archive.as_ref());
         // A problem decides the exit code, even if the output could not be written.
         match pruned.problem.or(archive.and_then(|archive| archive.backups.problem)) {
-            Some(problem) => Err(Failure::not_found(problem)),
+            Some(problem) => Err(Failure::general(problem)),
             None => printed,
         }
     }

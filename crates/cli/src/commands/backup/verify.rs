@@ -8,12 +8,7 @@ use dynamo_output::{out, outln};
 use serde_json::json;
 
 use super::session::Access;
-use crate::{
-    args,
-    failure::{Exit, Failure},
-    output::bytes_for_people,
-    progress::counted,
-};
+use crate::{args, failure::Failure, output::bytes_for_people, progress::counted};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -76,7 +71,7 @@ impl Command {
             return Ok(());
         }
         let advice = "Create a new backup now. To get what is left of a damaged one, restore it with --skip-damaged";
-        Err(Failure::Message(Exit::NotFound, format!("{} holds damaged backups. {advice}", self.url)))
+        Err(Failure::general(format!("{} holds damaged backups. {advice}", self.url)))
     }
 }
 

@@ -72,7 +72,7 @@ pub fn equal(tables: &[TableCopy<'_>], as_json: bool) -> Result<(), Failure> {
     dynamo_output::errln!("Before you use the target, run this command with --finish. That switches its TTL on.");
     match tables.iter().map(|table| table.unexplained.get()).sum() {
         0 => Ok(()),
-        count => Err(Failure::not_found(format!(
+        count => Err(Failure::general(format!(
             "{} differed without a cause, and had to be copied again. Find out what else writes to the target",
             counted(count, "item")
         ))),

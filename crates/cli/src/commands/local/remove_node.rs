@@ -88,5 +88,5 @@ async fn check_proof(client: &Client, id: &str, layout: &Layout) -> Result<(), F
         "It was not stopped. Go on later with\n  {dynamo} local remove-node {id} --dir {dir}\nIf it can't be started \
          any more, first give up the data that it may hold for other nodes, with\n  {dynamo} node remove {id}"
     );
-    Err(Failure::Silent(Exit::NotFound))
+    Err(Failure::Silent(Exit::General))
 }

@@ -7,13 +7,14 @@ use dynamo_local_cluster::{
     control::{self, Reply, Request},
     layout::Layout,
 };
+use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1::ProgressResponse;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::Duration;
 
 use super::{Dir, members::connect};
 use crate::{
-    change::{preview::counted, watch},
+    change::watch,
     failure::{Exit, Failure},
     hints, output,
 };
@@ -81,7 +82,7 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
             "no other node has what {id} has (N is {}, and the ring has {}), so there is nothing to fill it from. To \
              begin with no data at all, stop the cluster and use another --dir",
             ring.replicas,
-            counted(ring.members.len() as u32, "node"),
+            counted_ungrouped(ring.members.len() as u32, "node"),
         ));
     }
 

@@ -67,7 +67,7 @@ impl Check {
         if results.iter().all(|result| result.check.differences == 0) {
             Ok(())
         } else {
-            Err(Failure::Silent(Exit::NotFound))
+            Err(Failure::Silent(Exit::General))
         }
     }
 

@@ -1,15 +1,13 @@
 //! `dynamo ring cancel`: cancels the ring change under way.
 
 use clap::Args;
+use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1::CancelRequest;
 use serde_json::json;
 
 use crate::{
     args,
-    change::{
-        preview::counted,
-        watch::{self, WaitResult},
-    },
+    change::watch::{self, WaitResult},
     failure::Failure,
     output,
 };
@@ -44,7 +42,7 @@ impl Command {
         if !self.output.json() {
             let effect = match cancelled.steps {
                 0 => "it is over".to_owned(),
-                steps => format!("{} go back home", counted(steps, "step")),
+                steps => format!("{} go back home", counted_ungrouped(steps, "step")),
             };
             output::line(format!("Change {}{what} is taken back: {effect}.", cancelled.change))?;
         }

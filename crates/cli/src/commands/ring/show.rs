@@ -4,11 +4,12 @@ use std::ffi::OsString;
 
 use clap::Args;
 use dynamo_ring::{Position, Ring};
+use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::{args, change::preview::counted, failure::Failure, output};
+use crate::{args, failure::Failure, output};
 
 #[derive(Debug, Args)]
 pub struct Show {
@@ -44,8 +45,8 @@ impl Show {
             "Cluster {}, ring epoch {}: {}, {} of each",
             description.cluster,
             description.epoch,
-            counted(description.partitions, "partition"),
-            counted(description.replicas, "replica")
+            counted_ungrouped(description.partitions, "partition"),
+            counted_ungrouped(description.replicas, "replica")
         ))?;
         let rows = description.members.iter().map(|member| member_row(member, description)).collect();
         let header = ["ID", "ZONE", "STATE", "TOKENS", "SHARE", "ENDPOINT"];

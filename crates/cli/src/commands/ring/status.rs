@@ -3,12 +3,12 @@
 use clap::Args;
 use dynamo_client::Client;
 use dynamo_reports::ring::document;
+use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1::{ProgressResponse, RingChange};
 
 use crate::{
     args,
     change::{
-        preview::counted,
         tracker,
         watch::{self, CURRENT_CHANGE, WaitResult},
     },
@@ -87,11 +87,11 @@ fn text(progress: &ProgressResponse) -> String {
         lines.push(format!("Not heard of epoch {} yet: {}.", progress.epoch, progress.behind.join(", ")));
     }
     if progress.leftovers > 0 {
-        let partitions = counted(progress.leftovers, "partition");
+        let partitions = counted_ungrouped(progress.leftovers, "partition");
         lines.push(format!("{partitions} to be handed over and dropped, by nodes that are no home any more."));
     }
     if progress.refilling > 0 {
-        let replicas = counted(progress.refilling, "home");
+        let replicas = counted_ungrouped(progress.refilling, "home");
         lines.push(format!("{replicas} to be filled, of nodes that came with an empty disk."));
     }
     if !progress.collecting_waits_for.is_empty() {
@@ -124,7 +124,7 @@ fn under_way(progress: &ProgressResponse, change: &RingChange) -> Vec<String> {
             change.steps.max(1),
             change.phase,
             change.copies_done,
-            counted(change.copies, "copy"),
+            counted_ungrouped(change.copies, "copy"),
             output::bytes_for_people(change.bytes_moved),
             output::bytes_for_people(change.bytes_expected)
         ),

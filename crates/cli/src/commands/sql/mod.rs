@@ -15,16 +15,13 @@ use dynamo_dynamodb_client::{
     types::{ExecuteStatement, TableDescription},
 };
 use dynamo_dynamodb_http::{Api, CallError};
+use dynamo_dynamodb_server::ApiError;
 use dynamo_import_export::plain;
+use dynamo_text::escape_controls;
 use serde_json::Value;
 
 use self::printer::{Format, Printer};
-use crate::{
-    confirm,
-    failure::Failure,
-    progress::counted,
-    tables::{cells::escape_controls, find::ApiEndpoint},
-};
+use crate::{confirm, failure::Failure, progress::counted, tables::find::ApiEndpoint};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -170,10 +167,10 @@ impl Command {
     }
 }
 
-/// The API's message does not say which table is missing.
+/// Adds the table's name to the one message of the API that lacks it. All messages for a missing thing have one type.
 fn name_missing_table(error: CallError, table: &str) -> CallError {
     match error {
-        CallError(Error::Api { name, message }) if message.ends_with("not found") => {
+        CallError(Error::Api { name, message }) if message == ApiError::NOT_FOUND_MESSAGE => {
             CallError(Error::Api { name, message: format!("{message}: {table}") })
         }
         other => other,

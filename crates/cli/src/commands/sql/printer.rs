@@ -9,13 +9,10 @@ use std::{
 use clap::ValueEnum;
 use dynamo_dynamodb_client::types::TableDescription;
 use dynamo_import_export::typed_csv::{self, Columns};
+use dynamo_text::escape_controls;
 use serde_json::Value;
 
-use crate::{
-    failure::Failure,
-    output,
-    tables::cells::{self, escape_controls},
-};
+use crate::{failure::Failure, output, tables::cells};
 
 /// A table for people begins again, with its own columns, after this many items or bytes.
 const TABLE_ITEMS: usize = 1000;
@@ -92,7 +89,9 @@ impl Printer {
             }
             Waiting::Json { table, is_typed, has_begun } => {
                 let before = if std::mem::replace(has_begun, true) { ",\n" } else { "[\n" };
-                output::raw(format!("{before}{}", cells::json(item, table, &self.first, *is_typed)).as_bytes())
+                let line =
+                    if *is_typed { cells::typed_json(item) } else { cells::plain_json(item, table, &self.first) };
+                output::raw(format!("{before}{line}").as_bytes())
             }
             Waiting::Csv { file, columns } => {
                 columns.add(item).map_err(unfit_for_csv)?;

@@ -13,6 +13,7 @@ use dynamo_table_admin::{
     changes::{self, TableChange},
     create,
 };
+use dynamo_text::escape_controls;
 use serde_json::json;
 
 use super::create::summary;
@@ -21,7 +22,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{cells::escape_controls, find::ApiEndpoint, flags::Parameters},
+    tables::{find::ApiEndpoint, flags::Parameters},
 };
 
 const EXAMPLES: &str = "\
@@ -169,5 +170,44 @@ impl TablePlan<'_> {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failure::Exit;
+
+    /// A global table whose replica in eu-west-1 differs from the others.
+    fn orders(parameters: &[(String, String)]) -> TableDefinition {
+        let template = "Resources:
+  Orders:
+    Type: AWS::DynamoDB::GlobalTable
+    Properties:
+      AttributeDefinitions: [{AttributeName: id, AttributeType: S}]
+      KeySchema: [{AttributeName: id, KeyType: HASH}]
+      Replicas: [{Region: us-east-1}, {Region: us-west-2}, {Region: eu-west-1, DeletionProtectionEnabled: true}]";
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("template.yaml");
+        std::fs::write(&path, template).unwrap();
+        Definitions::read(&[path], parameters).unwrap().tables.remove(0)
+    }
+
+    fn in_region(region: Option<&str>) -> TableDescription {
+        TableDescription::from_json(json!({ "TableName": "Orders", "Cluster": { "Region": region } })).unwrap()
+    }
+
+    #[test]
+    fn a_region_does_not_get_the_settings_of_another_replica() {
+        let by_default = orders(&[]);
+        let refusal = check_region(&by_default, &in_region(Some("eu-west-1"))).unwrap_err();
+        assert!(matches!(refusal, Failure::Message(Exit::Usage, _)));
+        assert!(refusal.message().ends_with("Add --param AWS::Region=eu-west-1"), "{refusal:?}");
+        for region in [None, Some("us-east-1"), Some("us-west-2")] {
+            assert!(check_region(&by_default, &in_region(region)).is_ok(), "{region:?}");
+        }
+
+        let as_advised = orders(&[("AWS::Region".to_owned(), "eu-west-1".to_owned())]);
+        assert!(check_region(&as_advised, &in_region(Some("eu-west-1"))).is_ok());
     }
 }

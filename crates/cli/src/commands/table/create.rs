@@ -3,8 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use dynamo_import_export::definitions::{Definitions, TableDefinition};
+use dynamo_import_export::{
+    definitions::{Definitions, TableDefinition},
+    import::TypedName,
+};
 use dynamo_table_admin::create;
+use dynamo_text::escape_controls;
 use serde_json::{Value, json};
 
 use super::features::{self, Features};
@@ -13,7 +17,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{cells::escape_controls, find::ApiEndpoint, flags::Parameters},
+    tables::{find::ApiEndpoint, flags::Parameters},
 };
 
 const EXAMPLES: &str = "\
@@ -37,10 +41,10 @@ pub struct Command {
     name: Option<String>,
     /// The partition key. The type is S, N or B
     #[arg(long, value_name = "NAME:TYPE", value_parser = args::key_attribute, required_unless_present = "from")]
-    partition_key: Option<(String, String)>,
+    partition_key: Option<TypedName>,
     /// The sort key
     #[arg(long, value_name = "NAME:TYPE", value_parser = args::key_attribute)]
-    sort_key: Option<(String, String)>,
+    sort_key: Option<TypedName>,
     #[command(flatten)]
     features: Features,
     /// A file or a folder with definitions, or - for standard input; may be given often

@@ -5,6 +5,7 @@ use dynamo_dynamodb_client::{
     definition::{self, Key, KeyAttribute, Throughput},
     types::Projection,
 };
+use dynamo_import_export::import::TypedName;
 use serde_json::{Value, json};
 
 use crate::args;
@@ -39,11 +40,11 @@ enum View {
     NewAndOldImages,
 }
 
-/// A name, and the names and types of its keys.
+/// A global index from the command line. It has a partition key, and perhaps a sort key.
 #[derive(Debug, Clone)]
 pub struct Index {
     pub name: String,
-    pub keys: Vec<(String, String)>,
+    pub keys: Vec<TypedName>,
 }
 
 fn index(text: &str) -> Result<Index, &'static str> {
@@ -59,7 +60,7 @@ fn index(text: &str) -> Result<Index, &'static str> {
 impl Index {
     /// As an index of a table that exists, and has this throughput.
     pub fn for_table(&self, throughput: Throughput) -> definition::Index {
-        let attribute = |((name, kind), role): (&(String, String), &str)| KeyAttribute {
+        let attribute = |(TypedName { name, kind }, role): (&TypedName, &str)| KeyAttribute {
             name: name.clone(),
             attribute_type: kind.clone(),
             key_type: role.to_owned(),
@@ -80,17 +81,17 @@ impl Index {
     }
 }
 
-pub fn key_schema(keys: &[(String, String)]) -> Value {
+pub fn key_schema(keys: &[TypedName]) -> Value {
     keys.iter()
         .zip(["HASH", "RANGE"])
-        .map(|((name, _), role)| json!({ "AttributeName": name, "KeyType": role }))
+        .map(|(key, role)| json!({ "AttributeName": key.name, "KeyType": role }))
         .collect()
 }
 
 /// Each attribute once.
-pub fn attributes<'a>(keys: impl IntoIterator<Item = &'a (String, String)>) -> Value {
+pub fn attributes<'a>(keys: impl IntoIterator<Item = &'a TypedName>) -> Value {
     let keys = std::collections::BTreeSet::from_iter(keys);
-    keys.into_iter().map(|(name, kind)| json!({ "AttributeName": name, "AttributeType": kind })).collect()
+    keys.into_iter().map(|key| json!({ "AttributeName": key.name, "AttributeType": key.kind })).collect()
 }
 
 impl Features {

@@ -7,6 +7,7 @@ use dynamo_dynamodb_client::{
     types::{DescribeTable, IndexDescription, Recovery, TableDescription},
 };
 use dynamo_dynamodb_http::Api;
+use dynamo_text::escape_controls;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use serde_json::json;
@@ -15,7 +16,7 @@ use crate::{
     args,
     failure::Failure,
     output::{self, bytes_for_people},
-    tables::{cells::escape_controls, find::ApiEndpoint},
+    tables::find::ApiEndpoint,
 };
 
 /// A description asks every partition for its count.

@@ -160,5 +160,5 @@ impl Command {
 
 /// Whether the table has an attribute of the index's key with another type.
 fn changes_a_type(table: &TableDescription, index: &Index) -> bool {
-    index.keys.iter().any(|(name, kind)| !table.type_of(name).is_empty() && table.type_of(name) != kind)
+    index.keys.iter().any(|key| !table.type_of(&key.name).is_empty() && table.type_of(&key.name) != key.kind)
 }

@@ -50,9 +50,9 @@ impl Folder for SimFolder {
         Ok(())
     }
 
-    fn range(&self, after: &[u8], before: &[u8], most: usize) -> Result<Vec<Entry>> {
+    fn range(&self, after: &[u8], before: &[u8], limit: usize) -> Result<Vec<Entry>> {
         let entries = self.entries.borrow();
-        let range = entries.range::<[u8], _>((Excluded(after), Excluded(before))).take(most);
+        let range = entries.range::<[u8], _>((Excluded(after), Excluded(before))).take(limit);
         Ok(range.map(|(key, value)| Entry { key: key.clone(), value: value.clone() }).collect())
     }
 
@@ -62,7 +62,7 @@ impl Folder for SimFolder {
         Ok(())
     }
 
-    fn export(&self, name: &str, lines: &str) -> Result<String> {
+    fn append_to_file(&self, name: &str, lines: &str) -> Result<String> {
         self.exported.borrow_mut().push_str(lines);
         Ok(name.to_owned())
     }

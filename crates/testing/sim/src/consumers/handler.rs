@@ -6,7 +6,7 @@ use std::{
     rc::Rc,
 };
 
-use dynamo_copy_and_trigger::host::{Function, Invocation};
+use dynamo_copy_and_trigger::host::{HandlerClient, Invocation};
 use dynamo_dynamodb_client::{
     host::{Host, HttpResponse, LocalBoxFuture},
     json::{list, text},
@@ -84,7 +84,7 @@ impl SimHandler {
 /// The connection of one process to the handler.
 pub struct SimFunction(pub Rc<SimHandler>);
 
-impl Function for SimFunction {
+impl HandlerClient for SimFunction {
     fn post(&self, body: String) -> LocalBoxFuture<'_, Invocation> {
         let handler = self.0.clone();
         let stage = &self.0.stage;
@@ -108,7 +108,7 @@ impl Function for SimFunction {
         })
     }
 
-    fn shown(&self) -> String {
+    fn redacted_address(&self) -> String {
         "the handler".to_owned()
     }
 }

@@ -117,7 +117,7 @@ impl TriggerStory<'_> {
         loop {
             stage.sleep(stage.below(3000)).await;
             let handler = Handler {
-                function: Box::new(SimFunction(self.handler.clone())),
+                client: Box::new(SimFunction(self.handler.clone())),
                 timeout_ms: stage.pick(&[1000, 60_000]),
                 grace_ms: CALL_MAX_MS,
                 reports_items: stage.permille(600),

@@ -26,9 +26,16 @@ const SECOND_US: u64 = 1_000_000;
 pub(super) struct Inspection {
     pub contents: Contents,
     /// The objects of the recovery windows that can't be read.
-    pub unreadable: Vec<(String, Corruption)>,
+    pub unreadable: Vec<UnreadableWindow>,
     /// The bases, and the backups that the API has ordered.
     pub backups: Vec<Listed>,
+}
+
+/// A recovery window whose object is damaged.
+pub(super) struct UnreadableWindow {
+    /// The name of that object in the location.
+    pub object: String,
+    pub corruption: Corruption,
 }
 
 /// The times to which a table can be restored without a gap.
@@ -38,7 +45,7 @@ pub struct Period {
     pub table: String,
     /// The number of its history.
     pub history: u32,
-    /// Its cluster.
+    /// The name of the cluster that had the table in this history.
     pub cluster: String,
     /// The first whole second.
     pub from: Timestamp,
@@ -98,7 +105,7 @@ impl Archive {
         let Inspection { contents, unreadable, backups } = self.inspect().await?;
         let contents = contents.judged_at(microseconds(Timestamp::now()));
         let mut warnings = Vec::new();
-        for (object, corruption) in &unreadable {
+        for UnreadableWindow { object, corruption } in &unreadable {
             warnings.push(format!("{} {corruption}", self.inner.url(object)));
         }
         for backup in &backups {
@@ -144,7 +151,7 @@ impl Archive {
     }
 
     /// The windows in the order in which they began, and the objects that can't be read.
-    pub(super) async fn windows(&self) -> Result<(Vec<RecoveryWindow>, Vec<(String, Corruption)>)> {
+    pub(super) async fn windows(&self) -> Result<(Vec<RecoveryWindow>, Vec<UnreadableWindow>)> {
         let mut names = Vec::from_iter(self.inner.location.list(WINDOWS).await?.into_iter().map(|object| object.name));
         names.retain(|name| RecoveryWindow::is_object(name));
         let read = |name: String| async move { Ok((self.inner.get(&name).await?, name)) };
@@ -153,7 +160,7 @@ impl Archive {
         for (content, name) in concurrently(SMALL, names.into_iter().map(read)).await? {
             match content.as_deref().map(decode_window) {
                 Some(Ok(window)) => windows.push(window),
-                Some(Err(corruption)) => unreadable.push((name, corruption)),
+                Some(Err(corruption)) => unreadable.push(UnreadableWindow { object: name, corruption }),
                 // `prune` has deleted it since the listing.
                 None => {}
             }

@@ -15,10 +15,17 @@ use crate::{
 };
 use dynamo_archiver::{Contents, Reach, RecoveryWindow};
 
+/// The datasets to restore from one backup.
+pub(super) struct FromBackup {
+    /// The ID of that backup.
+    pub backup: String,
+    pub selection: Selection,
+}
+
 /// What becomes of the datasets that are not restored from the archive.
 pub(super) struct OtherDatasets {
-    /// The ID of the backup, and what to restore from it. `None` if there is nothing.
-    pub source: Option<(String, Selection)>,
+    /// `None` if there is nothing to restore from a backup.
+    pub source: Option<FromBackup>,
     /// The datasets that the cluster may have had, and that the restore leaves out.
     pub left_out: Vec<Label>,
     pub warnings: Vec<String>,
@@ -54,7 +61,9 @@ impl OtherDatasets {
                 .push("no backup ends before this time, so only the archive's tables are restored".to_owned());
         }
         let source = match backup {
-            Some(backup) if !restored.is_empty() => Some((backup.id.clone(), selection_of(restored))),
+            Some(backup) if !restored.is_empty() => {
+                Some(FromBackup { backup: backup.id.clone(), selection: selection_of(restored) })
+            }
             _ => None,
         };
         Ok(Self { source, left_out, warnings: chooser.warnings })

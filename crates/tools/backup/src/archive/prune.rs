@@ -8,7 +8,12 @@ use dynamo_archiver::{Contents, RecoveryWindow};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::{Archive, contents::Inspection, format::BASE, microseconds};
+use super::{
+    Archive,
+    contents::{Inspection, UnreadableWindow},
+    format::BASE,
+    microseconds,
+};
 use crate::{KeptBackup, PruneOptions, Pruned, State, Summary, error::Result};
 
 /// A base that no recovery window names stays this long, because the archiver may be about to name it.
@@ -20,7 +25,7 @@ pub struct ArchivePruned {
     /// The number of deleted log segments.
     #[serde(rename = "pieces")]
     pub segments: u64,
-    /// Its backups.
+    /// What became of the backups within the archive.
     pub backups: Pruned,
 }
 
@@ -39,7 +44,7 @@ impl Archive {
     ) -> Result<ArchivePruned> {
         let Inspection { contents, unreadable, .. } = self.inspect().await?;
         // An unreadable window may need any base and any segment.
-        if let Some((object, corruption)) = unreadable.first() {
+        if let Some(UnreadableWindow { object, corruption }) = unreadable.first() {
             let advice = "nothing of the archive was deleted; put the object back from a copy, or delete it";
             return Err(self.inner.unusable(object, *corruption, advice));
         }

@@ -11,9 +11,9 @@ use super::{
     Archive, Ending,
     changes::{ArchiveLog, Changes},
     choose::{Choice, choose},
-    contents::Inspection,
+    contents::{Inspection, UnreadableWindow},
     microseconds,
-    other_datasets::OtherDatasets,
+    other_datasets::{FromBackup, OtherDatasets},
     timestamp,
 };
 use crate::{
@@ -52,11 +52,11 @@ pub struct RecoverOptions {
 /// What a restore to a time would do.
 #[derive(Debug, Clone, Serialize)]
 pub struct RecoveryPlan {
-    /// The time.
+    /// The time whose state is restored.
     pub time: Timestamp,
     /// The number of the history.
     pub history: u32,
-    /// Its cluster.
+    /// The name of the cluster that has written this history.
     pub cluster: String,
     /// Why it has ended. `None` for the newest one, while it can go on.
     pub ending: Option<Ending>,
@@ -109,7 +109,7 @@ impl Archive {
     pub async fn plan_recovery(&self, cluster: &dyn Cluster, options: &RecoverOptions) -> Result<Recovery> {
         let Inspection { contents, unreadable, .. } = self.inspect_when_reached(options).await?;
         let contents = contents.judged_at(microseconds(Timestamp::now()));
-        if let Some((object, corruption)) = unreadable.first() {
+        if let Some(UnreadableWindow { object, corruption }) = unreadable.first() {
             let advice =
                 format!("{UNTOUCHED}, because it may be the history of a chosen table; put it back, or delete it");
             return Err(self.inner.unusable(object, *corruption, &advice));
@@ -211,7 +211,7 @@ impl Recovery {
         let others = OtherDatasets::choose(&self.archive.outer, contents, choice, options).await?;
         self.plan.left_out = others.left_out;
         self.plan.warnings.extend(others.warnings);
-        let Some((backup, selection)) = others.source else { return Ok(()) };
+        let Some(FromBackup { backup, selection }) = others.source else { return Ok(()) };
 
         let wanted = RestoreOptions { backup: Some(backup), selection, ..restore_options(options) };
         let plan = self.others.insert(self.archive.outer.plan_restore(cluster, &wanted).await?).plan();

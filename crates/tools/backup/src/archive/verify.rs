@@ -8,7 +8,12 @@ use dynamo_archiver::{Contents, Ending, LogSegmentName, RecoveryWindow};
 use dynamo_item::TableId;
 use dynamo_table_layer::archive::{Break, LogSegment, Replay};
 
-use super::{Archive, contents::Inspection, segments::SegmentReader, timestamp};
+use super::{
+    Archive,
+    contents::{Inspection, UnreadableWindow},
+    segments::SegmentReader,
+    timestamp,
+};
 use crate::{AffectedKey, Damage, Phase, State, Verified, error::Result, format::Corruption, progress::Meter};
 
 impl Archive {
@@ -27,7 +32,7 @@ impl Archive {
         verified.parts += of_backups.parts;
         verified.read_bytes += of_backups.read_bytes;
 
-        for (object, corruption) in &unreadable {
+        for UnreadableWindow { object, corruption } in &unreadable {
             verified.damage.push(log_damage(object, corruption.to_string()));
         }
         // The listing alone shows the segments that are missing.

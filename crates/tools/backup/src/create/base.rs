@@ -100,7 +100,8 @@ impl Base {
             in_backup.contains(part) || runs.iter().any(|open| names::run_of(part) == Some(open.run.as_str()))
         };
         let mut layer_map = LayerMap::default();
-        for mut segment in group.segments.iter().chain(newer.iter().flat_map(|other| &other.segments)).cloned() {
+        let newer_segments = newer.iter().flat_map(|other| &other.segments);
+        for mut segment in group.segments.iter().chain(newer_segments).cloned() {
             segment.layers.retain(|layer| is_spared(&layer.part.name));
             self.problems.extend(segment.layers.iter().filter_map(|layer| inventory.problem(&layer.part)));
             segment.layers.retain(|layer| inventory.problem(&layer.part).is_none());

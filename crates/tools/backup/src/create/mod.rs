@@ -40,7 +40,7 @@ use crate::{
 /// What to back up, and how.
 #[derive(Debug, Clone, Default)]
 pub struct CreateOptions {
-    /// The datasets.
+    /// Which buckets and tables to back up.
     pub selection: Selection,
     /// The backup's name. By default it is made from the time.
     pub id: Option<String>,

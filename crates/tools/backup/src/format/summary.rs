@@ -13,7 +13,7 @@ pub const BUCKETS: &str = "buckets";
 /// What a backup holds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    /// Its name.
+    /// The ID by which commands name the backup.
     pub id: String,
     /// Higher than that of each backup that was in the location at its start. It orders backups without a clock.
     pub sequence: u64,
@@ -80,7 +80,7 @@ impl Summary {
 /// A bucket or table in a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatasetSummary {
-    /// Its name.
+    /// The name that it had in the cluster.
     pub name: String,
     /// Its kind and settings.
     pub settings: Settings,

@@ -90,7 +90,7 @@ pub struct Options {
 pub struct Object {
     /// Relative to the location.
     pub name: String,
-    /// Its length.
+    /// Its size in the location.
     pub bytes: u64,
     /// When it was written, by the server's clock.
     pub modified: Timestamp,

@@ -13,7 +13,7 @@ use crate::{
 pub struct RestoreOptions {
     /// The backup's ID. By default the newest backup that has the selected datasets.
     pub backup: Option<String>,
-    /// The datasets.
+    /// Which of the backup's buckets and tables to restore.
     pub selection: Selection,
     /// Another name for the only selected dataset. A table is created under it with expiry switched off.
     pub rename: Option<String>,

@@ -39,7 +39,7 @@ impl<'a> Export<'a> {
 
     fn append(&self, suffix: &str, lines: String, path: &RefCell<Option<String>>) -> Result<()> {
         if !lines.is_empty() {
-            path.replace(Some(self.folder.export(&format!("{}{suffix}.json", self.name), &lines)?));
+            path.replace(Some(self.folder.append_to_file(&format!("{}{suffix}.json", self.name), &lines)?));
         }
         Ok(())
     }

@@ -40,7 +40,7 @@ pub enum Test {
     EqualsIgnoringCase(String),
     /// It is a number in a range.
     Numeric {
-        /// The range.
+        /// The bounds that the number has to keep.
         range: NumberRange,
         /// Whether the value is that of a number attribute, which a record has as a string. Lambda matches none of
         /// those, and so drops every record.

@@ -12,13 +12,12 @@ use dynamo_dynamodb_client::{
 use dynamo_text::escape_controls;
 use serde_json::Value;
 
-use crate::host::{Function, Invocation};
+use crate::host::{HandlerClient, Invocation};
 
 /// Lambda's limit for a request and for a response.
 pub const BODY_BYTES_MAX: usize = 6_000_000;
 /// A longer message of the handler is cut.
 const MESSAGE_CHARS: usize = 300;
-const UNREADABLE: &str = "the handler answers with JSON that can't be read";
 /// A gateway has stopped waiting for the handler, which may still work on the call.
 const GATEWAY_TIMEOUT: u16 = 504;
 
@@ -99,7 +98,7 @@ impl Verdict {
 /// The handler of one trigger.
 pub struct Handler {
     /// How it is reached.
-    pub function: Box<dyn Function>,
+    pub client: Box<dyn HandlerClient>,
     /// A call that takes longer has failed.
     pub timeout_ms: u64,
     /// How long a call gets to end after its timeout, or after its process was lost.
@@ -113,7 +112,7 @@ impl Handler {
     pub(super) async fn invoke(&self, host: &dyn Host, events: &[Event], on_timeout: impl Fn(&str)) -> Verdict {
         assert!(!events.is_empty() && fitting(events) == events.len(), "a batch is one request");
         let records = Vec::from_iter(events.iter().map(|event| &*event.json)).join(",");
-        let mut call = self.function.post(format!(r#"{{"Records":[{records}]}}"#));
+        let mut call = self.client.post(format!(r#"{{"Records":[{records}]}}"#));
         let Some(invocation) = host.within(self.timeout_ms, &mut call).await else {
             let why = format!("the handler has not answered within {:?}", Duration::from_millis(self.timeout_ms));
             on_timeout(&why);
@@ -134,10 +133,12 @@ impl Handler {
             }
             Invocation::Answered { response, is_error } => match judge(events, &response, is_error, self.reports_items)
             {
-                Verdict::Failed { why, .. } if why == UNREADABLE && !host.keeps(Rule::UnreadResponseFails) => {
-                    Verdict::Handled
+                Ok(verdict) => verdict,
+                // It may name failed records.
+                Err(UnreadableJson) if host.keeps(Rule::UnreadResponseFails) => {
+                    Verdict::failed("the handler answers with JSON that can't be read")
                 }
-                verdict => verdict,
+                Err(UnreadableJson) => Verdict::Handled,
             },
         }
     }
@@ -156,11 +157,20 @@ fn cause_of_absence(status: u16) -> Option<&'static str> {
     }
 }
 
-fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_items: bool) -> Verdict {
+/// A response with a good status whose body looks like JSON, and can't be parsed.
+#[derive(Debug)]
+struct UnreadableJson;
+
+fn judge(
+    events: &[Event],
+    response: &HttpResponse,
+    is_error: bool,
+    reports_items: bool,
+) -> Result<Verdict, UnreadableJson> {
     let failed = |why: &str| Verdict::failed(format!("the handler {why}"));
     let status = response.status;
     if response.body.len() > BODY_BYTES_MAX {
-        return Verdict::failed("the handler's answer is longer than 6 MB");
+        return Ok(Verdict::failed("the handler's answer is longer than 6 MB"));
     }
     let body = String::from_utf8_lossy(&response.body);
     // Byte order marks and UTF-16 must not hide that it is JSON.
@@ -172,21 +182,21 @@ fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_item
     // Lambda's emulator reports a crashed function with 502 and an error.
     let has_run = (is_error || error.is_some()) && status != 429;
     if !has_run && let Some(cause) = cause_of_absence(status) {
-        return Verdict::Away(format!("{cause}: it answers with the status {status}"));
+        return Ok(Verdict::Away(format!("{cause}: it answers with the status {status}")));
     }
     if let Some(message) = error {
         let message: String = text(message).chars().take(MESSAGE_CHARS).collect();
-        return failed(&format!("has failed: {}", escape_controls(&message)));
+        return Ok(failed(&format!("has failed: {}", escape_controls(&message))));
     }
     if !(200..300).contains(&status) {
-        return failed(&format!("answers with the status {status}"));
+        return Ok(failed(&format!("answers with the status {status}")));
     }
     let is_gzip = response.body.starts_with(&[0x1f, 0x8b]);
     let failures = &reply["batchItemFailures"];
-    match parsed {
+    Ok(match parsed {
         _ if is_error => failed("answers with X-Amz-Function-Error"),
         _ if !reply.is_object() && body.contains("Task timed out") => failed("has timed out"),
-        None if body.starts_with(['{', '[', '"']) || is_gzip => Verdict::failed(UNREADABLE),
+        None if body.starts_with(['{', '[', '"']) || is_gzip => return Err(UnreadableJson),
         None if reports_items => failed("answers with no JSON, which ReportBatchItemFailures needs"),
         // Go and C# write this name by default.
         _ if list(&reply["BatchItemFailures"]).next().is_some() => {
@@ -206,7 +216,7 @@ fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_item
                 None => failed("names a failed record that is not in the batch"),
             }
         }
-    }
+    })
 }
 
 #[cfg(test)]
@@ -250,7 +260,8 @@ mod tests {
         ] {
             let events = ["10", "11", "12"].map(|sequence| event(sequence, 1));
             let response = HttpResponse { status, body: body.to_owned().into() };
-            let judged = [false, true].map(|reports| judge(&events, &response, is_error, reports).handled_of(3));
+            let judged = [false, true]
+                .map(|reports| judge(&events, &response, is_error, reports).map_or(0, |verdict| verdict.handled_of(3)));
             assert_eq!(judged, handled, "{status} {body}");
         }
     }
@@ -259,7 +270,7 @@ mod tests {
     fn a_call_that_has_not_reached_the_handler_uses_up_no_attempt() {
         let is_away = |status, is_error, body: &str| {
             let response = HttpResponse { status, body: body.to_owned().into() };
-            matches!(judge(&[event("10", 1)], &response, is_error, true), Verdict::Away(_))
+            matches!(judge(&[event("10", 1)], &response, is_error, true), Ok(Verdict::Away(_)))
         };
         for status in [302, 307, 401, 403, 404, 405, 429, 502, 503] {
             assert!(is_away(status, false, "<h1>no healthy upstream</h1>"), "{status}");

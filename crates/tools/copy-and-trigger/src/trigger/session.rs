@@ -176,7 +176,7 @@ impl<'a> Session<'a> {
             position: self.reader.position(),
             gap: self.gap.get(),
             problem: problems.first(),
-            handler: handler.function.shown(),
+            handler: handler.client.redacted_address(),
             delivered: self.delivered.get(),
             dead_letters: self.dead_letters.get(),
             longest_call_ms: self.longest_call_ms().max(self.grace_left_ms()),
@@ -210,7 +210,11 @@ impl<'a> Session<'a> {
                 problems.age();
                 if bookmark.is_fixed() && !is_announced {
                     is_announced = true;
-                    host.note(&format!("sending the changes of {} to {}", settings.table, handler.function.shown()));
+                    host.note(&format!(
+                        "sending the changes of {} to {}",
+                        settings.table,
+                        handler.client.redacted_address()
+                    ));
                 }
             }
             host.sleep(SAVING_MS).await;

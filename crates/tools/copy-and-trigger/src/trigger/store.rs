@@ -57,7 +57,7 @@ pub struct State {
 /// Records that the handler has missed.
 #[derive(Debug)]
 pub struct Gap {
-    /// The cause.
+    /// Why they were missed, as a text for the user.
     pub why: String,
     /// When the trigger first saw that.
     pub since_ms: u64,

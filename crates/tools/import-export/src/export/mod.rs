@@ -1,5 +1,6 @@
 //! Writes a bucket or table to a stream, a file or a folder.
 
+pub mod manifests;
 mod pages;
 mod part;
 mod sink;

@@ -16,8 +16,8 @@ use super::{Export, Format, State, part::PartWriter};
 use crate::{
     check_local,
     checkpoint::{Checkpoint, Throttle},
+    export::manifests::{CompleteExport, ListedFile},
     line, manifest,
-    written::{Written, WrittenFile},
 };
 
 const RESUME: &str = "The export is incomplete. Fix the cause, and run the command again with --resume";
@@ -303,16 +303,16 @@ impl Sink for Folder {
         let mut files = Vec::new();
         for (number, part) in state.parts.iter().enumerate() {
             let key = format!("{}/{id}/{}", manifest::ROOT, manifest::data_file(number));
-            files.push(WrittenFile { key, items: part.keys, md5: part.md5 });
+            files.push(ListedFile { key, items: part.keys, md5: part.md5 });
         }
-        let written = Written {
+        let export = CompleteExport {
             dataset: &self.dataset,
             header: &state.header,
             started: state.started,
             bytes: state.counts.billed_bytes,
             files: &files,
         };
-        written.save(&self.path)?;
+        export.save(&self.path)?;
         self.checkpoint.remove();
         Ok(Some(self.path.clone()))
     }

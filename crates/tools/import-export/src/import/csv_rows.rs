@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     csv_reader::{Row, Rows},
-    declared::Declared,
+    declared::{Declared, TypedName},
     files::ending,
     type_inference::TypeInference,
 };
@@ -260,7 +260,7 @@ impl Header {
             attributes.push(Attribute { name, kind });
         }
 
-        for (name, _) in &declared.given_types {
+        for TypedName { name, .. } in &declared.given_types {
             if attributes.iter().all(|attribute| attribute.name != *name) {
                 return Err(format!("--type names {name:?}, and the header has no such column"));
             }
@@ -394,7 +394,7 @@ mod tests {
 
     /// The item or the fault of each row, for a table with the key `id`.
     fn rows(text: &str) -> io::Result<Vec<Result<Value, String>>> {
-        let declared = Declared::of_keys(&[("id".to_owned(), "S".to_owned())]).unwrap();
+        let declared = Declared::of_keys(&[TypedName::new("id", "S")]).unwrap();
         let mut rows = Vec::new();
         read(text.as_bytes(), &declared, drop, |_, row| {
             rows.push(row.map(|line| serde_json::from_slice::<Value>(&line).unwrap()["Item"].take()));
@@ -441,7 +441,7 @@ mod tests {
 
     #[test]
     fn no_text_causes_a_panic() {
-        let declared = Declared::of_keys(&[("a".to_owned(), "N".to_owned())]).unwrap();
+        let declared = Declared::of_keys(&[TypedName::new("a", "N")]).unwrap();
         dynamo_test_support::fuzz::with_random_bytes(2000, |rubbish| {
             let text = Vec::from_iter(rubbish.iter().map(|byte| b"a1.,;\"\"\r\n \xff"[usize::from(*byte) % 11]));
             let _ = read([b"a;b\n", &text[..]].concat().as_slice(), &declared, drop, |_, _| ControlFlow::Continue(()));

@@ -176,17 +176,18 @@ fn line_of(item: &[u8]) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::import::TypedName;
 
     #[test]
     fn plain_json_with_a_trailing_comma_is_refused_for_that() {
-        let declared = Declared::of_keys(&[("id".to_owned(), "S".to_owned())]);
+        let declared = Declared::of_keys(&[TypedName::new("id", "S")]);
         let Document::Line(Err(why)) = Document::of(Ok(r#"{"id":"a",}"#.into()), declared.as_ref()) else { panic!() };
         assert_eq!(why, "it is not JSON: key must be a string at column 11");
     }
 
     #[test]
     fn no_document_causes_a_panic() {
-        let declared = Declared::of_keys(&[("a".to_owned(), "S".to_owned())]);
+        let declared = Declared::of_keys(&[TypedName::new("a", "S")]);
         dynamo_test_support::fuzz::with_random_bytes(500, |rubbish| {
             for begin in ["{", r#"{"a":"","b":"#, r#"{"a":{"S":"#, r#"{"Items":["#, r#"{"T":[{"PutRequest":{"Item":"#] {
                 let _ = Document::of(Ok([begin.as_bytes(), rubbish].concat().into()), declared.as_ref());

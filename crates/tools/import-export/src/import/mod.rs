@@ -21,13 +21,13 @@ use std::{collections::BTreeSet, path::PathBuf};
 use bytes::Bytes;
 use dynamo_dynamodb_server::portable;
 use dynamo_terminal::{
-    failure::{Exit, Failure},
+    failure::Failure,
     progress::{Progress, counted},
 };
 use dynamo_wire::v1::{Coverage, DescribeDatasetsResponse, DynamoDbTable};
 use serde::{Deserialize, Serialize};
 
-pub use self::csv_rows::TYPES;
+pub use self::{csv_rows::TYPES, declared::TypedName};
 pub(crate) use self::{
     csv_rows::{COLUMNS_MAX, HEAD_BYTES},
     files::ending,
@@ -62,10 +62,10 @@ pub struct Import {
     pub paths: Vec<PathBuf>,
     /// Where the records go. `None` takes what the input names.
     pub name: Option<Name>,
-    /// The names and types of a new table's key attributes.
-    pub keys: Vec<(String, String)>,
-    /// The names and types of columns of CSV.
-    pub types: Vec<(String, String)>,
+    /// The partition key of a new table, and perhaps its sort key. Empty if the input or the cluster has the table.
+    pub keys: Vec<TypedName>,
+    /// The columns of CSV to which the user has given a type.
+    pub types: Vec<TypedName>,
     /// Removes the apostrophes before formulas also from CSV whose header does not announce them.
     pub strips_apostrophes: bool,
     /// An item is a bad line if a global index would leave it out.
@@ -348,7 +348,7 @@ impl Import {
         let read = read.and_then(|()| writer.finish(decoder.digest()));
         let whole = read.and_then(|()| decoder.check_whole(&source.name, &batches));
         let advice = "The records up to there are imported. It is safe to run the import again";
-        whole.map_err(|why| Failure::Message(Exit::NotFound, why).and(advice))
+        whole.map_err(|why| Failure::general(why).and(advice))
     }
 }
 

@@ -8,7 +8,10 @@ use dynamo_terminal::progress::Progress;
 use dynamo_test_support::chance::Chance;
 use serde_json::{Map, Value, json};
 
-use super::{declared::Declared, source::Source};
+use super::{
+    declared::{Declared, TypedName},
+    source::Source,
+};
 use crate::{plain, typed_csv};
 
 const SEEDS: u64 = 400;
@@ -71,8 +74,8 @@ struct Table {
 impl Table {
     fn new(key: &str, kind: &str) -> Self {
         let keys = [(key.to_owned(), kind.to_owned())];
-        let mut declared = Declared::of_keys(&keys).unwrap();
-        declared.attributes.push(("data".to_owned(), "B".to_owned()));
+        let mut declared = Declared::of_keys(&[TypedName::new(key, kind)]).unwrap();
+        declared.attributes.push(TypedName::new("data", "B"));
         Self { declared, format: ItemFormat::of_definition(&portable::with_keys(&keys).unwrap()).unwrap() }
     }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     Import,
-    declared::Declared,
+    declared::{Declared, TypedName},
     refusal,
     source::{RecordPosition, Source},
 };
@@ -160,7 +160,7 @@ fn named_by_input(
 }
 
 /// What to create, if the flags or the input say enough.
-fn to_create(name: &Name, settings: Option<&Dataset>, keys: &[(String, String)]) -> Result<Option<Dataset>, String> {
+fn to_create(name: &Name, settings: Option<&Dataset>, keys: &[TypedName]) -> Result<Option<Dataset>, String> {
     match name.clone() {
         Name::Bucket(_) if !keys.is_empty() => Err("--partition-key is for DynamoDB tables: add --table".to_owned()),
         Name::Bucket(name) => {
@@ -170,7 +170,8 @@ fn to_create(name: &Name, settings: Option<&Dataset>, keys: &[(String, String)])
             Ok(settings.and_then(Dataset::dynamodb_table).map(|table| DynamoDbTable { name, ..table.clone() }.into()))
         }
         Name::Table(name) => {
-            let definition = portable::with_keys(keys).map_err(|error| error.message().to_owned())?;
+            let keys = Vec::from_iter(keys.iter().map(|key| (key.name.clone(), key.kind.clone())));
+            let definition = portable::with_keys(&keys).map_err(|error| error.message().to_owned())?;
             Ok(Some(DynamoDbTable { name, definition, ..DynamoDbTable::default() }.into()))
         }
     }

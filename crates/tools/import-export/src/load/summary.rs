@@ -52,7 +52,7 @@ struct Held {
     differ: bool,
 }
 
-/// The result.
+/// What a command has done with its records.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Summary {
     /// Records that were written, or that match.
@@ -61,7 +61,7 @@ pub struct Summary {
     pub failures: u64,
     /// Keys that have siblings after their last write.
     pub siblings: u64,
-    /// The duration.
+    /// How long the command has run.
     pub seconds: f64,
     /// Whether the input was read to its end.
     pub complete: bool,

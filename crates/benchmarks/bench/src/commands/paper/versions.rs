@@ -93,7 +93,7 @@ impl Command {
 
     /// Makes one run, and repeats it if other processes have disturbed it.
     async fn edit(&self, session: &mut Session, round: u32, skew: f64) -> Result<Counts> {
-        let load = session.load(self.measured.cell(self.editors as usize));
+        let load = session.load_for(self.measured.cell(self.editors as usize));
         let mut tries = 1;
         loop {
             let what = format!("{} editors, skew {skew}", self.editors);

@@ -25,7 +25,7 @@ use tokio::{net::TcpStream, time::timeout};
 
 /// The access key of all nodes.
 pub const KEY_ID: &str = "bench";
-/// Its secret.
+/// The secret of that key. It guards nothing, because the nodes listen on loopback.
 pub const SECRET: &str = "only-for-nodes-on-loopback";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A node closes a connection after two idle minutes.

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     args,
-    failure::{Exit, Failure},
+    failure::Failure,
     moment::{self, Moment},
     output,
 };
@@ -363,7 +363,7 @@ impl Command {
                      meanwhile. Stop them, and restore again",
                     preview::differences(&checked.datasets)
                 );
-                return Err(Failure::Message(Exit::NotFound, message));
+                return Err(Failure::general(message));
             }
             restored.warnings.extend(checked.warnings);
         }

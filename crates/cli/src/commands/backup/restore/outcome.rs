@@ -47,7 +47,11 @@ impl RestoreReport {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.plan.warnings.iter().chain(self.restored.iter().flat_map(|restored| &restored.warnings)).cloned().collect()
+        let mut warnings = self.plan.warnings.clone();
+        if let Some(restored) = &self.restored {
+            warnings.extend_from_slice(&restored.warnings);
+        }
+        warnings
     }
 
     pub fn print_json(&self) -> Result<(), Failure> {

@@ -45,7 +45,7 @@ pub fn needs_winner(datasets: &[DatasetPlan]) -> bool {
 
 fn row(DatasetPlan { source, target, exists, expires, counts }: &DatasetPlan) -> Vec<String> {
     let name = if source.name == target.name { source.to_string() } else { format!("{source} as {}", target.name) };
-    let counts =
+    let [unchanged, changed, deleted, new] =
         [counts.unchanged, counts.changed, counts.deleted, counts.new].map(|keys| HumanCount(keys).to_string());
     let note = match (exists, expires) {
         (true, false) => "",
@@ -54,7 +54,7 @@ fn row(DatasetPlan { source, target, exists, expires, counts }: &DatasetPlan) ->
         (false, false) => "will be created",
         (false, true) => "will be created; TTL deletes expired items",
     };
-    [name].into_iter().chain(counts).chain([note.to_owned()]).collect()
+    vec![name, unchanged, changed, deleted, new, note.to_owned()]
 }
 
 /// The sum of the counts of all datasets.

@@ -96,7 +96,11 @@ impl Command {
 
 /// The datasets from the archive, and then those from a backup.
 fn all_datasets(plan: &RecoveryPlan) -> Vec<DatasetPlan> {
-    plan.datasets.iter().chain(plan.others.iter().flat_map(|others| &others.datasets)).cloned().collect()
+    let mut datasets = plan.datasets.clone();
+    if let Some(others) = &plan.others {
+        datasets.extend_from_slice(&others.datasets);
+    }
+    datasets
 }
 
 /// Names the state that was chosen, because the latest one may be another by the next run.
@@ -116,7 +120,11 @@ impl RecoveryReport {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.plan.warnings.iter().chain(self.restored.iter().flat_map(|restored| &restored.warnings)).cloned().collect()
+        let mut warnings = self.plan.warnings.clone();
+        if let Some(restored) = &self.restored {
+            warnings.extend_from_slice(&restored.warnings);
+        }
+        warnings
     }
 
     pub fn report(&self) -> Report {

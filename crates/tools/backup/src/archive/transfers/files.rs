@@ -6,12 +6,13 @@ use std::{collections::BTreeSet, io::Write, mem, ops::Range};
 
 use dynamo_dynamodb_server::ApiError;
 use dynamo_import_export::{
+    export::manifests::{CompleteExport, ListedFile},
     header,
-    written::{Written, WrittenFile},
 };
 use dynamo_table_layer::archive::transfer::{Export, Transfer};
 use dynamo_wire::v1::DynamoDbTable;
 use flate2::{Compression, write::GzEncoder};
+use jiff::Timestamp;
 use md5::{Digest, Md5};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -62,7 +63,7 @@ struct Checkpoint {
     /// The ID of the base, and the export's time. The checkpoint holds only for these.
     source: (String, u64),
     position: Position,
-    files: Vec<WrittenFile>,
+    files: Vec<ListedFile>,
     bytes: u64,
 }
 
@@ -163,7 +164,7 @@ impl<'a> ExportFiles<'a> {
             packed.map_err(|why| Error::Damaged(format!("an item can't be read: {}", why.message())))?;
         let key = format!("{}{:032x}.json.gz", self.data_prefix(), u128::from_be_bytes(md5));
         self.bucket.put(&key, content.into()).await?;
-        self.checkpoint.files.push(WrittenFile { key, items, md5 });
+        self.checkpoint.files.push(ListedFile { key, items, md5 });
         self.checkpoint.bytes += item_bytes;
         self.line_bytes = 0;
         self.report();
@@ -192,14 +193,14 @@ impl<'a> ExportFiles<'a> {
         let dataset = table.into();
         let started = timestamp(self.job.order.started_ms * 1000);
         let header = header::write(&dataset, &window.cluster, started, b"");
-        let written = Written {
+        let export = CompleteExport {
             dataset: &dataset,
             header: &header,
             started,
             bytes: self.checkpoint.bytes,
             files: &self.checkpoint.files,
         };
-        for (name, text) in written.manifests(&self.summary(written.summary())) {
+        for (name, text) in export.manifests(&self.summary(export.summary(Timestamp::now()))) {
             self.bucket.put(&format!("{}{}/{name}", self.job.order.prefix, self.job.order.id), text.into()).await?;
         }
         Ok(())

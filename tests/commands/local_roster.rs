@@ -169,9 +169,9 @@ fn a_node_that_can_not_be_started_keeps_nobody_else_from_it_and_is_emptied_on_re
 
     let local = Local::open(dir.path(), port).unwrap();
     assert_eq!(local.ids(), ["node-1", "node-3"]);
-    let told = fs::read_to_string(dir.path().join("supervisor.log")).unwrap();
+    let log = fs::read_to_string(dir.path().join("supervisor.log")).unwrap();
     for says in ["node-2 is missing", "identity.yaml is damaged", "restart-node node-2", "replace-node node-2"] {
-        assert!(told.contains(says), "{says}: {told}");
+        assert!(log.contains(says), "{says}: {log}");
     }
     assert!(local.ask(&json!({"restart": "node-2"}))["failed"].as_str().unwrap().contains("is damaged"));
     assert_eq!(local.ask(&json!({"replace": "node-2"}))["done"]["id"], "node-2");

@@ -139,30 +139,30 @@ async fn channel(address: String) -> Channel {
 }
 
 /// The headers of a known node, or of one from another cluster.
-fn headers(stranger: bool) -> HeaderMap {
-    let cluster = if stranger { "elsewhere" } else { "local" };
+fn headers(is_other_cluster: bool) -> HeaderMap {
+    let cluster = if is_other_cluster { "elsewhere" } else { "local" };
     let said =
         [(CLUSTER_METADATA, cluster), (NODE_METADATA, &uuid_of(8)), (PROTOCOL_METADATA, &PEER_PROTOCOL.to_string())];
     said.into_iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
 }
 
 /// Sends a message, and ignores the response. A stream is read to its end.
-async fn tell(channel: Channel, method: &'static str, bytes: Bytes, stranger: bool) {
+async fn send(channel: Channel, method: &'static str, bytes: Bytes, is_other_cluster: bool) {
     let mut grpc = Grpc::new(channel);
     grpc.ready().await.unwrap();
     let mut request = Request::new(futures_util::stream::iter([bytes]));
-    *request.metadata_mut() = MetadataMap::from_headers(headers(stranger));
+    *request.metadata_mut() = MetadataMap::from_headers(headers(is_other_cluster));
     let Ok(response) = grpc.streaming(request, method.parse().unwrap(), Raw).await else { return };
     let mut responses = response.into_inner();
     while let Ok(Some(_)) = responses.message().await {}
 }
 
 /// Sends a message over a separate connection in frames, after a valid opening.
-async fn tell_in_frames(address: SocketAddr, path: &'static str, bytes: Bytes, stranger: bool) {
+async fn send_in_frames(address: SocketAddr, path: &'static str, bytes: Bytes, is_other_cluster: bool) {
     let mut connection = TcpStream::connect(address).await.unwrap();
-    let call = Call { path: path.to_owned(), headers: headers(stranger) };
+    let call = Call { path: path.to_owned(), headers: headers(is_other_cluster) };
     if dynamo_frames::open(&mut connection, &call).await.is_err() {
-        return assert!(stranger, "{path} was refused");
+        return assert!(is_other_cluster, "{path} was refused");
     }
     // The node may close the connection at once, or wait for the rest of the message.
     let _ = connection.write_all(&bytes).await;
@@ -179,7 +179,7 @@ fn spoiled_messages_to_every_method_do_no_harm() {
     let cluster = Cluster::start(3, &["--zones", "3", "--set", "cluster.name=local"]);
     cluster.ok(&["put", "k", "v"]);
     let pids: Vec<u32> = ["node-1", "node-2", "node-3"].map(|node| cluster.pid(node)).into();
-    let seed = dynamo_test_support::chance::seed();
+    let seed = dynamo_test_support::random::seed();
     let mut random = StdRng::seed_from_u64(seed);
     let client: SocketAddr = cluster.endpoint.parse().unwrap();
     let peer = SocketAddr::new(client.ip(), client.port() + 1000);
@@ -191,14 +191,14 @@ fn spoiled_messages_to_every_method_do_no_harm() {
             for round in 0..ROUNDS {
                 let (method, message) = &methods[round % methods.len()];
                 let bytes = spoiled(message, &mut random);
-                let stranger = random.random_ratio(1, 8);
-                let told = async {
+                let is_other_cluster = random.random_ratio(1, 8);
+                let call = async {
                     match *method {
-                        SESSION_PATH | EXCHANGE_PATH => tell_in_frames(address, method, bytes, stranger).await,
-                        _ => tell(channel.clone(), method, bytes, stranger).await,
+                        SESSION_PATH | EXCHANGE_PATH => send_in_frames(address, method, bytes, is_other_cluster).await,
+                        _ => send(channel.clone(), method, bytes, is_other_cluster).await,
                     }
                 };
-                tokio::time::timeout(std::time::Duration::from_secs(30), told).await.expect("every call ends");
+                tokio::time::timeout(std::time::Duration::from_secs(30), call).await.expect("every call ends");
             }
         }
     });

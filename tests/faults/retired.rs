@@ -30,11 +30,11 @@ fn reads_all(nodes: &Nodes, keys: usize) {
 fn a_disk_that_left_comes_back_as_a_new_node_once_it_is_told_to_be_empty() {
     let (nodes, left) = one_has_left();
     (20..40).for_each(|number| drop(nodes.ok(&["put", &format!("key-{number}"), "v"])));
-    let told = format!("set node.retired to {left},");
-    assert!(nodes.refuses_to_start("node-4").contains(&told), "{}", nodes.log("node-4"));
+    let advice = format!("set node.retired to {left},");
+    assert!(nodes.refuses_to_start("node-4").contains(&advice), "{}", nodes.log("node-4"));
     // The number of an earlier incarnation does not apply to this disk.
     nodes.launch_with("node-4", &["--set", &format!("node.retired={}", left - 1)]);
-    assert!(nodes.has_ended("node-4").contains(&told));
+    assert!(nodes.has_ended("node-4").contains(&advice));
     assert_eq!(nodes.incarnation("node-4"), left);
 
     let retired = format!("node.retired={left}");

@@ -50,24 +50,24 @@ async fn add(client: &Client, bucket: &str, set: usize, element: &str) -> Result
 
 /// Shared by the test and the writers.
 #[derive(Default)]
-struct Going {
+struct Progress {
     stop: AtomicBool,
     taken: AtomicUsize,
 }
 
 /// Adds elements until it is stopped. Returns the acknowledged ones, by set.
-async fn write(client: Client, bucket: &'static str, writer: usize, going: Arc<Going>) -> Vec<Elements> {
+async fn write(client: Client, bucket: &'static str, writer: usize, progress: Arc<Progress>) -> Vec<Elements> {
     let mut acknowledged = vec![Elements::new(); SETS];
     let mut random = StdRng::seed_from_u64(writer as u64);
     for number in 0.. {
-        if going.stop.load(Ordering::Relaxed) {
+        if progress.stop.load(Ordering::Relaxed) {
             break;
         }
         let set = random.random_range(0..SETS);
         let element = format!("{writer}-{number}");
         if add(&client, bucket, set, &element).await.is_ok() {
             acknowledged[set].insert(element);
-            going.taken.fetch_add(1, Ordering::Relaxed);
+            progress.taken.fetch_add(1, Ordering::Relaxed);
         }
         tokio::time::sleep(Duration::from_millis(random.random_range(1..20))).await;
     }
@@ -75,11 +75,11 @@ async fn write(client: Client, bucket: &'static str, writer: usize, going: Arc<G
 }
 
 /// Kills one or two nodes at a time and starts them again, until the time is over and enough was written.
-fn trouble(cluster: &Cluster, random: &mut StdRng, going: &Going) {
+fn kill_and_restart_nodes(cluster: &Cluster, random: &mut StdRng, progress: &Progress) {
     let seconds = std::env::var("DYNAMO_TEST_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SECONDS);
     let until = Instant::now() + Duration::from_secs(seconds);
     for kills in 0.. {
-        let taken = going.taken.load(Ordering::Relaxed);
+        let taken = progress.taken.load(Ordering::Relaxed);
         if Instant::now() >= until && taken > ENOUGH {
             return;
         }
@@ -99,15 +99,15 @@ fn nothing_acknowledged_is_missing(bucket: &'static str, flags: &[&str]) {
     let cluster = Cluster::start(5, &["--zones", "3"]);
     let create: Vec<&str> = ["bucket", "create", bucket].iter().chain(flags).copied().collect();
     cluster.ok(&create);
-    let seed = dynamo_test_support::chance::seed();
+    let seed = dynamo_test_support::random::seed();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let going = Arc::new(Going::default());
+    let progress = Arc::new(Progress::default());
     let acknowledged: Vec<Elements> = runtime.block_on(async {
         let client = Client::connect(Config::new(cluster.endpoints())).await.unwrap();
         let writers: Vec<_> =
-            (0..WRITERS).map(|writer| tokio::spawn(write(client.clone(), bucket, writer, going.clone()))).collect();
-        tokio::task::block_in_place(|| trouble(&cluster, &mut StdRng::seed_from_u64(seed), &going));
-        going.stop.store(true, Ordering::Relaxed);
+            (0..WRITERS).map(|writer| tokio::spawn(write(client.clone(), bucket, writer, progress.clone()))).collect();
+        tokio::task::block_in_place(|| kill_and_restart_nodes(&cluster, &mut StdRng::seed_from_u64(seed), &progress));
+        progress.stop.store(true, Ordering::Relaxed);
         let mut all = vec![Elements::new(); SETS];
         for writer in writers {
             all.iter_mut().zip(writer.await.unwrap()).for_each(|(all, own)| all.extend(own));

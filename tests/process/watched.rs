@@ -123,12 +123,12 @@ fn health(nodes: &Nodes, name: &str) -> Vec<i32> {
     runtime.block_on(async {
         let endpoint = Endpoint::from_shared(format!("http://{}", nodes.endpoint(name))).unwrap();
         let mut client = HealthClient::new(endpoint.connect().await.unwrap());
-        let mut told = Vec::new();
+        let mut statuses = Vec::new();
         for service in ["", "dynamo.v1.Kv", "dynamo.v1.Admin", "dynamo.v1.RingAdmin", "dynamo.v1.Tables"] {
             let request = HealthCheckRequest { service: service.to_owned() };
-            told.push(client.check(request).await.unwrap().into_inner().status);
+            statuses.push(client.check(request).await.unwrap().into_inner().status);
         }
-        told
+        statuses
     })
 }
 

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, env};
 
 use dynamo_test_cluster::{nodes::zone, tables, user::Running};
-use dynamo_test_support::{chance::Chance, processes::Signal};
+use dynamo_test_support::{processes::Signal, random::SeededRng};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -40,7 +40,7 @@ struct Life {
     model: Model,
     /// The times that can be restored, each with the ID of the backup before it.
     marks: Vec<(Timestamp, String, Model)>,
-    chance: Chance,
+    rng: SeededRng,
     /// Makes names new.
     counter: usize,
 }
@@ -49,7 +49,7 @@ const ARCHIVER: &str = "--all-tables --new-cluster --backup-every 20s";
 
 impl Life {
     fn below(&mut self, limit: usize) -> usize {
-        self.chance.index(limit)
+        self.rng.index(limit)
     }
 
     fn fresh(&mut self, prefix: &str) -> String {
@@ -239,8 +239,8 @@ fn a_data_set_outlives_its_nodes_its_disks_and_its_clusters() {
     let site = Site::start("first", 3);
     let seed = number("DYNAMO_SEED", 1);
     let archiver = site.archiver(ARCHIVER);
-    let chance = Chance(seed);
-    let mut life = Life { site, archiver, model: Model::default(), marks: Vec::new(), chance, counter: 0 };
+    let rng = SeededRng(seed);
+    let mut life = Life { site, archiver, model: Model::default(), marks: Vec::new(), rng, counter: 0 };
     life.take(AddTable);
     life.write();
     life.take(Mark);

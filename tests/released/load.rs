@@ -26,7 +26,7 @@ const ITEMS: &str = "Items";
 
 /// Shared by the test and the clients.
 #[derive(Default)]
-struct Going {
+struct Progress {
     stop: AtomicBool,
     written: AtomicUsize,
     items: AtomicUsize,
@@ -34,50 +34,50 @@ struct Going {
 
 /// What a client has written, and which of its requests failed. Each key's value is its own name.
 #[derive(Default)]
-struct Told {
+struct ClientReport {
     written: Vec<String>,
     failed: Vec<String>,
 }
 
 /// Writes one key after the other. After each write, reads the first key and one from the middle again.
-async fn write_and_read(config: Config, bucket: &'static str, name: String, going: Arc<Going>) -> Told {
+async fn write_and_read(config: Config, bucket: &'static str, name: String, progress: Arc<Progress>) -> ClientReport {
     let client = Client::connect(config).await.expect("the nodes are up");
-    let mut told = Told::default();
+    let mut report = ClientReport::default();
     for number in 0.. {
-        if going.stop.load(Ordering::Relaxed) {
+        if progress.stop.load(Ordering::Relaxed) {
             break;
         }
         let key = format!("{name}-{number}");
         if let Err(error) = client.put(Put::new(bucket, key.clone(), key.clone())).await {
-            told.failed.push(format!("put {key}: {error}"));
+            report.failed.push(format!("put {key}: {error}"));
             continue;
         }
-        told.written.push(key);
-        going.written.fetch_add(1, Ordering::Relaxed);
+        report.written.push(key);
+        progress.written.fetch_add(1, Ordering::Relaxed);
         tokio::time::sleep(PAUSE).await;
-        for key in [&told.written[0], &told.written[told.written.len() / 2]] {
+        for key in [&report.written[0], &report.written[report.written.len() / 2]] {
             match client.get(bucket, key.clone(), None).await {
                 // Only a strict bucket promises that a read finds each acknowledged write at once.
                 Ok(found) if found.values == [key.as_bytes()] || bucket != STRICT => {}
-                Ok(found) => told.failed.push(format!("get {key}: found {:?}", found.values)),
-                Err(error) => told.failed.push(format!("get {key}: {error}")),
+                Ok(found) => report.failed.push(format!("get {key}: found {:?}", found.values)),
+                Err(error) => report.failed.push(format!("get {key}: {error}")),
             }
         }
     }
-    told
+    report
 }
 
 /// Writes items through each node in turn, and reads them through the next. Returns how many it has written.
-fn write_and_read_items(api: &Api, going: &Going) -> usize {
+fn write_and_read_items(api: &Api, progress: &Progress) -> usize {
     let mut number = 0;
-    while !going.stop.load(Ordering::Relaxed) {
+    while !progress.stop.load(Ordering::Relaxed) {
         api.call(number, "PutItem", &json!({ "TableName": ITEMS, "Item": item(number) }));
         for read in [number, number / 2] {
             check_item(api, number + 1, read);
         }
         number += 1;
         std::thread::sleep(PAUSE);
-        going.items.store(number, Ordering::Relaxed);
+        progress.items.store(number, Ordering::Relaxed);
     }
     number
 }
@@ -94,8 +94,8 @@ fn check_item(api: &Api, node: usize, number: usize) {
 /// The running clients.
 pub struct Load {
     runtime: Runtime,
-    going: Arc<Going>,
-    clients: Vec<(&'static str, tokio::task::JoinHandle<Told>)>,
+    progress: Arc<Progress>,
+    clients: Vec<(&'static str, tokio::task::JoinHandle<ClientReport>)>,
     pub counters: Counters,
     api: Api,
     items: JoinHandle<usize>,
@@ -112,26 +112,26 @@ impl Load {
         });
         api.call(0, "CreateTable", &table);
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let going = Arc::new(Going::default());
+        let progress = Arc::new(Progress::default());
         let client = |(number, bucket): (usize, &'static str)| {
             let config = Config { timeout: TIMEOUT, ..nodes.client_config() };
-            let work = write_and_read(config, bucket, format!("{bucket}-{number}"), going.clone());
+            let work = write_and_read(config, bucket, format!("{bucket}-{number}"), progress.clone());
             (bucket, runtime.spawn(work))
         };
         let clients = ["default", STRICT, "default", STRICT].into_iter().enumerate().map(client).collect();
-        let its_api = api.clone();
-        let told = going.clone();
-        let items = std::thread::spawn(move || write_and_read_items(&its_api, &told));
-        Self { runtime, going, clients, counters: Counters::start(nodes, TIMEOUT), api, items }
+        let thread_api = api.clone();
+        let thread_progress = progress.clone();
+        let items = std::thread::spawn(move || write_and_read_items(&thread_api, &thread_progress));
+        Self { runtime, progress, clients, counters: Counters::start(nodes, TIMEOUT), api, items }
     }
 
     /// Waits until the clients have gone on for a while, and each node has taken an item.
     pub fn go_on(&self, nodes: &Nodes) {
-        let progress = || [&self.going.written, &self.going.items].map(|count| count.load(Ordering::Relaxed));
-        let [written, items] = progress();
+        let counts = || [&self.progress.written, &self.progress.items].map(|count| count.load(Ordering::Relaxed));
+        let [written, items] = counts();
         nodes.until("clients go on", || {
             assert!(!self.items.is_finished(), "the client of the DynamoDB API has failed");
-            let now = progress();
+            let now = counts();
             now[0] >= written + ENOUGH && now[1] > items + nodes.names().len()
         });
         self.counters.go_on(nodes, "in an upgrade");
@@ -139,13 +139,13 @@ impl Load {
 
     /// Stops the clients. No request may have failed, and all that they have written must be there.
     pub fn end(self, nodes: &Nodes) {
-        self.going.stop.store(true, Ordering::Relaxed);
+        self.progress.stop.store(true, Ordering::Relaxed);
         assert_eq!(self.counters.end(), []);
-        let mut told: Vec<(&str, Told)> = Vec::new();
+        let mut reports: Vec<(&str, ClientReport)> = Vec::new();
         for (bucket, client) in self.clients {
-            told.push((bucket, self.runtime.block_on(client).unwrap()));
+            reports.push((bucket, self.runtime.block_on(client).unwrap()));
         }
-        let failed: Vec<&String> = told.iter().flat_map(|(_, told)| &told.failed).collect();
+        let failed: Vec<&String> = reports.iter().flat_map(|(_, report)| &report.failed).collect();
         assert!(failed.is_empty(), "{} failed: {failed:#?}", failed.len());
 
         let items = self.items.join().unwrap();
@@ -154,8 +154,8 @@ impl Load {
         nodes.until_hints_drained();
         self.runtime.block_on(async {
             let client = Client::connect(nodes.client_config()).await.unwrap();
-            for (bucket, told) in told {
-                for key in told.written {
+            for (bucket, report) in reports {
+                for key in report.written {
                     let found = client.get(bucket, key.clone(), None).await.unwrap();
                     assert_eq!(found.values, [key.as_bytes()], "{bucket} {key}");
                 }

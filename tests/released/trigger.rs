@@ -19,7 +19,7 @@ const KEYS: [&str; 4] = ["a", "b", "c", "d"];
 const POISON: &str = "poison";
 
 fn until_it_has(handler: &Handler, text: &str, trigger: &mut Running) {
-    trigger.until(text, || KEYS.iter().all(|key| handler.texts(key).iter().any(|its| its == text)));
+    trigger.until(text, || KEYS.iter().all(|key| handler.texts(key).iter().any(|received| received == text)));
 }
 
 fn status(shop: &Shop, program: &Path) -> Value {
@@ -53,7 +53,7 @@ fn a_trigger_keeps_its_position_and_its_dead_letters_through_an_upgrade_and_the_
     };
 
     write("first");
-    // The second dead letter has two large images, so it is stored in pieces.
+    // The second dead letter has two large images, so it is stored in chunks.
     let poisons = ["x", "y"].map(|letter| letter.repeat(200_000));
     poisons.iter().for_each(|text| shop.put(POISON, text));
     write("second");

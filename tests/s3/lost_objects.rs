@@ -21,10 +21,10 @@ fn a_failed_restore_makes_the_archiver_replace_a_base_that_is_gone_or_lacks_a_pi
         user.ok("table create Orders --partition-key id:S");
         let mut archiver = user.start("backup archive --to backups --all-tables --every 200ms");
         archiver.wait_for_output("can be restored from");
-        let pieces = objects(&user, "pieces").len();
-        archiver.until("it has stored more pieces", || objects(&user, "pieces").len() > pieces + 20);
+        let segments = objects(&user, "pieces").len();
+        archiver.until("it has stored more pieces", || objects(&user, "pieces").len() > segments + 20);
 
-        let lost = if folder == "pieces" { pieces + 2 } else { 0 };
+        let lost = if folder == "pieces" { segments + 2 } else { 0 };
         fs::remove_file(&objects(&user, folder)[lost]).unwrap();
         let bases = objects(&user, "manifests").len();
         user.ok(r#"put --table Orders later {"state":"paid"}"#);

@@ -22,7 +22,7 @@ pub enum Fate {
     Say(u16, &'static str),
     /// The server executes it, and half of the response arrives.
     Cut,
-    /// The response arrives in pieces, with pauses.
+    /// The response arrives in chunks, with pauses.
     Slow,
     /// No response comes, and the connection stays open.
     Silence,
@@ -125,9 +125,9 @@ impl Shared {
             Fate::Cut => forward().and_then(|response| client.write_all(&response[..response.len() / 2])),
             Fate::Slow => {
                 let response = forward()?;
-                response.chunks(response.len() / 4 + 1).try_for_each(|piece| {
+                response.chunks(response.len() / 4 + 1).try_for_each(|chunk| {
                     thread::sleep(Duration::from_millis(25));
-                    client.write_all(piece)
+                    client.write_all(chunk)
                 })
             }
             Fate::Silence => io::copy(&mut client, &mut io::sink()).map(drop),

@@ -17,7 +17,7 @@ use dynamo_test_cluster::{
     cluster::{Cluster, dynamo},
     http::Response,
 };
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 use serde_json::{Value, json};
 
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
@@ -43,8 +43,8 @@ struct Content(u64, usize);
 impl Content {
     /// Its text can't be compressed.
     fn item(self, key: u64) -> Value {
-        let mut chance = Chance(self.0);
-        let text: String = (0..self.1 / 16).map(|_| format!("{:016x}", chance.draw())).collect();
+        let mut rng = SeededRng(self.0);
+        let text: String = (0..self.1 / 16).map(|_| format!("{:016x}", rng.draw())).collect();
         json!({ "k": { "N": key.to_string() }, "g": { "N": (self.0 % 1000).to_string() }, "v": { "S": text } })
     }
 }
@@ -61,7 +61,7 @@ struct Soak {
     cluster: Cluster,
     address: String,
     disks: Vec<PathBuf>,
-    chance: Chance,
+    rng: SeededRng,
     tables: Vec<Table>,
 }
 
@@ -85,7 +85,7 @@ impl Soak {
         let address = cluster.described()["nodes"][0]["dynamodb"].as_str().unwrap().replace("http://", "");
         // The test is outside of the cluster's namespace.
         let disk = |node| format!("/proc/{}/root{}/nodes/{node}", cluster.pid(node), cluster.dir().display()).into();
-        Soak { disks: NODES.map(disk).into(), cluster, address, chance: Chance(seed), tables: Vec::new() }
+        Soak { disks: NODES.map(disk).into(), cluster, address, rng: SeededRng(seed), tables: Vec::new() }
     }
 
     /// `None` if the cluster can't do it now.
@@ -131,7 +131,7 @@ impl Soak {
         self.call("CreateTable", &table);
         let status = || self.call("DescribeTable", &json!({ "TableName": name }))["Table"]["TableStatus"].take();
         self.cluster.until("the table is active", || status() == "ACTIVE");
-        let small = self.chance.pick(&[0, 50, 90, 100]).unwrap();
+        let small = self.rng.pick(&[0, 50, 90, 100]).unwrap();
         println!("{name} is of kind {kind}, with {small} % small items");
         self.tables.push(Table { name, small, items: BTreeMap::new() });
     }
@@ -181,12 +181,12 @@ impl Soak {
 
     /// Puts new items, and overwrites old ones in this share of the writes. Returns whether the cluster has taken them.
     fn put(&mut self, overwrites: u64) -> bool {
-        let table = self.chance.index(self.tables.len());
+        let table = self.rng.index(self.tables.len());
         let count = self.tables[table].items.len() as u64;
-        let is_small = self.chance.percent(self.tables[table].small);
-        let first = if self.chance.percent(overwrites) { self.chance.below(count + 1) } else { count };
+        let is_small = self.rng.percent(self.tables[table].small);
+        let first = if self.rng.percent(overwrites) { self.rng.below(count + 1) } else { count };
         let (items, least, more) = if is_small { (25, 500, 3_000) } else { (3, 5_000, 200_000) };
-        let content = |key| (key, Some(Content(self.chance.draw(), least + self.chance.index(more))));
+        let content = |key| (key, Some(Content(self.rng.draw(), least + self.rng.index(more))));
         let changes: Vec<_> = (first..first + items).map(content).collect();
         self.write(table, &changes)
     }
@@ -194,7 +194,7 @@ impl Soak {
     /// Deletes at least half of each table.
     fn delete(&mut self) {
         for table in (0..self.tables.len()).rev() {
-            let share = self.chance.pick(&[None, Some(55), Some(80), Some(100)]).unwrap();
+            let share = self.rng.pick(&[None, Some(55), Some(80), Some(100)]).unwrap();
             println!("deleting {share:?} % of {}", self.tables[table].name);
             let Some(share) = share else {
                 self.call("DeleteTable", &json!({ "TableName": self.tables[table].name }));
@@ -202,7 +202,7 @@ impl Soak {
                 continue;
             };
             let keys = self.tables[table].items.iter().filter(|(_, possible)| possible.iter().any(Option::is_some));
-            let mut keys: Vec<_> = keys.map(|(key, _)| (self.chance.draw(), *key)).collect();
+            let mut keys: Vec<_> = keys.map(|(key, _)| (self.rng.draw(), *key)).collect();
             keys.sort_unstable();
             keys.truncate(keys.len() * share / 100);
             for keys in keys.chunks(10) {

@@ -37,7 +37,7 @@ struct StoredHints {
     changed: Notify,
 }
 
-/// The share of background work that hints get (§6.5). The maintenance task divides background work into slices. This
+/// The share of background work that hints get (§6.5). The maintenance task divides the budget among the classes. This
 /// task keeps to its share.
 pub struct Pace {
     /// Whether there are hints that can be delivered now.

@@ -33,7 +33,7 @@ pub struct LocalNode(Box<dyn Borrow<Parts> + Send + Sync>);
 pub struct Parts {
     /// The ring, and the state of its members.
     pub cluster: Arc<Cluster>,
-    /// The buckets.
+    /// The buckets that requests can use, with their settings.
     pub buckets: Buckets,
     /// Seals and checks clients' contexts.
     pub contexts: ContextCodec,

@@ -88,7 +88,7 @@ fn nodes_are_killed_at_random_while_the_ring_changes() {
     let _turn = super::turn();
     let seconds = std::env::var("DYNAMO_TEST_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SECONDS);
     let until = Instant::now() + Duration::from_secs(seconds);
-    let seed = dynamo_test_support::chance::seed();
+    let seed = dynamo_test_support::random::seed();
     let nodes = Nodes::start(5);
     let load = Load::begin(&nodes);
     nodes.add("node-6", &zone(6));

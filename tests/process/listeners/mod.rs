@@ -1,7 +1,7 @@
 //! Holds all four listeners against the same refusals.
 
 mod audit;
-mod knock;
+mod raw_client;
 
 use dynamo_test_cluster::{
     nodes::Nodes,
@@ -10,18 +10,18 @@ use dynamo_test_cluster::{
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use self::knock::{Knocker, LISTENERS, Listener, Put, secret};
+use self::raw_client::{LISTENERS, Listener, Put, RawClient, secret};
 
 /// Three nodes with tokens and access keys of the same names, and a bucket and a table `things`.
-struct House {
+struct Fixture {
     nodes: Nodes,
-    knocker: Knocker,
+    client: RawClient,
     _pki: Pki,
 }
 
 const GOOD: Put<'_> = Put { who: Some("writer"), cluster: Some(CLUSTER), dataset: "things", key: "refused", bytes: 1 };
 
-impl House {
+impl Fixture {
     async fn new(sections: &Value) -> Self {
         let pki = Pki::new(3, &Authority::new("ours"));
         let tokens = pki.mount("tokens", &[("read.reader", &secret("reader")), ("client.writer", &secret("writer"))]);
@@ -34,22 +34,22 @@ impl House {
         settings.as_object_mut().unwrap().extend(sections.as_object().unwrap().clone());
         let nodes = Nodes::start_for(3, &settings, Some(pki.caller("boss")));
         nodes.ok(&["bucket", "create", "things"]);
-        let house = Self { knocker: Knocker::new(&nodes, &pki), nodes, _pki: pki };
+        let fixture = Self { client: RawClient::new(&nodes, &pki), nodes, _pki: pki };
         let table = json!({
             "TableName": "things", "BillingMode": "PAY_PER_REQUEST",
             "KeySchema": [{ "AttributeName": "k", "KeyType": "HASH" }],
             "AttributeDefinitions": [{ "AttributeName": "k", "AttributeType": "S" }],
         });
         for listener in LISTENERS {
-            house
-                .until(listener, Put { key: "first", ..GOOD }, "ok", async || house.call("CreateTable", &table).await)
+            fixture
+                .until(listener, Put { key: "first", ..GOOD }, "ok", async || fixture.call("CreateTable", &table).await)
                 .await;
         }
-        house
+        fixture
     }
 
     async fn call(&self, operation: &str, parameters: &Value) -> Value {
-        self.knocker.call("writer", operation, parameters).await
+        self.client.call("writer", operation, parameters).await
     }
 
     /// Repeats `before` and the put until that has this result. Returns the message.
@@ -58,7 +58,7 @@ impl House {
         let repeat = async {
             while last.0 != result {
                 before().await;
-                last = self.knocker.put(listener, put).await;
+                last = self.client.put(listener, put).await;
             }
         };
         let is_in_time = tokio::time::timeout(dynamo_test_cluster::cluster::TIMEOUT, repeat).await.is_ok();
@@ -75,11 +75,11 @@ impl House {
         loop {
             assert!(began.elapsed() < dynamo_test_cluster::cluster::TIMEOUT, "{listener:?} refuses nothing, or all");
             let keys = rounds.next().unwrap();
-            let puts = join_all(keys.iter().map(|key| self.knocker.put(listener, Put { key, bytes: 400_000, ..GOOD })));
+            let puts = join_all(keys.iter().map(|key| self.client.put(listener, Put { key, bytes: 400_000, ..GOOD })));
             let get = json!({ "TableName": "things", "Key": { "k": { "S": "first" } } });
-            let (results, other) = tokio::join!(puts, self.knocker.call("reader", "GetItem", &get));
+            let (results, other) = tokio::join!(puts, self.client.call("reader", "GetItem", &get));
             assert!(!other.to_string().contains("its share"), "{other}");
-            let refused = results.into_iter().zip(keys).find(|(its, _)| its.1.contains("its share"));
+            let refused = results.into_iter().zip(keys).find(|(result, _)| result.1.contains("its share"));
             if let Some(((name, _), key)) = refused.filter(|_| will_do(&other)) {
                 return (name, key);
             }
@@ -140,10 +140,10 @@ const REFUSALS: [(&str, Put<'_>, [&str; 4]); 6] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_listener_makes_the_same_refusals_and_writes_nothing() {
-    let house = House::new(&json!({})).await;
+    let fixture = Fixture::new(&json!({})).await;
     for (wrong, put, names) in REFUSALS {
         for (listener, expected) in LISTENERS.into_iter().zip(names).filter(|(_, name)| *name != "-") {
-            let (name, message) = house.knocker.put(listener, put).await;
+            let (name, message) = fixture.client.put(listener, put).await;
             assert_eq!(name, expected, "{wrong} at {listener:?}: {message}");
             // DynamoDB's own texts do not say it.
             assert!(
@@ -152,27 +152,27 @@ async fn every_listener_makes_the_same_refusals_and_writes_nothing() {
             );
         }
     }
-    house.check_unwritten(GOOD.key).await;
+    fixture.check_unwritten(GOOD.key).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_listener_refuses_an_overload_with_nothing_written_and_serves_other_callers() {
     // Eight calls may wait. A fast machine fills these places too, although no call would wait for too long there.
-    let house = House::new(&json!({ "limits": { "inflight": 16 } })).await;
+    let fixture = Fixture::new(&json!({ "limits": { "inflight": 16 } })).await;
     let names = ["ResourceExhausted OVERLOADED", "OVERLOADED", "503 OVERLOADED", "400 ThrottlingException"];
     for (listener, expected) in LISTENERS.into_iter().zip(names) {
-        let (name, key) = house.overload(listener, |get| get["Item"].is_object()).await;
+        let (name, key) = fixture.overload(listener, |get| get["Item"].is_object()).await;
         assert_eq!(name, expected);
-        house.until(listener, Put { key: "after", ..GOOD }, "ok", async || ()).await;
-        house.check_unwritten(&key).await;
+        fixture.until(listener, Put { key: "after", ..GOOD }, "ok", async || ()).await;
+        fixture.check_unwritten(&key).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_that_waits_too_long_for_its_turn_is_refused() {
-    let house = House::new(&json!({})).await;
-    house.nodes.kill("node-1");
-    house.nodes.restart_with("node-1", &["--set", "timeouts.request_ms=20", "--set", "timeouts.replica_ms=20"]);
+    let fixture = Fixture::new(&json!({})).await;
+    fixture.nodes.kill("node-1");
+    fixture.nodes.restart_with("node-1", &["--set", "timeouts.request_ms=20", "--set", "timeouts.replica_ms=20"]);
     // This listener has room for all waiting calls, so only their time can run out.
-    assert_eq!(house.overload(Listener::Frames, |_| true).await.0, "OVERLOADED");
+    assert_eq!(fixture.overload(Listener::Frames, |_| true).await.0, "OVERLOADED");
 }

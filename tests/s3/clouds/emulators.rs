@@ -26,8 +26,10 @@ pub struct Store {
     pub url: &'static str,
     /// Without credentials.
     pub flags: String,
-    /// Its code for a missing object, and for an overload.
-    pub codes: [&'static str; 2],
+    /// The store's error code for a missing object.
+    pub not_found_code: &'static str,
+    /// The store's error code when it is overloaded.
+    pub busy_code: &'static str,
     _server: Running,
     _owner: User,
 }
@@ -49,7 +51,7 @@ pub fn azure() -> Store {
     let proxy = Proxy::before(&address.to_string(), Adapter { request, response: |response| response });
     let flags = format!("--azure-endpoint {}/account", proxy.url);
     let url = "https://account.blob.localhost/backups/shop";
-    Store { proxy, url, flags, codes: ["BlobNotFound", "ServerBusy"], _server: server, _owner: owner }
+    Store { proxy, url, flags, not_found_code: "BlobNotFound", busy_code: "ServerBusy", _server: server, _owner: owner }
 }
 
 /// The emulator's XML API takes only signed uploads, and answers as its JSON API does.
@@ -76,7 +78,15 @@ pub fn gcs() -> Store {
     };
     let proxy = Proxy::before(&address.to_string(), Adapter { request, response });
     let flags = format!("--gcs-endpoint {}", proxy.url);
-    Store { proxy, url: "gs://backups/shop", flags, codes: ["NoSuchKey", "SlowDown"], _server: server, _owner: owner }
+    Store {
+        proxy,
+        url: "gs://backups/shop",
+        flags,
+        not_found_code: "NoSuchKey",
+        busy_code: "SlowDown",
+        _server: server,
+        _owner: owner,
+    }
 }
 
 fn with_query(head: &str, query: &str) -> String {

@@ -60,14 +60,14 @@ fn reads_part(head: &str) -> bool {
 
 /// The same through overloads, lost answers, and a gateway's 404, which must not pass for a missing object.
 fn get_through_faults(store: &Store, user: &User, credentials: &str) {
-    let faults = [Fate::Answer(503, store.codes[1]), Fate::Slow, Fate::Cut, Fate::Answer(429, ""), Fate::Pass];
+    let faults = [Fate::Answer(503, store.busy_code), Fate::Slow, Fate::Cut, Fate::Answer(429, ""), Fate::Pass];
     let mut faults = faults.into_iter().cycle();
     let mut gateway = Some(Fate::Answer(404, ""));
     store.proxy.rule(move |head| gateway.take_if(|_| reads_part(head)).or_else(|| faults.next()).unwrap());
     back_up_and_restore(store, user, credentials);
     assert!(store.proxy.did(Fate::Answer(404, "")));
 
-    store.proxy.only(reads_part, Fate::Answer(404, store.codes[0]));
+    store.proxy.only(reads_part, Fate::Answer(404, store.not_found_code));
     user.start(&format!("backup verify {} {} {credentials}", store.url, store.flags)).ends(1, "");
 }
 
@@ -129,7 +129,7 @@ fn an_archiver_stops_when_its_location_is_emptied() {
     let mut archiver = user.start(&format!("backup archive --to {place} --all-tables --every 500ms"));
     archiver.wait_for_output("can be restored from");
     let reads_object = |head: &str| head.starts_with("GET") && !head.contains("comp=list");
-    store.proxy.only(reads_object, Fate::Answer(404, store.codes[0]));
+    store.proxy.only(reads_object, Fate::Answer(404, store.not_found_code));
     archiver.ends(2, "has lost the archive of the table Orders");
 }
 

@@ -21,7 +21,9 @@ fn parent(bytes: u64) -> Option<(PathBuf, [(&'static str, u64); 2])> {
     let own = fs::read_to_string("/proc/self/cgroup").ok()?;
     let of = |wanted: &str| {
         let mut lines = own.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/"));
-        lines.find(|(controllers, _)| controllers.split(',').any(|its| its == wanted)).map(|(_, path)| path)
+        lines
+            .find(|(controllers, _)| controllers.split(',').any(|controller| controller == wanted))
+            .map(|(_, path)| path)
     };
     if let Some(path) = of("memory") {
         // A container sees its own group at the top.

@@ -12,7 +12,7 @@ use std::{
 };
 
 use dynamo_test_cluster::{cluster::TIMEOUT, http, nodes::Nodes};
-use dynamo_test_support::{chance::Chance, processes::Signal};
+use dynamo_test_support::{processes::Signal, random::SeededRng};
 use futures_util::{StreamExt, stream};
 use serde_json::json;
 use tokio::{runtime::Runtime, task::JoinSet};
@@ -112,18 +112,18 @@ impl Limited {
 
     /// Sends all these requests at once, most of them to one node. Another node may hang meanwhile, so that it misses
     /// writes and needs repairs.
-    fn round(&self, kinds: &[(Kind, usize)], chance: &mut Chance) {
-        let target = chance.index(NODES);
+    fn round(&self, kinds: &[(Kind, usize)], rng: &mut SeededRng) {
+        let target = rng.index(NODES);
         let mut clients = JoinSet::new();
-        let hanging = chance.percent(25).then(|| self.nodes.names()[(target + 1) % NODES].clone());
+        let hanging = rng.percent(25).then(|| self.nodes.names()[(target + 1) % NODES].clone());
         hanging.iter().for_each(|name| self.nodes.signal(name, Signal::STOP));
         for &(kind, count) in kinds {
-            let slow_percent = chance.below(3) * 50;
-            let elsewhere_percent = chance.below(2) * 50;
+            let slow_percent = rng.below(3) * 50;
+            let elsewhere_percent = rng.below(2) * 50;
             for _ in 0..count {
-                let node = if chance.percent(elsewhere_percent) { chance.index(NODES) } else { target };
-                let listeners = self.listeners(node, chance.percent(slow_percent));
-                let number = chance.index(1 << 20);
+                let node = if rng.percent(elsewhere_percent) { rng.index(NODES) } else { target };
+                let listeners = self.listeners(node, rng.percent(slow_percent));
+                let number = rng.index(1 << 20);
                 let client = async move { (kind, tokio::time::timeout(TIMEOUT, kind.send(&listeners, number)).await) };
                 clients.spawn_on(client, self.runtime.handle());
             }
@@ -150,15 +150,15 @@ impl Limited {
 #[test]
 fn no_mix_of_valid_requests_kills_a_node_with_1_gib() {
     let limited = Limited::start();
-    let seed = dynamo_test_support::chance::seed();
+    let seed = dynamo_test_support::random::seed();
     limited.fill();
-    let mut chance = Chance(seed);
+    let mut rng = SeededRng(seed);
     let until = Instant::now() + Duration::from_secs(number_in("DYNAMO_TEST_SECONDS"));
     loop {
         let mut kinds = KINDS;
-        kinds.sort_by_cached_key(|_| chance.draw());
-        limited.round(&kinds, &mut chance);
-        kinds.chunks(KINDS_AT_ONCE).for_each(|kinds| limited.round(kinds, &mut chance));
+        kinds.sort_by_cached_key(|_| rng.draw());
+        limited.round(&kinds, &mut rng);
+        kinds.chunks(KINDS_AT_ONCE).for_each(|kinds| limited.round(kinds, &mut rng));
         if Instant::now() >= until {
             break;
         }

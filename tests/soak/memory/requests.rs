@@ -143,7 +143,7 @@ impl Kind {
                 let gets = (0..1000).map(|at| get(["last", "table"][number % 2], spread(at))).collect();
                 let response =
                     listeners.grpc(async |channel| kv(channel).batch_get(BatchGetRequest { gets }).await).await?;
-                any_of(response.results.iter().map(|its| match &its.result {
+                any_of(response.results.iter().map(|part| match &part.result {
                     Some(batch_get_response::result::Result::Failure(failure)) => Some(failure),
                     _ => None,
                 }))
@@ -152,7 +152,7 @@ impl Kind {
                 let puts = (number..number + 15).map(put).collect();
                 let response =
                     listeners.grpc(async |channel| kv(channel).batch_put(BatchPutRequest { puts }).await).await?;
-                any_of(response.results.iter().map(|its| match &its.result {
+                any_of(response.results.iter().map(|part| match &part.result {
                     Some(batch_put_response::result::Result::Failure(failure)) => Some(failure),
                     _ => None,
                 }))
@@ -170,7 +170,7 @@ impl Kind {
                 let dataset = Some(Bucket { name: "default".into(), ..Bucket::default() }.into());
                 let store = StoreRequest { dataset, records: vec![record], keep_existing: true };
                 let response = listeners.grpc(async |channel| records(channel).store(store).await).await?;
-                any_of(response.results.iter().map(|its| its.failure.as_ref()))
+                any_of(response.results.iter().map(|part| part.failure.as_ref()))
             }
             Self::GrpcStatus => {
                 let status = async |channel| AdminClient::new(channel).status(StatusRequest::default()).await;

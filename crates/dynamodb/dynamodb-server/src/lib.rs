@@ -60,4 +60,5 @@ pub use limits::{LimitKind, Meter, TableLimits};
 pub use operation::Operation;
 pub use partiql::{StatementOutline, is_select};
 pub use program::{evaluate, is_deletion};
+pub use tables::TABLE_EXISTS;
 pub use value::{is_whole_json, number::sortable_number, whole_json};

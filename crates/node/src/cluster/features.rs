@@ -79,8 +79,8 @@ impl Feature {
 
     /// Refuses while a member is down.
     pub fn check_members(self, config: &RingConfig, gossip: &Gossip, me: NodeId) -> Result<(), Refused> {
-        let is_heard = |member: &Member| gossip.info(member.id).is_some_and(|info| info.incarnation != 0);
-        let is_up = |member: &Member| member.id == me || (is_heard(member) && gossip.state(member.id) == PeerState::Up);
+        let is_known = |member: &Member| gossip.info(member.id).is_some_and(|info| info.incarnation != 0);
+        let is_up = |member: &Member| member.id == me || (is_known(member) && gossip.state(member.id) == PeerState::Up);
         match names(members(config).filter(|member| !is_up(member))) {
             Some(down) => Err(self.lacks_nodes(&down)),
             None => Ok(()),

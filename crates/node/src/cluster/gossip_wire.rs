@@ -220,8 +220,8 @@ pub fn bucket_from_wire(bucket: GossipBucket) -> Option<Bucket> {
 #[cfg(test)]
 mod tests {
     use dynamo_test_support::{
-        chance::{Chance, seed},
         fuzz::with_random_bytes,
+        random::{SeededRng, seed},
     };
     use prost::Message as _;
 
@@ -303,12 +303,12 @@ mod tests {
     #[test]
     fn rubbish_is_no_message_or_one_that_can_be_sent_on() {
         let examples: Vec<_> = examples().into_iter().map(|message| to_wire(message).encode_to_vec()).collect();
-        let mut chance = Chance(seed());
+        let mut rng = SeededRng(seed());
         with_random_bytes(50_000, |tail| {
-            let mut bytes = examples.get(chance.index(examples.len() + 1)).cloned().unwrap_or_default();
-            for _ in 0..chance.below(4) {
-                let place = chance.index(bytes.len());
-                bytes.get_mut(place).into_iter().for_each(|byte| *byte ^= chance.draw() as u8);
+            let mut bytes = examples.get(rng.index(examples.len() + 1)).cloned().unwrap_or_default();
+            for _ in 0..rng.below(4) {
+                let place = rng.index(bytes.len());
+                bytes.get_mut(place).into_iter().for_each(|byte| *byte ^= rng.draw() as u8);
             }
             bytes.extend_from_slice(tail);
             if let Some(message) = decoded(&bytes) {

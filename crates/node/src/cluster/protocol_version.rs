@@ -12,9 +12,9 @@ use dynamo_wire::{PEER_PROTOCOL, PEER_PROTOCOL_LOWEST};
 /// The protocol versions that a node knows, from the oldest to the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Versions {
-    /// The oldest.
+    /// The oldest version that the node speaks.
     pub lowest: u32,
-    /// The newest.
+    /// The newest version that the node speaks.
     pub highest: u32,
 }
 

@@ -135,7 +135,7 @@ impl View {
         quickest_by_zone.into_values().max().unwrap_or(0)
     }
 
-    /// The ring.
+    /// The ring that this node has adopted.
     pub fn ring(&self) -> &Ring {
         self.config.ring()
     }

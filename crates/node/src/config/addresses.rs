@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn others_get_the_host_of_the_nodes_address_in_place_of_all_addresses() {
         let mut config = founder("10.0.0.5:8400", "");
-        for (listen, advertised, told) in [
+        for (listen, advertised, expected) in [
             ("0.0.0.0:7400", None, "10.0.0.5:7400"),
             ("[::]:7401", None, "10.0.0.5:7401"),
             ("10.0.0.6:7400", None, "10.0.0.6:7400"),
@@ -150,7 +150,7 @@ mod tests {
         ] {
             config.node.client_listen = listen.into();
             config.node.advertise_client = advertised.map(str::to_owned);
-            assert_eq!(config.this_node().client_address, told);
+            assert_eq!(config.this_node().client_address, expected);
             let replaced = is_wildcard(advertised.unwrap_or(listen));
             assert_eq!(config.addresses_replaced().len(), usize::from(replaced), "{listen} {advertised:?}");
         }

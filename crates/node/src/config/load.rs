@@ -182,10 +182,13 @@ fn quoted(error: &str) -> Option<&str> {
 
 /// Rewords a parser error for users, and adds a suggestion.
 fn explain(key: &str, error: &str, position: &str) -> String {
+    const EXPECTED_NUMBER: &str = "expected a whole number";
+
+    // The parser's errors have no kinds, so their text is all that tells them apart.
     let mut message = error.to_owned();
     // The parser names the Rust type of a number. Users need its bounds.
     for (_, _, bounds) in Config::default().numbers().into_iter().filter(|(bounded, ..)| *bounded == key) {
-        let expected = format!("expected a whole number from {} to {}", bounds.start(), bounds.end());
+        let expected = format!("{EXPECTED_NUMBER} from {} to {}", bounds.start(), bounds.end());
         for number in ["expected u8", "expected u32", "expected u64", "expected usize"] {
             message = message.replace(number, &expected);
         }
@@ -194,9 +197,7 @@ fn explain(key: &str, error: &str, position: &str) -> String {
         Some("a list is written [a, b]".to_owned())
     } else if error.contains("expected a string") {
         Some("put it in quotes".to_owned())
-    } else if quoted(error).is_some_and(|text| text.parse::<u64>().is_ok())
-        && message.contains("expected a whole number")
-    {
+    } else if quoted(error).is_some_and(|text| text.parse::<u64>().is_ok()) && message.contains(EXPECTED_NUMBER) {
         Some("a number has no quotes".to_owned())
     } else {
         keys::hint(error)

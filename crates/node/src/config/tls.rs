@@ -218,8 +218,8 @@ mod tests {
         for (key, _) in TlsConfig::default().given() {
             let (_, name) = key.split_once('.').unwrap();
             let config: Config = super::super::from_yaml(&format!("tls: {{mode: plaintext, {name}: /x}}")).unwrap();
-            let told = config.problems().into_iter().find(|problem| problem.key == "tls.mode").unwrap();
-            assert!(told.text.contains(key), "{told}");
+            let found = config.problems().into_iter().find(|problem| problem.key == "tls.mode").unwrap();
+            assert!(found.text.contains(key), "{found}");
         }
     }
 }

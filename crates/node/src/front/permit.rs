@@ -154,7 +154,7 @@ impl Permit {
 
     /// What keeps the limits of a DynamoDB call, if it can meet any.
     pub fn meter(&self) -> Option<&dyn Meter> {
-        let is_limited = self.0.principal.caller.units != [None; 2] || self.table_limits() != TableLimits::Ignore;
+        let is_limited = self.0.principal.caller.is_limited() || self.table_limits() != TableLimits::Ignore;
         is_limited.then_some(self)
     }
 
@@ -279,7 +279,7 @@ impl Meter for Permit {
 
     fn key_limit(&self, direction: Direction) -> Option<Limit> {
         let caller = &self.0.principal.caller;
-        caller.units[direction as usize].map(|units| Limit { id: LimitId::of_caller(caller, direction), units })
+        caller.units(direction).map(|units| Limit { id: LimitId::of_caller(caller, direction), units })
     }
 
     fn take(&self, demands: &[(Limit, Demand)]) -> Result<(), usize> {

@@ -132,10 +132,10 @@ impl Queue {
             self.wake.notify_one();
             permit.node().front.report_due.notify_one();
         }
-        let Some(seat) = queue_permit else { return Some(QueueEntrance { queue: self, fair_queue, claim }) };
+        let Some(queue_permit) = queue_permit else { return Some(QueueEntrance { queue: self, fair_queue, claim }) };
         drop(fair_queue);
 
-        permit.hold_queue_permit(seat, now_us);
+        permit.hold_queue_permit(queue_permit, now_us);
         None
     }
 

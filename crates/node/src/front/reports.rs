@@ -27,7 +27,7 @@ use crate::{
 
 /// The usual time between two rounds of reports.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// The least time between two rounds, if a limit has urgent news.
+/// The least time between two rounds, if a limit has an urgent update.
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// A larger cluster takes several rounds to reach all peers.
 const PEERS_IN_A_ROUND: usize = 12;

@@ -29,8 +29,14 @@ pub(super) enum ThrottleReason {
 }
 
 impl ThrottleReason {
-    /// The values of the label `reason`, in the order of the variants.
-    const LABELS: [&str; 3] = ["overload", "key", "table"];
+    /// The value of the label `reason`.
+    fn label(self) -> &'static str {
+        match self {
+            Self::Overload => "overload",
+            Self::KeyLimit => "key",
+            Self::TableLimit => "table",
+        }
+    }
 }
 
 pub(super) struct UsageMetrics {
@@ -52,8 +58,9 @@ struct Pairs {
 struct Series {
     read: UnitCounter,
     written: UnitCounter,
-    /// By [`ThrottleReason`].
-    throttled: [Counter; 3],
+    overloaded: Counter,
+    over_key_limit: Counter,
+    over_table_limit: Counter,
     group: SeriesGroup,
 }
 
@@ -81,8 +88,18 @@ impl Series {
             |direction| UnitCounter { halves: AtomicU64::new(0), units: counter(UNITS, "direction", direction) };
         let read = unit_counter("read");
         let written = unit_counter("write");
-        let throttled = ThrottleReason::LABELS.map(|reason| counter(THROTTLED, "reason", reason));
-        Self { read, written, throttled, group }
+        let overloaded = counter(THROTTLED, "reason", ThrottleReason::Overload.label());
+        let over_key_limit = counter(THROTTLED, "reason", ThrottleReason::KeyLimit.label());
+        let over_table_limit = counter(THROTTLED, "reason", ThrottleReason::TableLimit.label());
+        Self { read, written, overloaded, over_key_limit, over_table_limit, group }
+    }
+
+    fn throttled(&self, reason: ThrottleReason) -> &Counter {
+        match reason {
+            ThrottleReason::Overload => &self.overloaded,
+            ThrottleReason::KeyLimit => &self.over_key_limit,
+            ThrottleReason::TableLimit => &self.over_table_limit,
+        }
     }
 }
 
@@ -130,7 +147,7 @@ impl UsageMetrics {
     }
 
     pub fn throttled(&self, caller: &Caller, dataset: &str, reason: ThrottleReason) {
-        self.with_series(caller, dataset, |series| series.throttled[reason as usize].increment(1));
+        self.with_series(caller, dataset, |series| series.throttled(reason).increment(1));
     }
 
     /// Drops the series of tables and buckets that are gone.

@@ -140,7 +140,7 @@ impl Sampler {
         for Hit { dataset, key_length, usage } in batch.hits.drain(..) {
             let key = keys.split_off(..key_length).expect("each hit has its key");
             // In the order of `MEASURES`.
-            let amounts = match usage {
+            let amounts: [usize; MEASURES.len()] = match usage {
                 Usage::Read => [1, 0, 0],
                 Usage::Found(bytes) => [0, 0, bytes],
                 Usage::Write(bytes) => [0, 1, bytes],

@@ -30,7 +30,7 @@ const DISCARDED: &str = "store.discarded";
 pub struct Identity {
     /// The format of the file.
     pub format: u32,
-    /// The cluster.
+    /// The name of the cluster to which the data belongs.
     pub cluster: String,
     /// The node's name.
     pub name: String,
@@ -170,7 +170,7 @@ pub enum IdentityError {
          was changed; give this node its own node.data_dir"
     )]
     Another {
-        /// The directory.
+        /// The path of the data directory.
         dir: String,
         /// The node that it belongs to.
         found: String,
@@ -187,7 +187,7 @@ pub enum IdentityError {
          changed; run the newer version"
     )]
     Newer {
-        /// The directory.
+        /// The path of the data directory.
         dir: String,
         /// The format found.
         found: u32,
@@ -198,7 +198,7 @@ pub enum IdentityError {
          the node be rebuilt from its replicas"
     )]
     Damaged {
-        /// The file.
+        /// The path of the damaged file.
         path: String,
         /// What is wrong.
         what: String,
@@ -209,7 +209,7 @@ pub enum IdentityError {
          was lost: move the directory away and let the node be rebuilt from its replicas"
     )]
     Missing {
-        /// The directory.
+        /// The path of the data directory.
         dir: String,
     },
     /// Another process uses the directory.
@@ -218,13 +218,13 @@ pub enum IdentityError {
          node.data_dir"
     )]
     InUse {
-        /// The directory.
+        /// The path of the data directory.
         dir: String,
     },
     /// The system refused.
     #[error("{dir} can't be used: {error}")]
     Io {
-        /// The directory.
+        /// The path of the data directory.
         dir: String,
         /// The error of the system.
         error: io::Error,

@@ -1,5 +1,7 @@
-//! Gives [the router of the links](dynamo_node_drivers::links) this node's gossip, requests, tables, hinted handoff and
-//! maintenance.
+//! Passes on what happens on the links to peers: a stream opens, a reply arrives, or a stream ends.
+//!
+//! [`dynamo_node_drivers::links`] decides which parts of the node learn of an event, and in which order. This module is
+//! its host, and only calls those parts: gossip, requests, tables, hinted handoff and maintenance.
 
 use std::sync::Arc;
 
@@ -27,21 +29,22 @@ pub struct LinkRouter {
     pub membership: Arc<Membership>,
 }
 
+/// The links of all peers call the router at once, so it is shared. The functions of [`links`] want a mutable host. So
+/// the host is the reference `&LinkRouter`, and each call passes its own copy of that as `&mut &*self`.
 impl LinkEvents for LinkRouter {
-    fn up(&self, peer: NodeId, class: Class) {
+    fn on_stream_open(&self, peer: NodeId, class: Class) {
         links::on_stream_open(peer, class, &mut &*self);
     }
 
-    fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
+    fn on_reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
         links::on_reply(peer, class, reply, &mut &*self);
     }
 
-    fn down(&self, peer: NodeId, class: Class, lost: Lost) {
+    fn on_stream_end(&self, peer: NodeId, class: Class, lost: Lost) {
         links::on_stream_end(peer, class, lost, &mut &*self);
     }
 }
 
-/// The host is a shared reference, because the links of all peers call it at once.
 impl ClientHost for &LinkRouter {
     type ReplyPermit = OwnedPermit<ReplicaReply>;
 
@@ -49,19 +52,19 @@ impl ClientHost for &LinkRouter {
         self.node.cluster.view().peer(peer).map(|peer| peer.availability())
     }
 
-    fn bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply) {
+    fn on_bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply) {
         coordinator::on_reply(peer, reply, &mut NodeHost::new(&self.node));
     }
 
-    fn bucket_stream_end(&mut self, peer: NodeId, lost: Lost) {
+    fn on_bucket_stream_end(&mut self, peer: NodeId, lost: Lost) {
         requests::peer_lost(&self.node, peer, lost);
     }
 
-    fn table_response(&mut self, _: NodeId, response: TableMessage) {
+    fn on_table_response(&mut self, _: NodeId, response: TableMessage) {
         tables::on_response(&self.node, response);
     }
 
-    fn table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost) {
+    fn on_table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost) {
         tables::on_stream_end(&self.node, peer, class, lost);
     }
 
@@ -69,7 +72,7 @@ impl ClientHost for &LinkRouter {
         self.membership.on_activity(peer);
     }
 
-    fn peer_failed(&mut self, peer: NodeId, lost: Lost) {
+    fn on_peer_failed(&mut self, peer: NodeId, lost: Lost) {
         self.membership.on_failure(peer, lost);
     }
 

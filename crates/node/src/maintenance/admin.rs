@@ -22,7 +22,7 @@ pub enum AdminRequest {
     },
     /// Create a bucket, or take a step of its deletion.
     ChangeBuckets {
-        /// The change.
+        /// What the members are asked to agree on.
         change: BucketChange,
         /// Gets the result.
         reply: oneshot::Sender<BucketResult>,
@@ -34,7 +34,7 @@ pub enum AdminRequest {
     },
     /// Accept a possible loss.
     AcceptLoss {
-        /// Its name.
+        /// The id of the loss that the administrator accepts.
         id: String,
         /// Gets the result, once it is durable here.
         reply: oneshot::Sender<Result<u64, ChangeError>>,

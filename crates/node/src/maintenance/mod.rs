@@ -38,7 +38,7 @@ pub enum MaintenanceEvent {
 }
 
 /// Sends events to the task. The queue needs no bound of its own. Requests of peers are bounded by the permits of
-/// their streams, results of the engine by maintenance's own requests, and news of gossip by the number of members.
+/// their streams, results of the engine by maintenance's own requests, and events of gossip by the number of members.
 #[derive(Clone)]
 pub struct MaintenanceQueue(mpsc::UnboundedSender<MaintenanceEvent>);
 
@@ -60,7 +60,7 @@ pub fn channel() -> (MaintenanceQueue, mpsc::UnboundedReceiver<MaintenanceEvent>
     (MaintenanceQueue(sender), receiver)
 }
 
-/// The task.
+/// The state of the task that runs the driver of maintenance.
 pub struct MaintenanceTask {
     driver: Driver<ReplyPermit>,
     host: MaintenanceHost,

@@ -13,7 +13,7 @@ const SIZE_MASK: u64 = (1 << 24) - 1;
 /// A cache without locks. Each key has one slot, and takes it from any other key.
 pub struct KnownSizes {
     slots: Box<[AtomicU64]>,
-    /// Saves the hash at a node without large records.
+    /// Whether a large record was ever noted. Until then, a look-up does not even hash its key.
     is_used: AtomicBool,
 }
 
@@ -28,7 +28,7 @@ impl KnownSizes {
         (&self.slots[hash as usize % SLOTS], hash & !SIZE_MASK)
     }
 
-    /// 0 if the record is small or unknown.
+    /// The record's size in bytes, rounded up to whole KiB. 0 if the record is small or unknown.
     pub fn of(&self, key: &[u8]) -> usize {
         if !self.is_used.load(Relaxed) {
             return 0;

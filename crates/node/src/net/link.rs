@@ -2,7 +2,7 @@
 //!
 //! A link takes requests without waiting ([`Link::send`]). It gives each reply to [`LinkEvents`], on the task that
 //! reads and writes the connection. So a request to a replica needs no task and no future. When the connection breaks,
-//! [`LinkEvents::down`] is called once, and all requests without a reply count as refused.
+//! [`LinkEvents::on_stream_end`] is called once, and all requests without a reply count as refused.
 
 use std::{
     io,
@@ -55,16 +55,16 @@ const RECONNECT_MAX: Duration = Duration::from_secs(1);
 /// Receives the events of a link. Called on the link's task, so it must not block.
 pub trait LinkEvents: Send + Sync + 'static {
     /// The stream to the peer is open.
-    fn up(&self, peer: NodeId, class: Class);
+    fn on_stream_open(&self, peer: NodeId, class: Class);
     /// A reply to a request sent over this link.
-    fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply);
+    fn on_reply(&self, peer: NodeId, class: Class, reply: ReplicaReply);
     /// The stream is closed, or could not be opened. No reply will come to what was sent before.
-    fn down(&self, peer: NodeId, class: Class, lost: Lost);
+    fn on_stream_end(&self, peer: NodeId, class: Class, lost: Lost);
 }
 
 /// A link to a peer. Its task runs until the node stops or the link is retired.
 pub struct Link {
-    /// The peer.
+    /// The node at the other end.
     pub peer: NodeId,
     class: Class,
     address: ArcSwap<String>,
@@ -191,7 +191,7 @@ impl Link {
 
             if let Some((lost, status)) = outcome {
                 self.log_failure(&status, &mut last_refusal);
-                events.down(self.peer, self.class, lost);
+                events.on_stream_end(self.peer, self.class, lost);
                 // A peer that was just there probably restarts. One that can't be reached is tried ever less often.
                 let was_open = matches!(lost, Lost::Broke | Lost::Ended);
                 pause = if was_open { RECONNECT_MIN } else { (pause * 2).min(RECONNECT_MAX) };
@@ -242,7 +242,7 @@ impl Link {
 
         let (sender, queue) = mpsc::channel(QUEUE_REQUESTS);
         self.sender.store(Some(Arc::new(sender)));
-        events.up(self.peer, self.class);
+        events.on_stream_open(self.peer, self.class);
         let replies = Replies {
             link: self,
             events,
@@ -338,7 +338,7 @@ impl Incoming for Replies<'_> {
         }
         match reply.reply {
             Some(Reply::End(_)) => self.has_peer_stopped = true,
-            _ => self.events.reply(self.link.peer, self.link.class, reply),
+            _ => self.events.on_reply(self.link.peer, self.link.class, reply),
         }
     }
 
@@ -394,7 +394,7 @@ fn host_and_port(address: &str) -> io::Result<(&str, u16)> {
 pub struct StreamIdentity {
     /// The cluster. Nodes of other clusters refuse the stream.
     pub cluster: String,
-    /// The sender.
+    /// The id of the node that opens the stream.
     pub node: NodeId,
     /// The sender's ring. A node with another ring of the same epoch refuses the stream.
     pub ring: Arc<RingMark>,

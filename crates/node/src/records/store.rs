@@ -169,7 +169,8 @@ impl NodeRecords {
         let _permits = self.window.permits.acquire_many(group.permits as u32).await;
         let indexes: Vec<_> = group.records.iter().map(|located| located.index).collect();
 
-        // Each group takes a turn, as a batch of the same caller would. It keeps that until all its records are done.
+        // Each group is admitted, as a batch of the same caller would be. It keeps its permit until all its records are
+        // done.
         let bytes = group.records.iter().map(|located| located.record.bytes()).sum();
         let cost = Cost::of(group.records.len(), 0, bytes);
         let intent = Intent { cost, ..Intent::new("store", Work::Bulk, call.dataset) };

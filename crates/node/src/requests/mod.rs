@@ -1,8 +1,8 @@
 //! Runs the request path, [`dynamo_bucket_requests`], on this node's threads. Nothing is decided here.
 //!
-//! There is no task per request and none per replica call. A request is an entry in a [`Table`]. When there is news of
-//! it, the link's reader, an engine thread or the ticker runs one step under the entry's lock. [`NodeHost`] gives the
-//! step its links, store and clock.
+//! There is no task per request and none per replica call. A request is an entry in a [`Table`]. When there is an event
+//! for it, the link's reader, an engine thread or the ticker runs one step under the entry's lock. [`NodeHost`] gives
+//! the step its links, store and clock.
 
 mod host;
 mod items;

@@ -21,7 +21,7 @@ const OTHERS: usize = 32;
 /// The number of handles for each use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FilesOpen {
-    /// The engine.
+    /// How many files the storage engine may have open.
     pub engine: usize,
     /// For connections from peers. As many are kept for connections to them.
     pub from_peers: usize,

@@ -20,7 +20,7 @@ tokio::task_local! {
 /// A finished request.
 #[derive(Clone, Copy)]
 pub struct RequestTrace {
-    /// Its partition.
+    /// The partition that the request goes to.
     pub partition: u16,
     /// From its arrival to its response.
     pub took_us: u64,

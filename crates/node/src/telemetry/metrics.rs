@@ -340,7 +340,7 @@ impl NodeMetrics {
 
     /// Updates the metrics of background work.
     pub fn sample_background(&self, maintenance: &Maintenance, now_us: u64) {
-        let state = maintenance.slices(now_us);
+        let state = maintenance.budget(now_us);
         let seconds = |us: u64| Duration::from_micros(us).as_secs_f64();
         self.background_rate.set(state.rate_bytes_per_s as f64);
         self.background_p99.set(state.p99_us.map_or(0.0, seconds));

@@ -27,18 +27,18 @@ pub trait ClientHost {
     fn availability(&self, peer: NodeId) -> Option<Availability>;
 
     /// Calls [`coordinator::on_reply`](dynamo_bucket_requests::coordinator::on_reply).
-    fn bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply);
+    fn on_bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply);
     /// Tells each open request of buckets that the foreground stream to the peer has ended.
-    fn bucket_stream_end(&mut self, peer: NodeId, lost: Lost);
+    fn on_bucket_stream_end(&mut self, peer: NodeId, lost: Lost);
     /// Passes a response to the driver of tables.
-    fn table_response(&mut self, peer: NodeId, response: TableMessage);
+    fn on_table_response(&mut self, peer: NodeId, response: TableMessage);
     /// Tells the driver of tables that a stream has ended.
-    fn table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost);
+    fn on_table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost);
 
     /// Calls [`membership::Driver::on_activity`](crate::membership::Driver::on_activity).
     fn on_peer_activity(&mut self, peer: NodeId);
     /// Calls [`membership::Driver::on_failure`](crate::membership::Driver::on_failure).
-    fn peer_failed(&mut self, peer: NodeId, lost: Lost);
+    fn on_peer_failed(&mut self, peer: NodeId, lost: Lost);
     /// Queues an event for hinted handoff.
     fn notify_handoff(&mut self, event: hinted_handoff::Event);
     /// Queues an event for the driver of maintenance.
@@ -78,10 +78,10 @@ pub fn on_stream_open(peer: NodeId, class: Class, host: &mut impl ClientHost) {
 pub fn on_reply(peer: NodeId, class: Class, reply: ReplicaReply, host: &mut impl ClientHost) {
     // Tables use both streams.
     if let Some(Reply::Table(response)) = reply.reply {
-        return host.table_response(peer, response);
+        return host.on_table_response(peer, response);
     }
     match class {
-        Class::Foreground => host.bucket_reply(peer, reply),
+        Class::Foreground => host.on_bucket_reply(peer, reply),
         Class::Background => match maintenance::call_of(&reply) {
             Some(call) => host.notify_maintenance(maintenance::Event::Reply { call, reply: reply.reply }),
             None => host.notify_handoff(hinted_handoff::Event::Reply(reply)),
@@ -91,12 +91,12 @@ pub fn on_reply(peer: NodeId, class: Class, reply: ReplicaReply, host: &mut impl
 
 /// A stream has ended, or could not be opened. No reply will come to what was sent on it.
 pub fn on_stream_end(peer: NodeId, class: Class, lost: Lost, host: &mut impl ClientHost) {
-    host.table_stream_end(peer, class, lost);
+    host.on_table_stream_end(peer, class, lost);
     match class {
         Class::Foreground => {
-            // Gossip comes first, so that the requests find the peer's new standing when they choose another node.
-            host.peer_failed(peer, lost);
-            host.bucket_stream_end(peer, lost);
+            // Gossip comes first, so that the requests find the peer's new availability when they choose another node.
+            host.on_peer_failed(peer, lost);
+            host.on_bucket_stream_end(peer, lost);
         }
         Class::Background => {
             host.notify_handoff(hinted_handoff::Event::Reachable(peer, false));

@@ -13,14 +13,14 @@ use dynamo_store::DiskState;
 
 /// How often the host calls [`Driver::on_time`].
 pub const POLL_US: u64 = 100_000;
-/// The free space that gossip spreads is a multiple of this. Otherwise each write to the disk would be news, even those
-/// of other programs.
+/// The free space that gossip spreads is a multiple of this. Otherwise each write to the disk would be gossiped, even
+/// those of other programs.
 const DISK_FREE_STEP_BYTES: u64 = 64 << 20;
 
 /// What gossip needs from its node.
 ///
 /// No method waits, and none calls the [`Driver`]. So a host with threads holds a lock on the driver during each call.
-/// That lock also keeps an older standing or table from replacing a newer one.
+/// That lock also keeps an older [`Availability`] or list of buckets from replacing a newer one.
 pub trait Host {
     /// A monotonic clock, in microseconds.
     fn now_us(&self) -> u64;
@@ -39,16 +39,16 @@ pub trait Host {
     /// host may drop the message, because the next round repeats it. It later calls [`Driver::on_activity`] for the
     /// node that has taken the message, or [`Driver::on_failure`] for the one with the id.
     fn send(&mut self, address: String, id: Option<NodeId>, message: Message);
-    /// Stores the table of buckets. A failure does no harm, because the node learns the table again from its peers.
-    fn save_buckets(&mut self, table: &BucketTable);
+    /// Stores the list of buckets. A failure does no harm, because the node learns the list again from its peers.
+    fn save_buckets(&mut self, buckets: &BucketTable);
 
     /// Sets the state of this node, as requests use it.
     fn set_own_availability(&mut self, availability: Availability);
     /// Sets the state of a peer with links, and the address of those links.
     fn set_peer(&mut self, peer: &NodeInfo, availability: Availability);
-    /// Replaces the table of buckets that requests use.
-    fn set_buckets(&mut self, table: &BucketTable);
-    /// Sets whether that table is complete: a bucket that is not in it does not exist.
+    /// Replaces the list of buckets that requests use.
+    fn set_buckets(&mut self, buckets: &BucketTable);
+    /// Sets whether that list is complete: a bucket that is not in it does not exist.
     fn set_buckets_complete(&mut self, is_complete: bool);
     /// Sets whether a peer has a newer ring configuration, and so perhaps a new bucket.
     fn set_behind(&mut self, is_behind: bool);
@@ -66,11 +66,12 @@ pub trait Host {
 /// What the foreground stream to a peer has seen.
 #[derive(Debug, Clone, Copy)]
 pub struct StreamActivity {
-    /// The peer.
+    /// The node at the other end of the stream.
     pub peer: NodeId,
     /// How long requests have waited without any reply. 0 if none waits.
     pub silent_us: u64,
-    /// When the peer last replied. 0 if it never has.
+    /// When the peer last replied, by [`Host::now_us`]. 0 if it never has. That reads as a reply at the start of the
+    /// clock, so it counts as activity only in the clock's first [`POLL_US`].
     pub last_activity_us: u64,
 }
 
@@ -102,11 +103,11 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// `stored_buckets` is the table that [`Host::save_buckets`] has stored. It counts until `ring_config` has the
+    /// `stored_buckets` is the list that [`Host::save_buckets`] has stored. It counts until `ring_config` has the
     /// buckets. Call [`Driver::start`] before anything else.
     pub fn new(mut machine: Gossip, stored_buckets: Vec<Bucket>, ring_config: &RingConfig, settings: Settings) -> Self {
         machine.restore_buckets(stored_buckets);
-        // The only effect is that the table has changed, and `start` publishes it anyway.
+        // The only effect is that the list has changed, and `start` publishes it anyway.
         machine.adopt_buckets(ring_config, &mut Effects::new());
         Self { machine, settings, next_round_us: 0 }
     }
@@ -136,7 +137,7 @@ impl Driver {
 
         if now >= self.next_round_us {
             self.next_round_us = now + self.settings.round_us;
-            self.update_self(host, |_| {});
+            self.refresh_disk_and_load(host);
             let random = host.random();
             self.step(host, |machine, now, effects| machine.on_tick(now, random, effects));
             host.round_ended(&self.machine);
@@ -163,23 +164,24 @@ impl Driver {
     /// The node has adopted another ring configuration, and has links to its members.
     pub fn on_ring_changed(&mut self, version: u64, ring_config: &RingConfig, host: &mut impl Host) {
         self.step(host, |machine, _, effects| machine.adopt_buckets(ring_config, effects));
-        self.update_self(host, |info| {
+        self.refresh_and_set_self(host, |info| {
             info.ring_epoch = ring_config.ring().epoch();
             info.ring_version = version;
         });
+        // The step above has compared the peers with this node's old version.
         host.set_behind(self.machine.is_behind());
-        // A peer with new links counts as down until it gets its standing here.
+        // A peer with new links counts as down until it gets its availability here.
         self.publish_peers(host);
     }
 
-    /// Merges a peer's table of buckets, unless the members have agreed on the buckets.
+    /// Merges a peer's list of buckets, unless the members have agreed on the buckets.
     pub fn merge_buckets(&mut self, buckets: Vec<Bucket>, host: &mut impl Host) {
         self.step(host, |machine, _, effects| machine.merge_buckets(buckets, effects));
     }
 
     /// Changes this node's phase, and tells all peers at once.
     pub fn announce(&mut self, phase: Phase, host: &mut impl Host) {
-        self.update_self(host, |info| info.phase = phase);
+        self.refresh_and_set_self(host, |info| info.phase = phase);
         self.spread(host);
     }
 
@@ -202,8 +204,13 @@ impl Driver {
         self.machine.set_self(change);
     }
 
+    /// Brings the disk's state and the load up to date, in what this node says about itself.
+    fn refresh_disk_and_load(&mut self, host: &mut impl Host) {
+        self.refresh_and_set_self(host, |_| {});
+    }
+
     /// Like [`Driver::set_self`], and also brings the disk's state and the load up to date.
-    fn update_self(&mut self, host: &mut impl Host, change: impl FnOnce(&mut NodeInfo)) {
+    fn refresh_and_set_self(&mut self, host: &mut impl Host, change: impl FnOnce(&mut NodeInfo)) {
         let disk = match host.disk_state() {
             DiskState::Ok => Disk::Ok,
             DiskState::Full => Disk::Full,
@@ -252,7 +259,7 @@ impl Driver {
             self.publish_peers(host);
         }
 
-        // The flag follows the table that it describes, so that an older table never passes for complete.
+        // The flag follows the list that it describes, so that an older list never passes for complete.
         host.set_buckets_complete(self.machine.knows_buckets());
     }
 

@@ -44,7 +44,7 @@ pub trait Host {
 /// A peer to which the node has links.
 #[derive(Debug, Clone, Copy)]
 pub struct PeerLink {
-    /// The peer.
+    /// The node at the other end of the link.
     pub id: NodeId,
     /// Its state, as requests use it.
     pub availability: Availability,

@@ -32,7 +32,7 @@ mod vacancy;
 pub use buckets::{BucketScan, Step};
 pub use message::{Entry, Found, NodeScanRequest, NodeScanResponse, Range, ScanRequestKind};
 pub use page::Limits;
-pub use replica::{Reading, Served, serve};
+pub use replica::{PendingPage, Served, serve};
 pub use restore::{Restore, RestoreStep, Stored};
 pub use survey::Surveys;
 pub use tables::TableScan;

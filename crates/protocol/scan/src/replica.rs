@@ -15,13 +15,13 @@ const READ_BYTES_MAX: usize = 2 << 20;
 pub enum Served {
     /// Send this response.
     Response(NodeScanResponse),
-    /// Make this read in the store, and pass the result to [`Reading::finish`].
-    Read(Read, Reading),
+    /// Make this read in the store, and pass the result to [`PendingPage::finish`].
+    Read(Read, PendingPage),
 }
 
 /// A request that waits for the store.
 #[derive(Debug)]
-pub struct Reading {
+pub struct PendingPage {
     request: Box<NodeScanRequest>,
     /// The root of the partition's hash tree before the read.
     root: u64,
@@ -69,7 +69,7 @@ pub fn serve(request: NodeScanRequest, node: &impl NodeContext, disk: &impl Part
             Err(_) => return Served::Response(NodeScanResponse::Failed),
         },
     };
-    Served::Read(read, Reading { request: Box::new(request), root, was_complete })
+    Served::Read(read, PendingPage { request: Box::new(request), root, was_complete })
 }
 
 fn read_of_records(partition: Partition, range: &Range) -> RangeRead {
@@ -90,7 +90,7 @@ fn is_complete(request: &NodeScanRequest, node: &impl NodeContext, disk: &impl P
     !node.is_quarantined() && (as_holder || node.is_complete(partition)) && disk.fence(partition) <= request.epoch
 }
 
-impl Reading {
+impl PendingPage {
     /// Makes the response. Also returns the damaged records, which the driver reports to maintenance.
     ///
     /// `node` must show the state after the read: meanwhile the node may have deleted records or collected tombstones.

@@ -92,14 +92,14 @@ fn main() {
     let engine = FjallEngine::open(settings).expect("the disk works");
     let model = Model { engine, drains: flags != ["--no-drains"], most_files: AtomicU64::new(0) };
     let value = Bytes::from(vec![7; VALUE_BYTES as usize]);
-    let mut chance = StdRng::seed_from_u64(1);
+    let mut rng = StdRng::seed_from_u64(1);
 
     println!("| work | longest read, ms | most files | rewrites of an item | GB afterwards | files by level |");
     println!("| --- | ---: | ---: | ---: | ---: | --- |");
     let ascending = Vec::from_iter(0..keys);
     model.measure("fill in key order", ascending.len(), || model.write(&ascending, Some(&value)));
     for name in ["overwrite half at random", "the same again"] {
-        let random = Vec::from_iter((0..keys / 2).map(|_| chance.random_range(0..keys)));
+        let random = Vec::from_iter((0..keys / 2).map(|_| rng.random_range(0..keys)));
         model.measure(name, random.len(), || model.write(&random, Some(&value)));
     }
     // A table is one range in each of a node's eight partitions.

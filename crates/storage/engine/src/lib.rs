@@ -94,7 +94,7 @@ impl Space {
 pub struct Change {
     /// The space of the key.
     pub space: Space,
-    /// The key.
+    /// The key that is written or deleted.
     pub key: Bytes,
     /// The new value; `None` removes the key.
     pub value: Option<Bytes>,

@@ -26,7 +26,7 @@ use crate::directory::read_small;
 
 const SLOT_BYTES: usize = 40;
 const MAGIC: u32 = 0x4859_4431;
-/// The flags.
+/// The bits of the flags.
 const CLEAN: u8 = 1;
 const SYNC_FAILED: u8 = 2;
 const LOST: u8 = 4;

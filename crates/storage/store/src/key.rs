@@ -60,7 +60,7 @@ pub struct RecordKey(Bytes);
 /// The parts of a [`RecordKey`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyParts {
-    /// The partition.
+    /// The partition under which the record is stored.
     pub partition: Partition,
     /// The bucket's name.
     pub bucket: Bytes,
@@ -123,7 +123,7 @@ impl RecordKey {
         &self.0
     }
 
-    /// The partition.
+    /// The partition under which the record is stored.
     pub fn partition(&self) -> Partition {
         Partition(u16::from_be_bytes([self.0[0], self.0[1]]))
     }

@@ -257,14 +257,14 @@ impl Recording {
             }
             Line::Ends { .. } => {}
             Line::Stands { key, nodes, found, strange, differs } => {
-                let (standing, strange) = self.separate_own_values(key, found, strange);
+                let (survivors, strange) = self.separate_own_values(key, found, strange);
                 self.terms.nodes = self.terms.nodes.max(u8::try_from(nodes).unwrap_or(u8::MAX));
                 // A history does not record which nodes were cut off, so any of them may have been.
                 self.terms.apart = self.terms.nodes;
-                let siblings = standing.len() + strange.len();
+                let siblings = survivors.len() + strange.len();
                 let index = usize::from(key);
                 self.endings.resize(self.endings.len().max(index + 1), None);
-                self.endings[index] = Some(Ending { standing, strange, siblings, actors: 0 });
+                self.endings[index] = Some(Ending { survivors, strange, siblings, actors: 0 });
                 self.differing.retain(|(known, _)| *known != key);
                 if let Some(differs) = differs {
                     self.differing.push((key, differs));

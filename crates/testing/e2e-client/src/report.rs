@@ -303,8 +303,8 @@ mod tests {
         assert!(has(&report(&[&lines[..], &[read(90, &[]), stands(&[0])]].concat()), "strict"));
         assert!(report(&[&lines[..], &[read(40, &[]), stands(&[0])]].concat()).is_good(), "it began before the answer");
         let differs = Some("a tells [0], and b []".to_owned());
-        let standing = Line::Stands { key: 0, nodes: 3, found: vec![0], strange: vec![], differs };
-        assert!(has(&report(&[&lines[..], &[standing]].concat()), "agreement"));
+        let survivors = Line::Stands { key: 0, nodes: 3, found: vec![0], strange: vec![], differs };
+        assert!(has(&report(&[&lines[..], &[survivors]].concat()), "agreement"));
     }
 
     #[test]

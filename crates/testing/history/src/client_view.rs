@@ -31,7 +31,7 @@ impl History {
     pub fn infer_versions<'a>(&mut self, endings: impl IntoIterator<Item = &'a Ending>) {
         let mut made: Vec<WriteId> = self.reads.iter().flat_map(|read| read.found.iter().copied()).collect();
         for ending in endings {
-            made.extend(&ending.standing);
+            made.extend(&ending.survivors);
         }
         for (id, write) in (0..).zip(&self.writes) {
             let is_made = match write.outcome {

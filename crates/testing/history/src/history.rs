@@ -31,9 +31,9 @@ pub enum WriteOutcome {
 /// An attempt to write.
 #[derive(Debug, Clone)]
 pub struct WriteRecord {
-    /// The client.
+    /// The number of the client that has written.
     pub client: u8,
-    /// The key.
+    /// The key's number in the run.
     pub key: u16,
     /// Whether it is a delete.
     pub delete: bool,
@@ -43,7 +43,7 @@ pub struct WriteRecord {
     pub began_us: u64,
     /// When the client got the response. None if it did not get one.
     pub ended_us: Option<u64>,
-    /// The response.
+    /// What the client has learnt about the write.
     pub outcome: WriteOutcome,
     /// The version that was minted for it.
     pub minted: Option<Minted>,
@@ -95,9 +95,9 @@ pub enum Guarantee {
 /// A read that was answered.
 #[derive(Debug, Clone)]
 pub struct ReadRecord {
-    /// The client.
+    /// The number of the client that has read.
     pub client: u8,
-    /// The key.
+    /// The key's number in the run.
     pub key: u16,
     /// When it was sent.
     pub began_us: u64,
@@ -112,7 +112,7 @@ pub struct ReadRecord {
 /// What a backup has of a key.
 #[derive(Debug, Clone)]
 pub struct BackedUp {
-    /// The key.
+    /// The key's number in the run.
     pub key: u16,
     /// When the backup began.
     pub began_us: u64,
@@ -127,7 +127,7 @@ pub struct BackedUp {
 /// A key whose state a restore has replaced.
 #[derive(Debug, Clone, Copy)]
 pub struct Restored {
-    /// The key.
+    /// The key's number in the run.
     pub key: u16,
     /// When the restore of the key began.
     pub began_us: u64,

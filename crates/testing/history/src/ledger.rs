@@ -1,8 +1,8 @@
 //! Remembers the acknowledged writes of each key, to find lost ones later. It is for loads that overwrite keys at
 //! full speed: unlike a [`History`](crate::History), it takes constant memory for each key, and checks only the end.
 //!
-//! Each write has a stamp, which is a sequence number. Stamps rise in the order in which writes begin. If one write had
-//! ended before another began, the later one wins. If both were under way at once, either may win.
+//! Each write has a timestamp, which is a sequence number. Timestamps rise in the order in which writes begin. If one
+//! write had ended before another began, the later one wins. If both were under way at once, either may win.
 //!
 //! So an acknowledged write sets its key's watermark: the oldest write of the key that was under way when it began.
 //! Every write below the watermark had ended before the acknowledged write began. If only such a write is found later,
@@ -17,16 +17,16 @@ use parking_lot::Mutex;
 /// The state of one key.
 #[derive(Debug, Default, Clone)]
 struct Entry {
-    /// If all stamps that are found are below this, a write was lost. 0: no write was acknowledged.
+    /// If all timestamps that are found are below this, a write was lost. 0: no write was acknowledged.
     watermark: u64,
-    /// The stamps of writes without a response, oldest first.
+    /// The timestamps of writes without a response, oldest first.
     under_way: Vec<u64>,
 }
 
 /// The state of all keys. A lock is held for a few instructions, and two clients rarely write the same key at once.
 #[derive(Debug)]
 pub struct Ledger {
-    stamps: AtomicU64,
+    timestamps: AtomicU64,
     entries: Vec<Mutex<Entry>>,
 }
 
@@ -39,7 +39,7 @@ pub struct Write {
 }
 
 impl Write {
-    /// The stamp with which the value begins.
+    /// The timestamp with which the value begins.
     pub fn timestamp(&self) -> u64 {
         self.timestamp
     }
@@ -59,7 +59,7 @@ pub enum Fault {
 impl Ledger {
     /// Nothing was written yet.
     pub fn new(keys: u64) -> Self {
-        Self { stamps: AtomicU64::new(0), entries: (0..keys).map(|_| Mutex::default()).collect() }
+        Self { timestamps: AtomicU64::new(0), entries: (0..keys).map(|_| Mutex::default()).collect() }
     }
 
     /// The number of keys.
@@ -70,8 +70,8 @@ impl Ledger {
     /// Call this before a write is sent.
     pub fn begin(&self, key: u64) -> Write {
         let mut entry = self.entries[key as usize].lock();
-        // Taken under the lock, so that the entry's stamps are in order.
-        let timestamp = self.stamps.fetch_add(1, Ordering::Relaxed) + 1;
+        // Taken under the lock, so that the entry's timestamps are in order.
+        let timestamp = self.timestamps.fetch_add(1, Ordering::Relaxed) + 1;
         entry.under_way.push(timestamp);
         Write { key, timestamp, watermark: entry.under_way[0] }
     }
@@ -88,7 +88,7 @@ impl Ledger {
         self.entries[key as usize].lock().watermark > 0
     }
 
-    /// Checks the siblings that were found for a key. Each is given by its stamp, or by `None` if it is no value of
+    /// Checks the siblings that were found for a key. Each is given by its timestamp, or by `None` if it is no value of
     /// this key.
     ///
     /// # Errors
@@ -98,8 +98,8 @@ impl Ledger {
         if watermark == 0 {
             return Ok(());
         }
-        let stamps: Option<Vec<u64>> = found.into_iter().collect();
-        match stamps.ok_or(Fault::Foreign)?.into_iter().max() {
+        let timestamps: Option<Vec<u64>> = found.into_iter().collect();
+        match timestamps.ok_or(Fault::Foreign)?.into_iter().max() {
             None => Err(Fault::Absent),
             Some(newest) if newest < watermark => Err(Fault::Older),
             Some(_) => Ok(()),

@@ -8,14 +8,14 @@ impl<S: Store> World<S> {
     /// Edits the spec at random.
     pub fn edit(&mut self) {
         let n = u64::from(self.wanted.n);
-        match self.chance.below(8) {
-            0..=3 => self.wanted.replicas = (n + self.chance.below(10 - n)) as u32,
+        match self.rng.below(8) {
+            0..=3 => self.wanted.replicas = (n + self.rng.below(10 - n)) as u32,
             4 => {
-                let named = self.chance.pick(&["abc", "ab", "abcd", "bcd", "cab"]).expect("some");
+                let named = self.rng.pick(&["abc", "ab", "abcd", "bcd", "cab"]).expect("some");
                 self.wanted.zones = Some(zones(named));
             }
             5 => {
-                let template = self.chance.pick(&["one", "two", "three", "bad", "bad-too"]).expect("some");
+                let template = self.rng.pick(&["one", "two", "three", "bad", "bad-too"]).expect("some");
                 self.wanted.template = template.to_owned();
             }
             6 => self.wanted.storage.size_bytes += 1,
@@ -31,18 +31,18 @@ impl<S: Store> World<S> {
     /// Lets a random accident happen.
     pub fn random_accident(&mut self) {
         let pods: Vec<PodId> = self.kube.pods.keys().cloned().collect();
-        let Some(pod) = self.chance.pick(&pods) else { return };
-        let kind = self.chance.below(8);
+        let Some(pod) = self.rng.pick(&pods) else { return };
+        let kind = self.rng.below(8);
         let line = format!("{:>5} misfortune {kind} of {pod}", self.now);
         self.log.push(line);
         match kind {
             0 | 1 => self.kill(&pod),
             2 => {
                 // The process does not come up for a while.
-                self.held.insert(pod.clone(), self.now + 20 + self.chance.below(60));
+                self.held.insert(pod.clone(), self.now + 20 + self.rng.below(60));
                 self.kill(&pod);
             }
-            3 if self.chance.percent(30) => {
+            3 if self.rng.percent(30) => {
                 for pod in &pods {
                     self.kill(pod);
                 }
@@ -50,7 +50,7 @@ impl<S: Store> World<S> {
             4 if self.may_lose_a_disk(&pod) => {
                 // A user runs `kubectl delete pvc`, and may delete the pod as well.
                 self.kube.claims.get_mut(&pod).expect("it is there").deleting = true;
-                if self.chance.percent(50) {
+                if self.rng.percent(50) {
                     self.kill(&pod);
                 }
             }
@@ -66,7 +66,7 @@ impl<S: Store> World<S> {
         if self.nodes.is_up(pod) {
             self.fell.insert(pod.clone(), self.now);
         }
-        self.kube.delete_pod(pod, self.now, &mut self.chance);
+        self.kube.delete_pod(pod, self.now, &mut self.rng);
         self.nodes.stop(pod, self.now);
     }
 

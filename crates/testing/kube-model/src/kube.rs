@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{Founders, HostView, Mark, PodId, Uid, Version, disruption_slot::SlotRecord};
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 
 use crate::sets::Set;
 
@@ -40,16 +40,16 @@ pub struct Kube {
 /// A pod.
 #[derive(Debug, Clone)]
 pub struct Pod {
-    /// Its uid.
+    /// Differs from that of an earlier pod with the same name.
     pub uid: Uid,
     /// The uid of the StatefulSet that owns it. `None`: that StatefulSet was deleted without the pod, and no other
     /// has taken it over.
     pub owner: Option<Uid>,
-    /// Its zone.
+    /// The zone in which the pod is to run.
     pub zone: String,
     /// The template that it was created from.
     pub template: String,
-    /// Its machine.
+    /// The machine that the pod is scheduled on, if any.
     pub host: Option<String>,
     /// When its process can be up. `None`: it has no machine yet, or is being deleted.
     pub up_at: Option<u64>,
@@ -64,9 +64,9 @@ pub struct Pod {
 /// A claim on a volume.
 #[derive(Debug, Clone)]
 pub struct Claim {
-    /// Its uid.
+    /// Differs from that of an earlier claim with the same name.
     pub uid: Uid,
-    /// Its version.
+    /// Stands for Kubernetes' `resourceVersion`.
     pub version: Version,
     /// The size that it asks for.
     pub size_bytes: u64,
@@ -112,8 +112,8 @@ impl Kube {
     }
 
     /// Begins to delete a pod. How long that takes is random. A pod without a machine is gone at once.
-    pub fn delete_pod(&mut self, pod: &PodId, now: u64, chance: &mut Chance) {
-        let duration_s = 1 + chance.below(3);
+    pub fn delete_pod(&mut self, pod: &PodId, now: u64, rng: &mut SeededRng) {
+        let duration_s = 1 + rng.below(3);
         if self.pods.get(pod).is_some_and(|pod| pod.host.is_none()) {
             self.pods.remove(pod);
         } else if let Some(pod) = self.pods.get_mut(pod).filter(|pod| pod.gone_at.is_none()) {
@@ -124,16 +124,16 @@ impl Kube {
     }
 
     /// Runs one step of everything except the operator and the nodes themselves.
-    pub fn step(&mut self, now: u64, chance: &mut Chance) -> Done {
+    pub fn step(&mut self, now: u64, rng: &mut SeededRng) -> Done {
         let mut done = Done::default();
         let sets: Vec<String> = self.sets.keys().cloned().collect();
         for set in sets {
-            if chance.percent(80) {
-                self.reconcile_set(&set, now, chance, &mut done);
+            if rng.percent(80) {
+                self.reconcile_set(&set, now, rng, &mut done);
             }
         }
         self.collect(now, &mut done);
-        self.schedule(now, chance, &mut done);
+        self.schedule(now, rng, &mut done);
         done
     }
 
@@ -167,7 +167,7 @@ impl Kube {
     }
 
     /// Gives waiting pods a machine of their zone. Their volumes are tied to that machine from then on.
-    fn schedule(&mut self, now: u64, chance: &mut Chance, done: &mut Done) {
+    fn schedule(&mut self, now: u64, rng: &mut SeededRng, done: &mut Done) {
         let waiting: Vec<PodId> = self
             .pods
             .iter()
@@ -183,13 +183,13 @@ impl Kube {
             let hosts: Vec<String> = hosts.map(|(name, _)| name.clone()).collect();
             let host = match &claim.host {
                 Some(host) => Some(host.clone()).filter(|host| hosts.contains(host)),
-                None => chance.pick(&hosts),
+                None => rng.pick(&hosts),
             };
             let Some(host) = host else { continue };
             self.claims.get_mut(&pod).expect("it is there").host = Some(host.clone());
             let view = self.pods.get_mut(&pod).expect("it is there");
             view.host = Some(host);
-            view.up_at = Some(now + 1 + chance.below(4));
+            view.up_at = Some(now + 1 + rng.below(4));
         }
 
         // The kubelets start the processes that are due. With a bad template none comes up.

@@ -116,14 +116,14 @@ impl<S: Store> World<S> {
         if self.operators[operator].asleep_until > self.now {
             return;
         }
-        if self.operator_faults.disturbs_operator(&mut self.chance) {
-            match self.chance.below(4) {
+        if self.operator_faults.disturbs_operator(&mut self.rng) {
+            match self.rng.below(4) {
                 0 => {
                     // It dies, and is back at once or after a while.
-                    let for_s = self.chance.below(15);
+                    let for_s = self.rng.below(15);
                     self.dies(operator, for_s);
                 }
-                1 => self.operators[operator].asleep_until = self.now + self.chance.below(25),
+                1 => self.operators[operator].asleep_until = self.now + self.rng.below(25),
                 _ => {}
             }
             return;
@@ -137,14 +137,14 @@ impl<S: Store> World<S> {
         // The view of Kubernetes must not be newer than the nodes' answer, so the cache stands still while the
         // operator waits for that.
         let is_reading_ring = self.operators[operator].reading_since.is_some();
-        if !is_reading_ring && (!self.operator_faults.rough || self.chance.percent(70)) {
+        if !is_reading_ring && (!self.operator_faults.rough || self.rng.percent(70)) {
             self.refresh(operator);
         }
         if self.operators[operator].pending.is_none() && !self.plan(operator) {
             return;
         }
 
-        let writes_max = if self.operator_faults.rough { self.chance.below(4) } else { 100 };
+        let writes_max = if self.operator_faults.rough { self.rng.below(4) } else { 100 };
         for _ in 0..writes_max {
             if !self.carry_out_next(operator) {
                 break;
@@ -246,8 +246,8 @@ impl<S: Store> World<S> {
         }
 
         // A connection breaks either before the write or after it. The operator can't tell which.
-        let connection_breaks = self.operator_faults.rough && self.chance.percent(5);
-        if connection_breaks && self.chance.percent(50) {
+        let connection_breaks = self.operator_faults.rough && self.rng.percent(5);
+        if connection_breaks && self.rng.percent(50) {
             return self.abandon_plan(operator);
         }
         let result = self.write_by(operator, &action);

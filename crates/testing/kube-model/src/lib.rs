@@ -31,7 +31,7 @@ use std::collections::BTreeMap;
 use dynamo_operator_planner::{Action, HostView, Maintenance, PodId, Reclaim, StorageWanted, Wanted, ZoneWanted, plan};
 
 pub use bad::Bad;
-pub use dynamo_test_support::chance::Chance;
+pub use dynamo_test_support::random::SeededRng;
 pub use kube::{Claim, Done, Kube, Pod};
 pub use leader::Operator;
 pub use nodes::Nodes;
@@ -48,8 +48,8 @@ pub struct OperatorFaults {
 }
 
 impl OperatorFaults {
-    fn disturbs_operator(self, chance: &mut Chance) -> bool {
-        self.rough && chance.percent(5)
+    fn disturbs_operator(self, rng: &mut SeededRng) -> bool {
+        self.rough && rng.percent(5)
     }
 }
 
@@ -60,16 +60,16 @@ pub struct World<S> {
     /// The time in seconds.
     pub now: u64,
     /// The random numbers.
-    pub chance: Chance,
+    pub rng: SeededRng,
     /// How rough conditions are for the operators.
     pub operator_faults: OperatorFaults,
-    /// The spec.
+    /// What the cluster's spec asks for.
     pub wanted: Wanted,
     /// Kubernetes' objects.
     pub kube: Kube,
     /// The store's nodes.
     pub nodes: S,
-    /// The operators.
+    /// The operator's processes, each with its own view.
     pub operators: Vec<Operator>,
     /// The number of writes that were carried out.
     pub writes: u64,
@@ -129,7 +129,7 @@ impl<S: Store> World<S> {
         let mut world = Self {
             seed,
             now: 1,
-            chance: Chance(seed),
+            rng: SeededRng(seed),
             operator_faults: OperatorFaults::default(),
             wanted,
             kube,
@@ -160,12 +160,12 @@ impl<S: Store> World<S> {
             self.operator_faults = OperatorFaults::default();
         }
         for at in 0..self.operators.len() {
-            if !self.operator_faults.rough || self.chance.percent(70) {
+            if !self.operator_faults.rough || self.rng.percent(70) {
                 self.lead(at);
             }
         }
 
-        let done = self.kube.step(self.now, &mut self.chance);
+        let done = self.kube.step(self.now, &mut self.rng);
         for pod in &done.deleted {
             self.judge_disruption(pod);
             self.nodes.stop(pod, self.now);
@@ -174,7 +174,7 @@ impl<S: Store> World<S> {
             self.start(&pod);
         }
 
-        self.nodes.step(self.now, &mut self.chance);
+        self.nodes.step(self.now, &mut self.rng);
         for (pod, view) in &mut self.kube.pods {
             view.ready &= self.nodes.is_up(pod);
         }
@@ -191,7 +191,7 @@ impl<S: Store> World<S> {
         }
         let Some(disk) = self.kube.claims.get(pod).map(|claim| claim.uid.clone()) else { return };
         // The kubelet may still mount the previous configuration.
-        let late = self.operator_faults.rough && self.chance.percent(50);
+        let late = self.operator_faults.rough && self.rng.percent(50);
         let configuration = if late { &self.retired_before } else { &self.kube.retired };
         let retired = configuration.get(pod).copied();
         if self.nodes.start(pod, &disk, retired, self.now) {

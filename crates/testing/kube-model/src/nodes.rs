@@ -9,7 +9,7 @@ use dynamo_operator_planner::{
 };
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 
-use crate::{Chance, RingChange, RingReport, Store};
+use crate::{RingChange, RingReport, SeededRng, Store};
 
 /// The nodes of one cluster.
 #[derive(Debug, Clone, Default)]
@@ -166,8 +166,8 @@ impl Nodes {
     }
 
     /// Lets one second pass.
-    pub fn step(&mut self, now: u64, chance: &mut Chance) {
-        self.fill(chance);
+    pub fn step(&mut self, now: u64, rng: &mut SeededRng) {
+        self.fill(rng);
         self.hand_over(now);
         if self.has_majority() {
             self.advance_change(now);
@@ -182,11 +182,11 @@ impl Nodes {
     }
 
     /// Lets each incomplete replica that has enough sources become complete, with some probability.
-    fn fill(&mut self, chance: &mut Chance) {
+    fn fill(&mut self, rng: &mut SeededRng) {
         let mut filled = Vec::new();
         for (partition, replicas) in self.replicas.iter().enumerate() {
             for pod in replicas.iter().filter(|pod| self.is_up(pod) && !self.is_complete(pod, partition)) {
-                if self.has_sources(partition, pod) && chance.percent(40) {
+                if self.has_sources(partition, pod) && rng.percent(40) {
                     filled.push((self.up[pod].clone(), partition));
                 }
             }
@@ -263,7 +263,7 @@ impl Nodes {
     }
 
     /// Like `RingAdmin.Apply`.
-    pub fn apply(&mut self, version: u64, edits: &[Edit], chance: &mut Chance) -> Result<(), String> {
+    pub fn apply(&mut self, version: u64, edits: &[Edit], rng: &mut SeededRng) -> Result<(), String> {
         if version != self.version || self.change.is_some() || !self.has_majority() {
             return Err("the ring has moved on, or nobody answers".to_owned());
         }
@@ -309,7 +309,7 @@ impl Nodes {
         }
         self.version += 1;
         let id = self.version;
-        let seconds_left = 3 + chance.below(20);
+        let seconds_left = 3 + rng.below(20);
         let replicas_after = ring_of(self.n, &after);
         self.change =
             Some(Change { id, joins, leaves, removes, after, replicas_after, seconds_left, cancelled: false });
@@ -402,8 +402,8 @@ impl Store for Nodes {
         Nodes::found(self, members);
     }
 
-    fn step(&mut self, now: u64, chance: &mut Chance) {
-        Nodes::step(self, now, chance);
+    fn step(&mut self, now: u64, rng: &mut SeededRng) {
+        Nodes::step(self, now, rng);
     }
 
     fn start(&mut self, pod: &PodId, disk: &Uid, retired: Option<u64>, now: u64) -> bool {
@@ -419,8 +419,8 @@ impl Store for Nodes {
         Some(RingReport { ring: self.view(now), proofs: proofs.collect() })
     }
 
-    fn apply(&mut self, _: usize, change: RingChange<'_>, _: u64, chance: &mut Chance) -> Result<(), String> {
-        Nodes::apply(self, change.version, change.edits, chance)
+    fn apply(&mut self, _: usize, change: RingChange<'_>, _: u64, rng: &mut SeededRng) -> Result<(), String> {
+        Nodes::apply(self, change.version, change.edits, rng)
     }
 
     fn cancel(&mut self, _: usize, id: u64, now: u64) -> Result<(), String> {

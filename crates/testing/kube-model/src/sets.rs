@@ -18,20 +18,20 @@ use std::collections::BTreeMap;
 use dynamo_operator_planner::{PARKED, PodId, Uid, Version};
 
 use crate::{
-    Chance,
+    SeededRng,
     kube::{Claim, Done, Kube, Pod},
 };
 
 /// A StatefulSet.
 #[derive(Debug, Clone)]
 pub struct Set {
-    /// Its uid.
+    /// Differs from that of an earlier set with the same name.
     pub uid: Uid,
     /// Its version. It changes with each write, also with those of the controller.
     pub version: Version,
     /// The generation of its spec. It grows with each edit that changes anything.
     pub generation: u64,
-    /// Its zone.
+    /// The zone of the set's pods.
     pub zone: String,
     /// How many pods it should have.
     pub replicas: u32,
@@ -106,13 +106,13 @@ impl Kube {
     }
 
     /// Deletes a StatefulSet, if it exists. Its pods are orphaned, or deleted with it. Claims stay.
-    pub fn delete_set(&mut self, name: &str, orphan: bool, now: u64, chance: &mut Chance) {
+    pub fn delete_set(&mut self, name: &str, orphan: bool, now: u64, rng: &mut SeededRng) {
         let Some(set) = self.sets.remove(name) else { return };
         for pod in self.owned(&set.uid).into_keys() {
             if orphan {
                 self.pods.get_mut(&pod).expect("it is there").owner = None;
             } else {
-                self.delete_pod(&pod, now, chance);
+                self.delete_pod(&pod, now, rng);
             }
         }
     }
@@ -123,7 +123,7 @@ impl Kube {
     }
 
     /// Runs one reconcile of the controller at one StatefulSet.
-    pub(crate) fn reconcile_set(&mut self, name: &str, now: u64, chance: &mut Chance, done: &mut Done) {
+    pub(crate) fn reconcile_set(&mut self, name: &str, now: u64, rng: &mut SeededRng, done: &mut Done) {
         let set = self.sets[name].clone();
         self.adopt(name, &set.uid);
         let found = self.owned(&set.uid);
@@ -131,16 +131,16 @@ impl Kube {
         if self.create_pods(name, &set, &present) {
             let too_many = found.iter().filter(|(pod, view)| pod.ordinal >= set.replicas && view.gone_at.is_none());
             for (pod, _) in too_many {
-                self.stop_pod(pod, now, chance, done);
+                self.stop_pod(pod, now, rng, done);
             }
-            self.roll(name, &set, now, chance, done);
+            self.roll(name, &set, now, rng, done);
         }
         self.update_status(name, &set, &found, present);
     }
 
-    fn stop_pod(&mut self, pod: &PodId, now: u64, chance: &mut Chance, done: &mut Done) {
+    fn stop_pod(&mut self, pod: &PodId, now: u64, rng: &mut SeededRng, done: &mut Done) {
         done.deleted.push(pod.clone());
-        self.delete_pod(pod, now, chance);
+        self.delete_pod(pod, now, rng);
     }
 
     /// Takes over pods of the StatefulSet's name that have no owner, unless they are being deleted.
@@ -214,12 +214,12 @@ impl Kube {
     }
 
     /// Deletes the highest outdated pod from the partition on, if all pods above it are ready.
-    fn roll(&mut self, name: &str, set: &Set, now: u64, chance: &mut Chance, done: &mut Done) {
+    fn roll(&mut self, name: &str, set: &Set, now: u64, rng: &mut SeededRng, done: &mut Done) {
         for ordinal in (set.partition.min(set.replicas)..set.replicas).rev() {
             let pod = PodId::new(name, ordinal);
             let view = &self.pods[&pod];
             if view.template != set.template && view.gone_at.is_none() {
-                return self.stop_pod(&pod, now, chance, done);
+                return self.stop_pod(&pod, now, rng, done);
             }
             if !view.ready || view.gone_at.is_some() {
                 return;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_operator_planner::{Edit, PodId, ProofView, RingView, Uid};
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 
 /// The nodes' answer to an operator.
 #[derive(Debug, Clone, Default)]
@@ -58,7 +58,7 @@ pub trait Store {
     fn found(&mut self, members: BTreeMap<PodId, u32>);
 
     /// Runs one second.
-    fn step(&mut self, now: u64, chance: &mut Chance);
+    fn step(&mut self, now: u64, rng: &mut SeededRng);
 
     /// Starts a process on a disk. `retired` is the last incarnation that left, by the node's configuration. Returns
     /// whether the process runs. If not, it is started again a second later.
@@ -77,7 +77,7 @@ pub trait Store {
     ///
     /// # Errors
     /// The request is refused at once.
-    fn apply(&mut self, operator: usize, change: RingChange<'_>, now: u64, chance: &mut Chance) -> Result<(), String>;
+    fn apply(&mut self, operator: usize, change: RingChange<'_>, now: u64, rng: &mut SeededRng) -> Result<(), String>;
 
     /// Cancels a ring change, like `RingAdmin.Cancel`.
     ///

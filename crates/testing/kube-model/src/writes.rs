@@ -82,7 +82,7 @@ impl<S: Store> World<S> {
             }
             Action::ChangeRing { version, edits, fewer_zones, .. } => {
                 let change = RingChange { version: *version, edits, fewer_zones: *fewer_zones };
-                self.nodes.apply(operator, change, self.now, &mut self.chance)?;
+                self.nodes.apply(operator, change, self.now, &mut self.rng)?;
             }
             Action::CancelChange { id } => self.nodes.cancel(operator, *id, self.now)?,
             Action::Certificates(_) => return Err("no authorities here".to_owned()),
@@ -145,7 +145,7 @@ impl<S: Store> World<S> {
                     *orphan || view.replicas == 0 || self.is_unwanted(set),
                     "a StatefulSet that is needed is deleted"
                 );
-                self.kube.delete_set(set, *orphan, self.now, &mut self.chance);
+                self.kube.delete_set(set, *orphan, self.now, &mut self.rng);
                 for pod in pods {
                     self.judge_disruption(&pod);
                     self.nodes.stop(&pod, self.now);
@@ -170,7 +170,7 @@ impl<S: Store> World<S> {
                 let view = self.kube.pods.get(pod).filter(|view| view.uid == *uid).ok_or_else(conflict)?;
                 if view.gone_at.is_none() {
                     self.judge_disruption(pod);
-                    self.kube.delete_pod(pod, self.now, &mut self.chance);
+                    self.kube.delete_pod(pod, self.now, &mut self.rng);
                     self.nodes.stop(pod, self.now);
                 }
             }

@@ -37,9 +37,9 @@ pub struct Campaign {
 /// A run that failed.
 #[derive(Debug, Clone)]
 pub struct Failure {
-    /// Its seed.
+    /// The seed from which the scenario has drawn the plan.
     pub seed: u64,
-    /// Its plan.
+    /// The plan that replays the failure.
     pub plan: Plan,
     /// What the checkers found.
     pub violation: Violation,

@@ -10,7 +10,7 @@ pub struct TimedEdit {
     pub at_ms: u32,
     /// The first node that is asked.
     pub via: u8,
-    /// The change.
+    /// What the administrator asks for.
     pub edit: Edit,
 }
 
@@ -20,17 +20,17 @@ pub struct TimedEdit {
 pub enum Edit {
     /// A node joins, and gets its share of the tokens.
     Join {
-        /// The node.
+        /// The number of the node that joins.
         node: u8,
     },
     /// A running node leaves, and hands over its data.
     Leave {
-        /// The node.
+        /// The number of the node that leaves.
         node: u8,
     },
     /// A node that is down for good is removed.
     Remove {
-        /// The node.
+        /// The number of the node that is removed.
         node: u8,
     },
     /// Another node takes the tokens of one that is down for good.
@@ -48,7 +48,7 @@ pub enum Edit {
     CreateBucket {
         /// The number in its name.
         name: u8,
-        /// Its mode.
+        /// Whether the last write wins. Otherwise the bucket keeps siblings.
         last_write_wins: bool,
     },
     /// Such a bucket is deleted, in both steps.

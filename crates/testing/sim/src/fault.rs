@@ -12,7 +12,7 @@ pub struct TimedFault {
     pub at_ms: u32,
     /// How long it lasts, milliseconds. All faults end when the run does.
     pub for_ms: u32,
-    /// The fault.
+    /// What goes wrong.
     pub what: Fault,
 }
 
@@ -22,7 +22,7 @@ pub struct TimedFault {
 pub enum Fault {
     /// A node crashes, and is started again at the end.
     Crash {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
         /// Whether its host fails, too. Data that was not synced may then be lost, and peers get no refused
         /// connections.
@@ -30,19 +30,19 @@ pub enum Fault {
     },
     /// A node is stopped in order, and is started again at the end.
     Restart {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
     },
     /// A node's process is paused, and goes on at the end without noticing.
     Pause {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
     },
     /// No message gets from some endpoints to others.
     Cut {
-        /// The senders.
+        /// The numbers of the sending nodes.
         from: Vec<u8>,
-        /// The receivers.
+        /// The numbers of the receiving nodes.
         to: Vec<u8>,
         /// Whether the opposite direction is cut, too.
         both: bool,
@@ -51,9 +51,9 @@ pub enum Fault {
     },
     /// The path from some endpoints to others is slow or unreliable.
     Bad {
-        /// The senders.
+        /// The numbers of the sending nodes.
         from: Vec<u8>,
-        /// The receivers.
+        /// The numbers of the receiving nodes.
         to: Vec<u8>,
         /// Extra time for each message, microseconds.
         slow_us: u32,
@@ -73,56 +73,56 @@ pub enum Fault {
     },
     /// A node's disk is full.
     DiskFull {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
     },
     /// A node's disk has only its reserve left.
     DiskAtReserve {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
     },
     /// A node's disk fails to sync.
     DiskFailing {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
     },
     /// A node's disk is slow.
     DiskSlow {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
         /// By which factor.
         times: u32,
     },
     /// Bits flip in some values on a node's disk.
     BitFlips {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
         /// How many values.
         count: u32,
     },
     /// A node crashes and loses its disk. It is started again at the end with an empty one.
     Wipe {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
     },
     /// A node crashes, and is started again at the end with older files of its engine: those from the beginning of the
     /// previous fault of this kind. The high-water file beside them is current, and shows the loss. The first such
     /// fault only takes the copy.
     RollBack {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
     },
     /// A node crashes, and is started again at the end with an older copy of its whole disk: the one from the
     /// beginning of the previous fault of this kind. Nothing on it shows what came later. The first such fault only
     /// takes the copy.
     PutBack {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
     },
     /// A node crashes, and is started again at the end with a copy of another node's disk. It refuses that disk, and
     /// gets its own back two seconds later.
     Clone {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
         /// The node whose disk is copied.
         of: u8,
@@ -135,7 +135,7 @@ pub enum Fault {
     },
     /// A node's wall clock jumps, and jumps back at the end.
     Clock {
-        /// The node.
+        /// The node's number in the plan, from 0.
         node: u8,
         /// By how many milliseconds.
         by_ms: i64,

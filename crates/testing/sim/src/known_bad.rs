@@ -62,7 +62,7 @@ pub enum KnownBad {
     WatermarkIgnoresLocks,
 }
 
-/// A missing rule of regions (docs/internals/REGIONS.md).
+/// A missing rule of regions. The numbers are those of docs/internals/REGIONS.md, "The rules".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(not(feature = "known-bad"), allow(dead_code, reason = "only the list of variants makes them"))]
 pub enum BadRegions {

@@ -22,7 +22,7 @@ pub struct KubernetesPlan {
 pub struct TimedKubernetesEvent {
     /// When it happens, milliseconds.
     pub at_ms: u32,
-    /// The event.
+    /// What happens in Kubernetes.
     #[serde(rename = "deed")]
     pub event: KubernetesEvent,
 }
@@ -91,14 +91,14 @@ pub enum KubernetesEvent {
     },
     /// An operator dies, with its unfinished write, and comes back later.
     OperatorDies {
-        /// The operator.
+        /// The number of the operator's process.
         operator: u8,
         /// After how long, seconds.
         for_s: u32,
     },
     /// An operator is paused in the middle of a write.
     OperatorSleeps {
-        /// The operator.
+        /// The number of the operator's process.
         operator: u8,
         /// For how long, seconds.
         for_s: u32,

@@ -136,8 +136,8 @@ impl Network {
         let jitter = self.jitter_us;
         let path = self.path(from, to);
         // The square of an even distribution: most values are near the minimum, and some are three times the mean.
-        let chance = path.rng.below(1 << 16);
-        let extra = (jitter * 3 * ((chance * chance) >> 16)) >> 16;
+        let draw = path.rng.below(1 << 16);
+        let extra = (jitter * 3 * ((draw * draw) >> 16)) >> 16;
         // Sometimes a queue on the path is full.
         let spike = if path.rng.permille(2) { path.rng.below(30_000) } else { 0 };
         base + extra + spike + u64::from(path.degradation.slow_us)

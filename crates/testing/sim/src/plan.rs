@@ -24,7 +24,7 @@ pub struct Plan {
     pub scenario: String,
     /// The seed for all random numbers of the run itself, such as latencies, losses and the choices of gossip.
     pub seed: u64,
-    /// The nodes.
+    /// The nodes at the start, and their settings.
     pub cluster: ClusterPlan,
     /// The network between them without faults.
     pub network: NetworkPlan,
@@ -43,7 +43,7 @@ pub struct Plan {
     pub settle_ms: u32,
     /// The operations of each client.
     pub clients: Vec<Vec<PlannedOp>>,
-    /// The faults.
+    /// What goes wrong, and when.
     pub faults: Vec<TimedFault>,
     /// The ring changes that administrators ask for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -134,7 +134,7 @@ pub struct NetworkPlan {
 pub struct PlannedOp {
     /// When it begins, milliseconds. It begins later if the client's previous operation takes longer.
     pub at_ms: u32,
-    /// The key.
+    /// The key's number in the run.
     pub key: u16,
     /// The kind of operation.
     pub what: OpKind,

@@ -37,8 +37,30 @@ pub struct Act {
     pub region: u8,
     /// The kind of act.
     pub what: ActKind,
-    /// The item, the other region, or the partition, depending on the kind.
+    /// The argument, whose meaning depends on the kind. Read it with the methods.
     pub about: u16,
+}
+
+impl Act {
+    /// The item that a write changes.
+    pub fn item(self) -> u16 {
+        self.about
+    }
+
+    /// The region that is added, removed or cut off.
+    pub fn other_region(self) -> usize {
+        self.about.into()
+    }
+
+    /// The partition whose log [overflows](ActKind::Overflow).
+    pub fn partition(self) -> u16 {
+        self.about
+    }
+
+    /// Whether the backup of a [restore](ActKind::Restore) knows its regions.
+    pub fn backup_names_regions(self) -> bool {
+        self.about == 1
+    }
 }
 
 /// The kinds of acts.
@@ -89,7 +111,7 @@ pub enum ActKind {
     Destroy,
     /// Reads all items, for a later restore.
     BackUp,
-    /// The cluster is replaced by one that is restored from the last backup. With 1, the backup knows its regions.
+    /// The cluster is replaced by one that is restored from the last backup.
     Restore,
     /// `dynamo region rejoin`.
     Rejoin,

@@ -184,11 +184,11 @@ fn ending(world: &World, key: u16) -> Ending {
             Payload::Entry(_) | Payload::Share(_) | Payload::Removal(_) | Payload::Baseline(_) => continue,
         };
         match (write, &sibling.payload) {
-            (Some(write), _) => ending.standing.push(write),
+            (Some(write), _) => ending.survivors.push(write),
             (None, Payload::Value(value)) => ending.strange.push(value.escape_ascii().to_string()),
             (None, _) => ending.strange.push(format!("a delete {:?}", sibling.dot)),
         }
     }
-    ending.standing.sort_unstable();
+    ending.survivors.sort_unstable();
     ending
 }

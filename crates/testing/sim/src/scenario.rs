@@ -9,7 +9,7 @@ use crate::{
 /// A kind of run.
 #[derive(Clone, Copy)]
 pub struct Scenario {
-    /// Its name.
+    /// The name by which the command line and the tests choose it.
     pub name: &'static str,
     /// What it is for.
     pub about: &'static str,

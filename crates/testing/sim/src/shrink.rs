@@ -117,13 +117,16 @@ impl Shrinker {
     /// Ends the run soon after the last planned event.
     fn end_sooner(&mut self) {
         let mut plan = self.best.plan.clone();
-        let last = plan.clients.iter().flatten().map(|op| op.at_ms).chain(plan.faults.iter().map(|fault| fault.at_ms));
-        let events = plan.kubernetes.iter().flat_map(|kubernetes| &kubernetes.events).map(|event| event.at_ms);
-        let requests = plan.table.iter().flat_map(|table| &table.requests).map(|request| request.at_ms);
-        let last = last.chain(plan.backups.iter().map(|backup| backup.at_ms));
-        let last = last.chain(plan.calls.iter().map(|call| call.at_ms));
-        let last = last.chain(plan.regions.iter().flat_map(|regions| &regions.acts).map(|act| act.at_ms));
-        let last = last.chain(plan.edits.iter().map(|edit| edit.at_ms)).chain(events).chain(requests).max();
+        let mut times_ms = Vec::from_iter(plan.clients.iter().flatten().map(|op| op.at_ms));
+        times_ms.extend(plan.faults.iter().map(|fault| fault.at_ms));
+        times_ms.extend(plan.backups.iter().map(|backup| backup.at_ms));
+        times_ms.extend(plan.calls.iter().map(|call| call.at_ms));
+        times_ms.extend(plan.edits.iter().map(|edit| edit.at_ms));
+        times_ms.extend(plan.regions.iter().flat_map(|regions| &regions.acts).map(|act| act.at_ms));
+        times_ms.extend(plan.kubernetes.iter().flat_map(|kubernetes| &kubernetes.events).map(|event| event.at_ms));
+        times_ms.extend(plan.table.iter().flat_map(|table| &table.requests).map(|request| request.at_ms));
+
+        let last = times_ms.into_iter().max();
         plan.run_ms = plan.run_ms.min(last.unwrap_or(0) + 2_000);
         if plan.run_ms < self.best.plan.run_ms {
             self.try_plan(plan);

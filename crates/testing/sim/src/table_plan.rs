@@ -32,7 +32,7 @@ pub enum Retries {
 pub struct TableRequest {
     /// When it begins, milliseconds.
     pub at_ms: u32,
-    /// The item.
+    /// The item's number in the run.
     pub item: u16,
     /// The kind of request.
     pub what: RequestKind,

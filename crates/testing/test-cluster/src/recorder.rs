@@ -168,7 +168,7 @@ impl Recorder {
                 strange: read.strange.clone(),
             });
             endings[usize::from(read.key)] =
-                Ending { standing: read.found.clone(), siblings: read.found.len(), ..Ending::default() };
+                Ending { survivors: read.found.clone(), siblings: read.found.len(), ..Ending::default() };
         }
         history.infer_versions(&endings);
 

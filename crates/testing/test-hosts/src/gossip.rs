@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_gossip::{Effect, Effects, Failure, Gossip, Message, NodeInfo, PeerState, Phase, Settings, Target};
 use dynamo_ring::NodeId;
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 
 /// Microseconds between a node's rounds.
 pub const ROUND: u64 = 1_000_000;
@@ -52,7 +52,7 @@ struct Scheduled {
 /// All nodes, and the network between them. A node is named by its index.
 pub struct World {
     pub now: u64,
-    pub chance: Chance,
+    pub rng: SeededRng,
     /// Percent of messages, and of acknowledgements, that vanish.
     pub loss: u64,
     /// Percent of messages that come twice.
@@ -62,7 +62,7 @@ pub struct World {
     /// What was sent, and by which node, since the test last cleared this.
     pub sent: Vec<(NodeId, Target, Message)>,
     /// Each node that has changed its opinion of a peer, with the peer and its new state. Tests clear this.
-    pub state_changes: Vec<(NodeId, NodeId, PeerState)>,
+    pub state_changes: Vec<StateChange>,
     nodes: Vec<Node>,
     cuts: BTreeSet<(usize, usize)>,
     /// Nodes whose own machine refuses everything that they send.
@@ -95,6 +95,17 @@ pub fn info(node: usize) -> NodeInfo {
     }
 }
 
+/// A node's failure detector has changed its view of a peer.
+#[derive(Debug)]
+pub struct StateChange {
+    /// The node whose detector it is.
+    pub observer: NodeId,
+    /// The node that it watches.
+    pub peer: NodeId,
+    /// The peer's new state.
+    pub to: PeerState,
+}
+
 impl World {
     /// Nodes that know no others, only the addresses of some seeds.
     pub fn of_seeded(nodes: usize, seeds: &[usize], seed: u64) -> World {
@@ -119,7 +130,7 @@ impl World {
         };
         let mut world = World {
             now: ROUND,
-            chance: Chance(seed),
+            rng: SeededRng(seed),
             loss: 0,
             doubled: 0,
             delay: ROUND / 20,
@@ -241,7 +252,7 @@ impl World {
     }
 
     fn schedule_first_tick(&mut self, node: usize) {
-        let offset = self.chance.below(ROUND);
+        let offset = self.rng.below(ROUND);
         self.schedule(offset, node, Event::Tick { node });
     }
 
@@ -260,7 +271,7 @@ impl World {
             }
             Event::Tick { node } if self.nodes[node].incarnation == incarnation => {
                 self.schedule(ROUND, node, Event::Tick { node });
-                let random = self.chance.draw();
+                let random = self.rng.draw();
                 self.at(node, |gossip, now, effects| gossip.on_tick(now, random, effects));
             }
             Event::Acknowledge { node, peer } if self.nodes[node].incarnation == incarnation => {
@@ -280,7 +291,9 @@ impl World {
                     self.sent.push((self.nodes[node].id, to.clone(), message.clone()));
                     self.send(node, to, message);
                 }
-                Effect::StateChanged { id: of, to, .. } => self.state_changes.push((self.nodes[node].id, of, to)),
+                Effect::StateChanged { id: of, to, .. } => {
+                    self.state_changes.push(StateChange { observer: self.nodes[node].id, peer: of, to })
+                }
                 Effect::MembersChanged | Effect::BucketsChanged => {}
             }
         }
@@ -294,7 +307,7 @@ impl World {
             }
         };
         // The sender does not know of the duplicate, so it hears nothing about it.
-        if self.chance.percent(self.doubled) {
+        if self.rng.percent(self.doubled) {
             let to = to.clone();
             let address = address.clone();
             let message = message.clone();
@@ -304,7 +317,7 @@ impl World {
     }
 
     fn schedule_arrival(&mut self, from: usize, event: Event) {
-        let delay = self.chance.below(self.delay);
+        let delay = self.rng.below(self.delay);
         self.schedule(delay, from, event);
     }
 
@@ -328,7 +341,7 @@ impl World {
             return Err(Failure::Refused);
         }
         let receiver = self.nodes.iter().position(|node| node.address == address).ok_or(Failure::Refused)?;
-        if self.cuts.contains(&(from, receiver)) || self.chance.percent(self.loss) {
+        if self.cuts.contains(&(from, receiver)) || self.rng.percent(self.loss) {
             return Err(Failure::Timeout);
         }
         match self.nodes[receiver].health {
@@ -339,10 +352,10 @@ impl World {
     }
 
     fn acknowledge_to_sender(&mut self, from: usize, to: usize, target: Target) {
-        if self.cuts.contains(&(from, to)) || self.chance.percent(self.loss) {
+        if self.cuts.contains(&(from, to)) || self.rng.percent(self.loss) {
             self.schedule_failure(to, target, Failure::Timeout);
         } else {
-            let delay = self.chance.below(self.delay);
+            let delay = self.rng.below(self.delay);
             self.schedule(delay, to, Event::Acknowledge { node: to, peer: self.nodes[from].id });
         }
     }

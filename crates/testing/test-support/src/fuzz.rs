@@ -2,21 +2,21 @@
 
 use std::panic::{self, AssertUnwindSafe};
 
-use crate::chance::{Chance, seed};
+use crate::random::{SeededRng, seed};
 
 /// An input has fewer than 2 to this power bytes.
 const LENGTH_BITS_MAX: u64 = 12;
 
 /// Calls `check` with this many inputs. If it panics, the test's output has the input.
 pub fn with_random_bytes(inputs: usize, mut check: impl FnMut(&[u8])) {
-    let mut chance = Chance(seed());
+    let mut rng = SeededRng(seed());
     for _ in 0..inputs {
         // Each order of magnitude is equally likely, so that inputs often end inside a header.
-        let bits = chance.below(LENGTH_BITS_MAX + 1);
-        let length = chance.index(1 << bits);
+        let bits = rng.below(LENGTH_BITS_MAX + 1);
+        let length = rng.index(1 << bits);
         let mut input = Vec::with_capacity(length + 8);
         while input.len() < length {
-            input.extend_from_slice(&chance.draw().to_le_bytes());
+            input.extend_from_slice(&rng.draw().to_le_bytes());
         }
         input.truncate(length);
         let outcome = panic::catch_unwind(AssertUnwindSafe(|| check(&input)));

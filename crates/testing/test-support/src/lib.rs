@@ -2,10 +2,10 @@
 
 #[cfg(feature = "authority")]
 pub mod authority;
-pub mod chance;
 pub mod file_operations;
 pub mod files;
 pub mod fuzz;
 pub mod ports;
 pub mod processes;
+pub mod random;
 pub mod tools;

@@ -12,7 +12,7 @@ const HEAD: &str = "# Made by `cargo run -p xtask -- generate` from crates/kuber
 pub struct GeneratedFile {
     /// Its path, relative to the repository.
     pub path: &'static str,
-    /// Its content.
+    /// What the file in the repository has to contain.
     pub content: Vec<u8>,
 }
 

@@ -3,7 +3,7 @@
 use std::fs;
 
 use dynamo_terminal::progress::Progress;
-use dynamo_test_support::{chance::Chance, files::repository};
+use dynamo_test_support::{files::repository, random::SeededRng};
 
 use crate::{
     definitions::{Definitions, TableDefinition},
@@ -61,16 +61,16 @@ const ITEMS: [&str; 5] = [
 
 /// Seed 0 leaves the sample as it is. The others replace words or bytes.
 fn damaged(sample: &str, seed: u64) -> Vec<u8> {
-    let mut chance = Chance(seed);
+    let mut rng = SeededRng(seed);
     let mut bytes = sample.as_bytes().to_vec();
     for _ in 0..seed.min(1 + seed % 3) {
-        let start = chance.index(bytes.len());
+        let start = rng.index(bytes.len());
         let word = bytes[start..].iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
-        let end = bytes.len().min(start + [0, word, chance.index(40)][chance.index(3)]);
-        let piece = if chance.percent(70) {
-            chance.pick(PIECES).unwrap().into()
+        let end = bytes.len().min(start + [0, word, rng.index(40)][rng.index(3)]);
+        let piece = if rng.percent(70) {
+            rng.pick(PIECES).unwrap().into()
         } else {
-            Vec::from_iter(sample.bytes().skip(chance.index(sample.len())).take(chance.index(40)))
+            Vec::from_iter(sample.bytes().skip(rng.index(sample.len())).take(rng.index(40)))
         };
         bytes.splice(start..end, piece);
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_load_generator::{Random, workload};
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 
 /// Values are parts of this many random bytes. So they take no time to make, and can't be compressed.
 const POOL_BYTES: usize = 1 << 20;
@@ -17,14 +17,14 @@ pub const VALUE_BYTES_MAX: usize = POOL_BYTES / 2;
 /// The key with this number. It is a fixed permutation, so keys with neighbouring numbers are not neighbours in key
 /// order.
 pub fn key(number: u64) -> [u8; 16] {
-    let mixed = Chance(number).draw();
+    let mixed = SeededRng(number).draw();
     std::array::from_fn(|digit| b"0123456789abcdef"[(mixed >> (digit * 4) & 15) as usize])
 }
 
 /// A random number that this process has not drawn before.
 pub fn fresh() -> u64 {
     static DRAWN: AtomicU64 = AtomicU64::new(0);
-    Chance(DRAWN.fetch_add(1, Ordering::Relaxed)).draw()
+    SeededRng(DRAWN.fetch_add(1, Ordering::Relaxed)).draw()
 }
 
 /// New random text that compresses to half at best.

@@ -30,6 +30,9 @@ use crate::{
     tables::template,
 };
 
+/// The words by which a sender can recognise that this region has deleted the table. A refusal travels only as text.
+pub const TABLE_DELETED: &str = "has deleted this table";
+
 /// Room for about a hundred certificates.
 const CERTIFICATES_BYTES_MAX: usize = 64 << 10;
 
@@ -133,7 +136,7 @@ impl Exchange<'_> {
         }
         if table.is_none() && peer.is_outdated(&shared.membership, own) {
             return Found::Failure(format!(
-                "{own} has deleted this table, after the two regions had parted: nothing was written there; \
+                "{own} {TABLE_DELETED}, after the two regions had parted: nothing was written there; \
                  run `dynamo region remove {own} --table {} --force` in {from}",
                 shared.name
             ));

@@ -35,6 +35,7 @@ use dynamo_table_layer::{
 };
 
 pub use self::{
+    heartbeat::TABLE_DELETED,
     link::serve_link,
     local::{apply_admin_event, serve_local},
     problems::{ProblemKind, RegionProblem},

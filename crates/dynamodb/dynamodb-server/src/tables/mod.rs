@@ -135,6 +135,9 @@ async fn change(
     require_table(context, name, changed)
 }
 
+/// How the message begins if `CreateTable` finds the table. The error's name does not tell, since it has other causes.
+pub const TABLE_EXISTS: &str = "Table already exists";
+
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = table_name(input.table_name.as_deref())?;
     context.check_access(Access::Manage, name)?;
@@ -144,7 +147,7 @@ async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     settings::settle_limits(input, &mut definition)?;
     let (table, is_new) = context.catalog.find_or_create(context.backend, name, definition, view).await?;
     if !is_new {
-        return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
+        return Err(ApiError::new(ErrorKind::InUse, format!("{TABLE_EXISTS}: {name}")));
     }
     context.used_tables.push(table.name.clone());
     Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }))

@@ -47,7 +47,7 @@ fn a_statefulset_that_is_missing_lets_nobody_else_go() {
         world.kube.pods.iter().map(|(pod, view)| (pod.clone(), view.uid.clone())).collect();
     // The operator is away.
     world.operators[0].asleep_until = world.now + 60;
-    world.kube.delete_set("c-a", true, world.now, &mut world.chance);
+    world.kube.delete_set("c-a", true, world.now, &mut world.rng);
     world.run(30);
     assert_eq!((world.kube.budget, allowed(&world)), (Some(5), 1));
     watch(&mut world, |world| assert!(allowed(world) <= 1));

@@ -40,10 +40,10 @@ fn run(case: &Case) {
     world.operator_faults.rough = true;
     for _ in 0..case.seconds {
         world.step();
-        if world.chance.percent(case.edits) {
+        if world.rng.percent(case.edits) {
             world.edit();
         }
-        if world.chance.percent(case.misfortunes) {
+        if world.rng.percent(case.misfortunes) {
             world.random_accident();
         }
     }
@@ -78,7 +78,7 @@ fn edits_while_transfers_run_end_as_the_last_one_says() {
         world.settle(600);
         for replicas in [9, 4, 6] {
             world.wanted.replicas = replicas;
-            let pause = 5 + world.chance.below(40);
+            let pause = 5 + world.rng.below(40);
             world.run(pause);
         }
         world.settle(2000);

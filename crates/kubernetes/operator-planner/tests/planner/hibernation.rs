@@ -132,7 +132,7 @@ fn hibernation_amid_edits_and_accidents_harms_nothing() {
         world.operator_faults.rough = true;
         for _ in 0..600 {
             world.step();
-            match world.chance.below(100) {
+            match world.rng.below(100) {
                 0 => world.edit(),
                 1 => world.random_accident(),
                 2 => world.wanted.maintenance.hibernate ^= true,

@@ -143,7 +143,7 @@ fn what_goes_on_beside_a_refused_write_harms_nobody() {
             world.wanted.storage.size_bytes = u64::from(replicas);
             for _ in 0..200 {
                 world.step();
-                if world.chance.percent(1) {
+                if world.rng.percent(1) {
                     world.random_accident();
                 }
             }

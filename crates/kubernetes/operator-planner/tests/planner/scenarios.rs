@@ -166,7 +166,7 @@ fn a_bad_image_stops_after_the_first_pod_and_the_reverted_spec_gets_through() {
     assert_eq!(world.kube.pods.values().filter(|pod| pod.template == "bad").count(), 1);
     // A pod in another zone that is killed in the meantime comes back from its old template.
     let other = world.kube.pods.iter().rfind(|(_, pod)| pod.template == "one").map(|(pod, _)| pod.clone()).unwrap();
-    world.kube.delete_pod(&other, world.now, &mut world.chance);
+    world.kube.delete_pod(&other, world.now, &mut world.rng);
     world.nodes.stop(&other, world.now);
     world.run(60);
     assert_eq!(world.kube.pods[&other].template, "one");
@@ -193,7 +193,7 @@ fn nobody_restarts_while_another_is_down() {
     let mut world = settled(3);
     let down = PodId::new("c-b", 0);
     world.held.insert(down.clone(), world.now + 400);
-    world.kube.delete_pod(&down, world.now, &mut world.chance);
+    world.kube.delete_pod(&down, world.now, &mut world.rng);
     world.nodes.stop(&down, world.now);
     world.run(20);
     world.wanted.template = "two".to_owned();
@@ -238,7 +238,7 @@ fn a_machine_that_is_gone_is_waited_for_and_then_its_disk_replaced() {
         world.kube.hosts.insert("b9".to_owned(), HostView { zone, ..HostView::default() });
     }
     world.kube.hosts.remove(&host);
-    world.kube.delete_pod(&pod, world.now, &mut world.chance);
+    world.kube.delete_pod(&pod, world.now, &mut world.rng);
     world.nodes.stop(&pod, world.now);
     until_waits(&mut world, "MachineGone");
     world.run(15);
@@ -354,7 +354,7 @@ fn volumes_grow_without_a_restart() {
 #[test]
 fn pods_without_their_statefulset_get_it_back_as_large_as_they_are() {
     let mut world = settled(6);
-    world.kube.delete_set("c-b", true, world.now, &mut world.chance);
+    world.kube.delete_set("c-b", true, world.now, &mut world.rng);
     world.wanted.replicas = 3;
     world.settle(900);
     assert_eq!(world.kube.sets["c-b"].replicas, 1);
@@ -365,7 +365,7 @@ fn pods_without_their_statefulset_get_it_back_as_large_as_they_are() {
 fn all_pods_deleted_at_once_come_back_by_themselves() {
     let mut world = settled(6);
     for pod in world.kube.pods.keys().cloned().collect::<Vec<_>>() {
-        world.kube.delete_pod(&pod, world.now, &mut world.chance);
+        world.kube.delete_pod(&pod, world.now, &mut world.rng);
         world.nodes.stop(&pod, world.now);
     }
     world.settle(300);

@@ -98,7 +98,8 @@ impl DynamoDbAdmin for DynamoDbAdminService {
         let loaded = self.port.iter().flat_map(|port| port.credentials.keys());
         let keys = loaded.map(|key| {
             let Rights { read, write, manage, export_to, import_from, .. } = Rights::clone(&key.caller.rights);
-            let [read_units, write_units] = key.caller.units.map(Option::unwrap_or_default);
+            let read_units = key.caller.read_units.unwrap_or_default();
+            let write_units = key.caller.write_units.unwrap_or_default();
             AccessKeyRights { id: key.id, read, write, manage, read_units, write_units, export_to, import_from }
         });
         Ok(Response::new(ListAccessKeysResponse { keys: keys.collect() }))

@@ -57,7 +57,7 @@ impl AccessKey {
                 summary += &format!(" {name}={}", list.join(","));
             }
         }
-        for (name, units) in ["read_units", "write_units"].into_iter().zip(self.caller.units) {
+        for (name, units) in [("read_units", self.caller.read_units), ("write_units", self.caller.write_units)] {
             if let Some(units) = units {
                 summary += &format!(" {name}={units}");
             }
@@ -113,6 +113,7 @@ struct Section {
 impl Section {
     fn set(&mut self, line: Line<'_>) -> Result<(), String> {
         let Line::Setting(name, value) = line else { return Err("expected `name = value` or `[section]`".into()) };
+        // A new setting also belongs into the error below, and into `AccessKey::summary`, which detects changed keys.
         match name.to_ascii_lowercase().as_str() {
             ID if self.id.is_none() => self.id = Some(parse_id(unquoted(value))?),
             SECRET if self.secret.is_none() => self.secret = Some(parse_secret(unquoted(value))?),
@@ -143,7 +144,8 @@ impl Section {
         let secret = secret.ok_or_else(|| lacks(SECRET))?;
         let rights = Arc::new(Rights { read, write, manage, export_to, import_from, cluster: Vec::new() });
         let mut caller = Caller::new(["key:", name.as_ref().unwrap_or(&id)].concat(), rights);
-        caller.units = [read_units, write_units];
+        caller.read_units = read_units;
+        caller.write_units = write_units;
         Ok(AccessKey { id, secret: Arc::new(Secret::new(secret)), caller })
     }
 }
@@ -223,12 +225,13 @@ mod tests {
             let [key] = &parse(&text).unwrap()[..] else { panic!("{text}") };
             assert_eq!((key.id.as_str(), key.secret.expose()), ("one", "hunter2#hunter2/+:="), "{text}");
             assert!(key.caller.rights.read == ["a", "b*"] && key.caller.rights.write.is_empty(), "{text}");
-            assert_eq!(key.caller.units, [None, Some(70)], "{text}");
+            assert_eq!((key.caller.read_units, key.caller.write_units), (None, Some(70)), "{text}");
         }
         assert!(parse(&format!("{FILE}\u{feff}{FILE}")).is_err(), "only a file begins with a byte order mark");
         let named =
             parse(&format!("{FILE}#! name = shop\n#! read_units = 5\n#! write = a\n")).unwrap().remove(0).caller;
-        assert_eq!((&**named.name(), named.units, named.rights.write.len()), ("key:shop", [Some(5), Some(70)], 0));
+        assert_eq!((&**named.name(), named.rights.write.len()), ("key:shop", 0));
+        assert_eq!((named.read_units, named.write_units), (Some(5), Some(70)));
         assert!(parse("# revoked\n").unwrap().is_empty());
     }
 

@@ -22,7 +22,7 @@ pub fn plan_response(
     bytes_per_s: &RangeInclusive<u64>,
 ) -> PlanResponse {
     let ring = status.ring_config.ring();
-    let (replicas_moved, replicas_least) = wanted.replicas;
+    let PlannedChange { replicas_moved, replicas_least, .. } = wanted;
     let bytes = bytes_moved(ring, replicas_moved, known);
     let nodes = planned_nodes(ring, &wanted, known);
     let zones = planned_zones(&nodes);
@@ -56,7 +56,7 @@ fn bytes_moved(ring: &Ring, replicas_moved: usize, known: &[KnownNode]) -> u64 {
 
 /// The number of handed-off partitions on all nodes.
 pub fn leftovers(ring: &Ring, known: &[KnownNode]) -> u32 {
-    // The last news of a node that has left and was switched off no longer counts.
+    // The last gossip of a node that has left and was switched off no longer counts.
     let still_counts = |known: &&KnownNode| known.state != PeerState::Down || ring.member(known.info.id).is_some();
     known.iter().filter(still_counts).map(|known| known.info.handed_off).sum()
 }

@@ -107,7 +107,10 @@ impl View<'_> {
         let ring_view = self.ring_view();
         let named = |id: &NodeId| ring_view.name(*id).unwrap_or_else(|| id.to_string());
         let names = |ids: &[NodeId]| ids.iter().map(named).collect();
-        let replaces = moves.replaces.iter().map(|(node, with)| Replacement { node: named(node), with: named(with) });
+        let replaces = moves
+            .replaces
+            .iter()
+            .map(|replaced| Replacement { node: named(&replaced.node), with: named(&replaced.with) });
         ViewChange {
             change: change_under_way(self.status, self.known),
             removes: names(&moves.removes),

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::{FILE, flag, keys, variable};
 
 /// Errors are for users: they are never empty, and those about the file have line and column.
-fn is_told(outcome: Result<Config, ConfigError>) {
+fn assert_explained(outcome: Result<Config, ConfigError>) {
     let Err(error) = outcome else { return };
     assert!(!error.problems.is_empty());
     assert!(error.problems.iter().all(|problem| problem.len() > 10), "{error}");
@@ -30,11 +30,11 @@ fn arbitrary_text_in_any_source_never_panics() {
     dynamo_test_support::fuzz::with_random_bytes(1_500, |bytes| {
         let text = String::from_utf8_lossy(bytes).into_owned();
         let (key, _) = &keys[bytes.first().copied().unwrap_or_default() as usize % keys.len()];
-        is_told(load(Some(("node.yaml", &text)), [], &[]));
-        is_told(load(Some(("node.yaml", FILE)), [(variable(key), text.clone())], &[]));
-        is_told(load(Some(("node.yaml", FILE)), [(format!("DYNAMO_NODE__{text}"), "1".to_owned())], &[]));
-        is_told(load(Some(("node.yaml", FILE)), [], &[flag(key, &text)]));
-        is_told(Setting::from_flag(&text).and_then(|setting| load(None, [], &[setting])));
+        assert_explained(load(Some(("node.yaml", &text)), [], &[]));
+        assert_explained(load(Some(("node.yaml", FILE)), [(variable(key), text.clone())], &[]));
+        assert_explained(load(Some(("node.yaml", FILE)), [(format!("DYNAMO_NODE__{text}"), "1".to_owned())], &[]));
+        assert_explained(load(Some(("node.yaml", FILE)), [], &[flag(key, &text)]));
+        assert_explained(Setting::from_flag(&text).and_then(|setting| load(None, [], &[setting])));
     });
 }
 
@@ -61,9 +61,9 @@ fn nesting_without_end_and_aliases_that_explode_are_errors() {
         laughs.push_str(&format!("{next}: &{next} [{many}]\n"));
     }
     for text in [&deep, &laughs, "--- {}\n--- {}\n", "\u{feff}cluster: {}", "\0", "&a *a", "!x {}", "- 1", "text"] {
-        is_told(load(Some(("node.yaml", text)), [], &[]));
-        is_told(load(None, [], &[flag("cluster.seeds", text), flag("cluster.members", text)]));
-        is_told(load(None, [], &[flag("storage.cache_mib", text)]));
+        assert_explained(load(Some(("node.yaml", text)), [], &[]));
+        assert_explained(load(None, [], &[flag("cluster.seeds", text), flag("cluster.members", text)]));
+        assert_explained(load(None, [], &[flag("storage.cache_mib", text)]));
     }
 }
 
@@ -153,7 +153,7 @@ proptest! {
     #[long]
     #[test]
     fn a_damaged_file_never_panics(damages in proptest::collection::vec(damage(), 1..6)) {
-        is_told(load(Some(("node.yaml", &damaged(&damages))), [], &[]));
+        assert_explained(load(Some(("node.yaml", &damaged(&damages))), [], &[]));
     }
 
     #[long]

@@ -16,7 +16,7 @@ const NAME_BYTES_MAX: usize = 64;
 /// The settings of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BucketSettings {
-    /// Its name.
+    /// The name by which clients address the bucket.
     pub name: Arc<str>,
     /// What happens to concurrent writes.
     pub mode: Mode,

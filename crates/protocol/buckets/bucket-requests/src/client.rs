@@ -29,7 +29,7 @@ pub enum ClientRequest {
     Restore(Box<UpdateRequest>),
     /// An `Update` or a `Restore` that a peer forwarded.
     ForwardedUpdate {
-        /// The changes.
+        /// The client's update, for the replica to apply.
         update: Box<UpdateRequest>,
         /// Whether it is a `Restore`.
         restores: bool,

@@ -158,7 +158,7 @@ impl Handoff {
             Event::Stored(target) => {
                 let is_new_target = !self.deliveries.contains_key(&target);
                 self.drive(target, host, Delivery::on_hint_stored);
-                // A new delivery has missed the news that its target is up.
+                // A new delivery has missed the event that its target is up.
                 if is_new_target && self.can_deliver(target, host) {
                     self.drive(target, host, Delivery::on_target_up);
                 }

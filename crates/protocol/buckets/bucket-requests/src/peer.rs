@@ -16,7 +16,7 @@ pub enum Availability {
 }
 
 impl Availability {
-    /// The standing of a peer, from the failure detector and from what the peer says about itself.
+    /// The availability of a peer, from the failure detector and from what the peer says about itself.
     pub fn of(state: PeerState, info: &NodeInfo) -> Self {
         match (state, info.phase, info.disk) {
             (_, Phase::Draining, _) => Self::Down,
@@ -31,7 +31,7 @@ impl Availability {
 /// What a node believes about a member.
 #[derive(Clone, Copy, Debug)]
 pub struct PeerStatus {
-    /// Its state.
+    /// Whether the peer takes reads and writes, as this node sees it.
     pub availability: Availability,
     /// The moving average of its response times. 0 until it has answered.
     pub latency_us: u32,

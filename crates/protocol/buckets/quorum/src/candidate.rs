@@ -20,7 +20,7 @@ pub enum NodeState {
 /// is ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Candidate {
-    /// The node.
+    /// The node that the coordinator may ask.
     pub node: NodeId,
     /// Whether it is a replica of the key (§4.3). Otherwise it is a fallback (§4.6).
     pub replica: bool,

@@ -43,17 +43,17 @@ pub struct ScheduleSettings {
 pub enum ScheduleEffect {
     /// Send the request. Pass the reply to [`Schedule::on_reply`].
     Request {
-        /// The peer.
+        /// The replica whose roots are wanted.
         peer: NodeId,
-        /// The request.
+        /// What to send to it.
         request: RootsRequest,
     },
     /// Begin a [`crate::Comparison`] for [`crate::Purpose::Both`], and call [`Schedule::on_compared`] when it has
     /// ended.
     Compare {
-        /// The partition.
+        /// The partition whose trees are compared.
         partition: u16,
-        /// The peer.
+        /// The other replica in the comparison.
         peer: NodeId,
     },
 }

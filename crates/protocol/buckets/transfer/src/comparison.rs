@@ -96,7 +96,7 @@ pub enum ComparisonEffect {
     ReadRecords {
         /// Comes back with the states.
         io_id: u32,
-        /// The keys.
+        /// The keys of the records to read from this node's store.
         keys: Vec<Key>,
         /// No further state is needed once there are this many bytes. The first one is needed in any case.
         bytes_max: u32,

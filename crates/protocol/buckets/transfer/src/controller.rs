@@ -12,7 +12,7 @@
 //! rests by itself, the controller makes it rest now and then. Otherwise the baseline of the morning would still apply
 //! in the evening.
 
-use crate::slices::SliceSettings;
+use crate::budget::BudgetSettings;
 
 /// After this many windows of work the controller makes it rest.
 const WORK_WINDOWS: u64 = 80;
@@ -54,7 +54,7 @@ pub(crate) struct Work {
 /// Finds the rate.
 #[derive(Debug)]
 pub(crate) struct Controller {
-    settings: SliceSettings,
+    settings: BudgetSettings,
     /// The rate that holds while there is foreground traffic and no rest.
     rate_bytes_per_s: u64,
     /// What a request may spend between zones.
@@ -78,7 +78,7 @@ pub(crate) struct Controller {
 
 impl Controller {
     /// Begins with the least rate, as if there were foreground traffic.
-    pub(crate) fn new(settings: SliceSettings, now: u64) -> Controller {
+    pub(crate) fn new(settings: BudgetSettings, now: u64) -> Controller {
         Controller {
             rate_bytes_per_s: settings.rate_min_bytes_per_s,
             settings,

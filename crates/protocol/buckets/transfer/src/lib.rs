@@ -15,6 +15,7 @@
 #![deny(missing_docs)]
 
 mod anti_entropy;
+mod budget;
 mod comparison;
 mod controller;
 mod delivery;
@@ -22,11 +23,11 @@ mod encode;
 mod message;
 mod rate;
 mod responder;
-mod slices;
 
 pub use anti_entropy::{
     RootsReply, RootsRequest, Schedule, ScheduleEffect, ScheduleEffects, ScheduleSettings, digest_of,
 };
+pub use budget::{BackgroundBudget, BudgetSettings, BudgetState, CLASSES, Class, ClassState};
 pub use comparison::{
     Comparison, ComparisonEffect, ComparisonEffects, ComparisonOutcome, ComparisonSettings, Ended, Moved, Purpose,
 };
@@ -38,4 +39,3 @@ pub use message::{
     SyncResponseBody,
 };
 pub use responder::{PartitionView, ResponderEffect, ResponderEffects, ResponderSettings, SyncResponder};
-pub use slices::{BackgroundBudget, CLASSES, Class, ClassState, SliceSettings, SliceState};

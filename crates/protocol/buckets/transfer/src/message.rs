@@ -72,7 +72,7 @@ pub enum Stored {
     State {
         /// The encoded state.
         set: Bytes,
-        /// Its digest.
+        /// The digest of this state.
         digest: u64,
     },
     /// Nothing, or nothing any more.

@@ -55,16 +55,16 @@ pub struct PartitionView<'a> {
 pub enum ResponderEffect {
     /// Send the response.
     Reply {
-        /// The peer.
+        /// The node that has sent the request.
         peer: NodeId,
         /// The number that came with the request.
         call_id: u64,
-        /// The response.
+        /// What to send back to it.
         response: SyncResponse,
     },
     /// Read keys of a leaf, then call [`SyncResponder::on_leaf`].
     ReadLeaf {
-        /// The partition.
+        /// The partition whose tree has the leaf.
         partition: u16,
         /// The leaf to read, and the I/O id.
         read: LeafRead,
@@ -75,7 +75,7 @@ pub enum ResponderEffect {
         io_id: u32,
         /// The partition. A key of another one counts as damaged or absent.
         partition: u16,
-        /// The keys.
+        /// The keys of the records to read from this node's store.
         keys: Vec<Key>,
         /// No further state is needed once there are this many bytes. The first one is needed in any case.
         bytes_max: u32,
@@ -84,7 +84,7 @@ pub enum ResponderEffect {
     ReadPage {
         /// Comes back with the page.
         io_id: u32,
-        /// The partition.
+        /// The partition whose records are read.
         partition: u16,
         /// Only keys greater than this. None means from the first.
         after: Option<Key>,
@@ -96,7 +96,7 @@ pub enum ResponderEffect {
     Merge {
         /// Comes back when it is done.
         io_id: u32,
-        /// The partition.
+        /// The partition to which the records belong.
         partition: u16,
         /// Do not merge if the ring has another epoch by then, or if the partition is sealed.
         epoch: u64,

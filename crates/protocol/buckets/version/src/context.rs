@@ -45,7 +45,7 @@ pub enum ContextError {
     OtherCluster,
     /// A newer version sealed it.
     NewerFormat {
-        /// Its format.
+        /// The format number that the context has.
         found: u8,
         /// The newest format known here.
         known: u8,

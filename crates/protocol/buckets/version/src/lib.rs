@@ -21,7 +21,7 @@
 //! let node = |node| Minter { node, incarnation: 1, epoch_watermark: 1 };
 //! let put = |set: &mut SiblingSet, minter: Minter, context: &Causality, value: &'static str| {
 //!     let (dot, _epoch) = mint(set, context, &minter, None, || 1);
-//!     let timestamp = set.stamp(1_700_000_000_000, set.max_timestamp());
+//!     let timestamp = set.next_timestamp(1_700_000_000_000, set.max_timestamp());
 //!     set.write(context, dot, timestamp, Payload::Value(Bytes::from(value)), Mode::Siblings);
 //! };
 //! let mut one = SiblingSet::new();

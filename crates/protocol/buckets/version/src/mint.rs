@@ -15,7 +15,7 @@ use crate::{
 /// The node that mints. It is the same for all keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Minter {
-    /// Its id.
+    /// The id of the node that mints the dots.
     pub node: u128,
     /// The incarnation of its disk (see [`Actor::incarnation`]).
     pub incarnation: u64,

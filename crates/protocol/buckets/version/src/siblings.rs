@@ -56,7 +56,7 @@ pub struct Sibling {
 /// How two states of a key relate (§4.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relation {
-    /// The same.
+    /// Neither has anything that the other lacks.
     Equal,
     /// This one has seen all of the other, and more.
     Newer,

@@ -94,7 +94,8 @@ impl Update {
 
     /// The bytes of its names and values.
     pub fn bytes(&self) -> usize {
-        self.puts.keys().chain(self.puts.values()).chain(&self.removes).map(Bytes::len).sum()
+        let names_and_values = self.puts.keys().chain(self.puts.values());
+        names_and_values.chain(&self.removes).map(Bytes::len).sum()
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{Right, Rights};
+use crate::{Direction, Right, Rights};
 
 /// An application or a person, as the credentials of a call show it.
 #[derive(Debug, Clone)]
@@ -14,8 +14,10 @@ pub struct Caller {
     id: u64,
     /// What it may do.
     pub rights: Arc<Rights>,
-    /// The read units and the write units that it may use in a second.
-    pub units: [Option<u64>; 2],
+    /// The read units that it may use in a second. `None` if it has no such limit.
+    pub read_units: Option<u64>,
+    /// The write units that it may use in a second. `None` if it has no such limit.
+    pub write_units: Option<u64>,
 }
 
 impl Caller {
@@ -27,7 +29,7 @@ impl Caller {
     /// The name says what kind of credentials it has, and whose: `key:shop`, `token:admin.ops`. It holds no secret.
     pub fn new(name: impl Into<Arc<str>>, rights: Arc<Rights>) -> Self {
         let name = name.into();
-        Self { id: xxh3_64(name.as_bytes()), name, rights, units: [None; 2] }
+        Self { id: xxh3_64(name.as_bytes()), name, rights, read_units: None, write_units: None }
     }
 
     pub(crate) fn id(&self) -> u64 {
@@ -37,6 +39,21 @@ impl Caller {
     /// The name that it was given in [`Caller::new`].
     pub fn name(&self) -> &Arc<str> {
         &self.name
+    }
+
+    /// The units that it may use in a second, if it has a limit in this direction.
+    #[inline]
+    pub fn units(&self, direction: Direction) -> Option<u64> {
+        match direction {
+            Direction::Read => self.read_units,
+            Direction::Write => self.write_units,
+        }
+    }
+
+    /// Whether it has a limit in either direction.
+    #[inline]
+    pub fn is_limited(&self) -> bool {
+        self.read_units.is_some() || self.write_units.is_some()
     }
 
     /// Decides whether the caller may make a call that needs this right.

@@ -305,7 +305,8 @@ impl<W> FairQueue<W> {
 
     /// The same, followed by the flows that peers have reported, each with its demand there.
     fn cluster_demands(&self, now_us: u64) -> impl Iterator<Item = (FlowId, u64)> {
-        self.local_demands().chain(self.window.reports(now_us).flat_map(|report| report.flows.iter().copied()))
+        let reported = self.window.reports(now_us).flat_map(|report| report.flows.iter().copied());
+        self.local_demands().chain(reported)
     }
 
     /// The delay to aim for. It is short if any node has a light flow.

@@ -89,7 +89,7 @@ struct Reserved {
 /// What a node tells its peers about one limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spending {
-    /// The limit.
+    /// The limit's id and rate, as the reporting node knows them.
     pub limit: Limit,
     /// When the node's copy began, by its own clock. Another number means another count.
     pub since_us: u64,

@@ -1,4 +1,4 @@
-//! The gossip state machine: it takes messages, ticks and observations, and returns messages and news (§4.8).
+//! The gossip state machine: it takes messages, ticks and observations, and returns messages and events (§4.8).
 //!
 //! On each tick the node begins one exchange with a random peer, and one with a peer that does not answer, to notice
 //! its return. It also contacts a seed that it does not know, and asks others about peers that it suspects. Information
@@ -25,8 +25,8 @@ const INDIRECT_PROBES: usize = 2;
 /// serves what it can.
 const SELF_SUSPICION_MAX_US: u64 = 5_000_000;
 
-/// How often news of stored amounts is sent in a second, over all nodes together. Under load the amounts change all the
-/// time at every node. If each change were sent at once, each node would hear of all others every second.
+/// How often updates of stored amounts are sent in a second, over all nodes together. Under load the amounts change all
+/// the time at every node. If each change were sent at once, each node would hear of all others every second.
 const LOAD_UPDATES_PER_SECOND: u64 = 8;
 
 /// Settings of the gossip machine.
@@ -51,21 +51,21 @@ pub enum Target {
 pub enum Effect {
     /// Send a message. Report the result with [`Gossip::on_response_from`] or [`Gossip::failed`].
     Send {
-        /// The receiver.
+        /// A known node, or only an address.
         to: Target,
-        /// The message.
+        /// The host may drop it, because a later round repeats what it says.
         message: Message,
     },
     /// This node has changed its opinion of a peer (§4.8.3).
     StateChanged {
-        /// The peer.
+        /// The peer whose state has changed in this node's view.
         id: NodeId,
         /// The state before.
         from: PeerState,
         /// The state now.
         to: PeerState,
     },
-    /// There is news about other nodes: an address, a phase, a load.
+    /// Something has changed about other nodes: an address, a phase, a load.
     MembersChanged,
     /// The bucket table has changed.
     BucketsChanged,
@@ -79,7 +79,7 @@ pub enum Founding {
     /// It does not. The cluster has made a change, or an earlier release has founded it.
     #[default]
     Over,
-    /// This node has news of too few first members to tell.
+    /// This node has updates from too few first members to tell.
     Unknown,
 }
 
@@ -162,7 +162,7 @@ impl Gossip {
         self.send(peer, Message::Digest(self.digest(&[peer])), effects);
     }
 
-    /// This node's own news, from which a peer learns its address.
+    /// This node's own update, from which a peer learns its address.
     fn introduction(&self) -> Message {
         Message::Delta { nodes: self.nodes.my_update(), digest: None }
     }
@@ -197,7 +197,7 @@ impl Gossip {
     }
 
     /// A message came from a node. `now` is in microseconds. Only a response shows that the peer answers this node. A
-    /// request, or news that was not asked for, does not: the way back may be cut (§4.8.3).
+    /// request, or an update that was not asked for, does not: the way back may be cut (§4.8.3).
     pub fn on_message(&mut self, from: NodeId, message: Message, now: u64, effects: &mut Effects) {
         if from == self.nodes.my_id() {
             return;
@@ -220,8 +220,8 @@ impl Gossip {
         let own_digest = if digest.others.is_none() {
             self.whole_digest()
         } else {
-            // The peer's digest leaves nodes out, so the delta may lack news. The peer only checks for that if `others`
-            // is set, so it is set even if this digest leaves no node out.
+            // The peer's digest leaves nodes out, so the delta may lack updates. The peer only checks for that if
+            // `others` is set, so it is set even if this digest leaves no node out.
             let partial = self.digest(&digest.ids());
             Digest { others: partial.others.or(Some(0)), ..partial }
         };
@@ -402,7 +402,8 @@ impl Gossip {
     /// that join, and those that are ahead. A node may come twice.
     pub fn peers_for(&self, version: u64, config: &RingConfig) -> impl Iterator<Item = NodeId> {
         let joining = config.change().into_iter().flat_map(|change| &change.members);
-        config.ring().members().iter().chain(joining).map(|member| member.id).chain(self.ahead_of(version))
+        let configured = config.ring().members().iter().chain(joining).map(|member| member.id);
+        configured.chain(self.ahead_of(version))
     }
 
     /// What a node says about itself, or None if it was never heard of.

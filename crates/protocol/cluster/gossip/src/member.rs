@@ -26,7 +26,7 @@ pub enum Disk {
     Failing,
 }
 
-/// A node's load. The figures are rounded, because every change is news for all nodes.
+/// A node's load. The figures are rounded, because every change is gossiped to all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Load {
     /// Live keys.
@@ -46,11 +46,11 @@ pub struct Load {
 /// What a node says about itself (§4.8.1). Only the node itself changes it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeInfo {
-    /// Its id.
+    /// Identifies the node, also if its address changes.
     pub id: NodeId,
     /// Its stable name.
     pub name: String,
-    /// Its zone.
+    /// The failure domain in which the node runs.
     pub zone: String,
     /// Its weight in the ring: its share of the tokens, relative to others (§4.2).
     pub weight: u32,
@@ -64,11 +64,12 @@ pub struct NodeInfo {
     pub phase: Phase,
     /// The state of its disk.
     pub disk: Disk,
-    /// Its load.
+    /// What the node stores, in rounded figures.
     pub load: Load,
     /// The epoch of the ring that it uses (§4.8.1).
     pub ring_epoch: u64,
-    /// Its version of the ring's register. If two nodes have different versions, one of them has news for the other.
+    /// Its version of the ring's register. If two nodes have different versions, one of them has an update for the
+    /// other.
     pub ring_version: u64,
     /// Handed-off partitions: it has records of them and is no replica of them any more.
     pub handed_off: u32,

@@ -5,7 +5,7 @@ use dynamo_ring::{NodeId, buckets::Bucket};
 use crate::member::{NodeInfo, Version};
 
 /// What the sender knows, by version (§4.8.1). In a large cluster the digest names only the nodes with the latest
-/// news. Older knowledge is mostly the same everywhere, so a fingerprint stands for it.
+/// updates. Older knowledge is mostly the same everywhere, so a fingerprint stands for it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Digest {
     /// Known nodes, and how new the sender's knowledge of each is.
@@ -29,9 +29,9 @@ pub enum Message {
     Digest(Digest),
     /// What the receiver lacks, and what the sender knows. So the receiver can send back what the sender lacks.
     Delta {
-        /// News about at most 256 nodes.
+        /// Updates about at most 256 nodes.
         nodes: Vec<(NodeInfo, Version)>,
-        /// None in the last message of an exchange, and in news that was not asked for.
+        /// None in the last message of an exchange, and in updates that were not asked for.
         digest: Option<Digest>,
     },
     /// Asks for an [`Ack`](Message::Ack).

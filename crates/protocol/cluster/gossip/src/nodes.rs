@@ -23,7 +23,7 @@ const DELTA_NODES_MAX: usize = 256;
 /// The most nodes that are remembered. A cluster has at most as many nodes as a ring has tokens.
 const NODES_MAX: usize = 1 << 16;
 
-/// The news that is sent about a node.
+/// The update that is sent about a node.
 pub(crate) type NodeUpdate = (NodeInfo, Version);
 
 /// What this node knows about one node.
@@ -75,7 +75,7 @@ pub(crate) struct Nodes {
     /// The version since which this node is at its present address. A peer that knows only an older version may look
     /// for it at a wrong one.
     address_version: Version,
-    /// The last node in the last delta that had no room for all news.
+    /// The last node in the last delta that had no room for all updates.
     delta_cursor: NodeId,
     /// A logical clock, which counts the changes of any node's information.
     changes: u64,
@@ -143,7 +143,7 @@ impl Nodes {
         Digest { entries, ..Digest::default() }
     }
 
-    /// Names the nodes with the latest news and the `required` ones, and has the fingerprint of all others.
+    /// Names the nodes with the latest updates and the `required` ones, and has the fingerprint of all others.
     pub fn digest(&self, required: &[NodeId]) -> Digest {
         if self.all.len() <= DIGEST_NODES {
             return self.whole_digest();
@@ -218,8 +218,8 @@ impl Nodes {
             .is_some_and(|peer| peer.my_version_seen >= self.address_version && peer.unanswered <= UNANSWERED_MAX)
     }
 
-    /// The news that this node has for the sender of a digest, as far as the digest tells. What comes from the
-    /// configuration alone is no news. If there is more than one delta holds, the next delta continues where this one
+    /// The updates that this node has for the sender of a digest, as far as the digest tells. What comes from the
+    /// configuration alone is no update. If there is more than one delta holds, the next delta continues where this one
     /// ended. Otherwise the last nodes would never be sent while the first ones keep changing.
     pub fn updates_for(&mut self, digest: &Digest) -> Vec<NodeUpdate> {
         let peer_versions: BTreeMap<_, _> = digest.entries.iter().copied().collect();
@@ -241,7 +241,7 @@ impl Nodes {
         updates
     }
 
-    /// Takes in news. Returns whether any of it was new.
+    /// Takes in updates. Returns whether any of them was new.
     pub fn learn(&mut self, nodes: Vec<NodeUpdate>) -> bool {
         let changes_before = self.changes;
         for (info, version) in nodes {

@@ -20,18 +20,18 @@ use crate::{
 pub enum Effect {
     /// Ask a node. Report the result with [`Maintenance::on_response`](crate::Maintenance::on_response), once.
     Request {
-        /// The node.
+        /// The peer that gets the request.
         to: NodeId,
         /// The request's number.
         call: u64,
-        /// The request.
+        /// What the peer is asked.
         request: MaintenanceRequest,
     },
     /// Answer a request that [`Maintenance::on_request`](crate::Maintenance::on_request) was given.
     Response {
         /// The driver's name for the request.
         call: u64,
-        /// The response.
+        /// What to send back to the peer.
         response: MaintenanceResponse,
     },
     /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Maintenance::on_stored), once.
@@ -39,7 +39,7 @@ pub enum Effect {
     Store {
         /// The number of this operation.
         io_id: u64,
-        /// The operation.
+        /// What the store is asked to read or write.
         what: StoreRequest,
     },
     /// A newer ring configuration is durable at this node. Requests use it from now on.
@@ -63,7 +63,7 @@ pub enum Effect {
     BucketsChanged {
         /// The request's number.
         request: u64,
-        /// The result.
+        /// How the change of the buckets has ended.
         result: BucketResult,
     },
     /// The result of a quorum read of the register.
@@ -84,36 +84,36 @@ pub type Effects = Vec<Effect>;
 pub enum StoreRequest {
     /// Store a value under a name of maintenance's own, durably.
     Put {
-        /// The name.
+        /// The name under which the store keeps the value.
         key: &'static str,
-        /// The value.
+        /// The encoded value, which replaces the stored one.
         value: Bytes,
     },
     /// From now on accept no request of an older epoch for these partitions, and nothing at all that is older than the
     /// watermark (the epoch floor of BUCKETS.md), including hints. This must be durable, with everything that was
     /// applied before.
     Fence {
-        /// The partitions.
+        /// The partitions whose fences are raised.
         partitions: Vec<u16>,
-        /// The epoch.
+        /// The ring epoch to which the fences are raised.
         epoch: u64,
         /// The watermark. 0 means that it stays the same.
         watermark: u64,
     },
     /// Merge states, durably.
     Merge {
-        /// The partition.
+        /// The partition to which the records belong.
         partition: u16,
-        /// The epoch.
+        /// The ring epoch that the store checks against the partition's fence.
         epoch: u64,
-        /// The states.
+        /// The states to merge into the stored ones.
         records: Vec<Record>,
     },
     /// Read keys and digests of a leaf of a tree.
     Leaf {
         /// The partition of the tree.
         partition: u16,
-        /// The leaf.
+        /// The leaf's number in the partition's hash tree.
         leaf: u32,
         /// Only keys greater than this.
         after: Option<Bytes>,
@@ -124,9 +124,9 @@ pub enum StoreRequest {
     },
     /// Read the states of keys.
     Records {
-        /// The partition.
+        /// The partition that has the keys.
         partition: u16,
-        /// The keys.
+        /// The keys whose states are read.
         keys: Vec<Bytes>,
         /// Stop after this many bytes.
         bytes_max: usize,
@@ -177,16 +177,16 @@ pub enum StoreRequest {
     },
     /// Read and check some records, and return their digests.
     Digests {
-        /// The partition.
+        /// The partition that has the keys.
         partition: u16,
-        /// The keys.
+        /// The keys whose digests are read.
         keys: Vec<Bytes>,
     },
     /// Report the partitions for whose keys hints are held, and how often hints were stored.
     Hinted,
     /// Remove spent records, if they still have the named digests. It does no harm if a crash undoes this.
     Collect {
-        /// The partition.
+        /// The partition whose tombstones are collected.
         partition: u16,
         /// Keys and digests.
         items: Vec<Item>,

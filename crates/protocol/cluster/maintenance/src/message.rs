@@ -68,7 +68,7 @@ pub enum MaintenanceResponse {
     Vote(register::RegisterResponse),
     /// To [`MaintenanceRequest::Attest`]: the incarnation of the asking node's disk of which this node heard first.
     Attested {
-        /// Its incarnation.
+        /// The first incarnation of the asking node that this node has seen.
         incarnation: u64,
     },
     /// To [`MaintenanceRequest::Pull`] and [`MaintenanceRequest::Announce`]: a newer value, if there is one.

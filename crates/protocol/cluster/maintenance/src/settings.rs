@@ -1,7 +1,7 @@
 //! The limits and intervals of maintenance.
 
 use dynamo_merkle::Shape;
-use dynamo_transfer::{ComparisonSettings, ResponderSettings, ScheduleSettings, SliceSettings};
+use dynamo_transfer::{BudgetSettings, ComparisonSettings, ResponderSettings, ScheduleSettings};
 
 /// The driver ends a request without a response after this time, in microseconds.
 pub const CALL_TIMEOUT_US: u64 = 5_000_000;
@@ -47,7 +47,7 @@ pub struct Settings {
     /// How often replicas compare.
     pub schedule: ScheduleSettings,
     /// How much may be moved in the background.
-    pub slices: SliceSettings,
+    pub budget: BudgetSettings,
     /// How many records of a handed-off partition are deleted at once.
     pub forget_max: usize,
     /// How often the nodes that take part in a step are asked, in microseconds.
@@ -80,7 +80,7 @@ impl Settings {
                 backoff_min_us: 500_000,
                 backoff_max_us: 60_000_000,
             },
-            slices: SliceSettings {
+            budget: BudgetSettings {
                 p99_target_us: limits.p99_target_ms * 1000,
                 bearable_percent: limits.p99_bearable_percent,
                 window_us: 500_000,

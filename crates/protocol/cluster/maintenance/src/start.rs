@@ -7,11 +7,7 @@ use dynamo_ring::{
 };
 use dynamo_store::{OpOutcome, Read, StoreError};
 
-use crate::{
-    Found, Maintenance, Settings, Started, StoredState, Superseded,
-    consensus::registry,
-    store::{KEYS, meta_key},
-};
+use crate::{Found, Maintenance, Settings, Started, StoredState, Superseded, consensus::registry, store::meta_key};
 
 /// A start of a node on its disk.
 #[derive(Debug, Clone, Copy)]
@@ -61,7 +57,16 @@ impl OnDisk {
             OpOutcome::Meta(value) => Ok(value),
             _ => unreachable!("meta is answered with meta"),
         };
-        let [state, known, incarnations, complete, starts, clear, nonces, losses] = KEYS.map(get);
+        // Each value is read, also if an earlier one has failed.
+        let state = get(registry::STATE_KEY);
+        let known = get(registry::KNOWN_KEY);
+        let incarnations = get(registry::INCARNATIONS_KEY);
+        let complete = get(crate::COMPLETE_KEY);
+        let starts = get(crate::STARTS_KEY);
+        let clear = get(crate::CLEAR_KEY);
+        let nonces = get(crate::NONCES_KEY);
+        let losses = get(crate::loss::LOSSES_KEY);
+
         let register = registry::StoredRegister { state: state?, known: known?, incarnations: incarnations? };
         let kept = StoredState {
             register,

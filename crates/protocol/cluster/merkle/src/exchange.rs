@@ -64,7 +64,7 @@ pub struct Cursor {
 /// A key in which the two replicas differ.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Difference {
-    /// The key.
+    /// A key in which the two sides differ.
     pub key: Key,
     /// Digest of this node's state when it was read. None if it had none.
     pub mine: Option<u64>,

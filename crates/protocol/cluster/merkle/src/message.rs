@@ -46,13 +46,13 @@ pub struct Call {
 /// What the initiator asks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TreeRequest {
-    /// Its name.
+    /// Identifies the request, so that its response can be matched.
     pub call: Call,
     /// The ring's epoch at the initiator. A responder that serves the partition in another epoch refuses.
     pub epoch: u64,
     /// The shape of the initiator's tree. A responder whose tree has another shape refuses.
     pub shape: Shape,
-    /// The request.
+    /// What the responder is asked about its tree.
     pub body: TreeRequestBody,
 }
 

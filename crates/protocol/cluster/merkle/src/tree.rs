@@ -95,7 +95,7 @@ impl Tree {
         self.add(leaf, sum.wrapping_sub(self.leaf(leaf)));
     }
 
-    /// The shape.
+    /// The shape that the tree was created with.
     pub fn shape(&self) -> Shape {
         self.shape
     }

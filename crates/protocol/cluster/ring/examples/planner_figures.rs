@@ -12,11 +12,11 @@ use dynamo_ring::{
     Member, NodeId, PartitionCount, Ring,
     planner::{self, Plan},
 };
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 
 /// A cluster that changes at random.
 struct Cluster {
-    chance: Chance,
+    rng: SeededRng,
     zones: u64,
     even: bool,
     next: u64,
@@ -27,15 +27,15 @@ struct Cluster {
 
 impl Cluster {
     fn new(seed: u64) -> Self {
-        let mut chance = Chance(seed);
-        let zones = 1 + chance.below(7);
-        let n = 1 + chance.below(5) as u8;
-        let most = [8, 40, 200][chance.below(3) as usize];
-        let nodes = 1 + chance.below(most);
-        let count = (4 * nodes).max(8).next_power_of_two() << chance.below(4);
+        let mut rng = SeededRng(seed);
+        let zones = 1 + rng.below(7);
+        let n = 1 + rng.below(5) as u8;
+        let most = [8, 40, 200][rng.below(3) as usize];
+        let nodes = 1 + rng.below(most);
+        let count = (4 * nodes).max(8).next_power_of_two() << rng.below(4);
         let partitions = PartitionCount::try_from(count.min(8192) as u32).expect("a power of two");
-        let even = chance.below(3) == 0;
-        let mut cluster = Self { chance, zones, even, next: 0, members: vec![], n, partitions };
+        let even = rng.below(3) == 0;
+        let mut cluster = Self { rng, zones, even, next: 0, members: vec![], n, partitions };
         for _ in 0..nodes {
             cluster.join();
         }
@@ -43,14 +43,14 @@ impl Cluster {
     }
 
     fn weight(&mut self) -> u32 {
-        if self.even { 1 } else { 1 + self.chance.below(8) as u32 }
+        if self.even { 1 } else { 1 + self.rng.below(8) as u32 }
     }
 
     fn join(&mut self) {
         let name = format!("node-{}", self.next);
         self.next += 1;
-        let one = self.chance.below(self.zones);
-        let other = self.chance.below(self.zones);
+        let one = self.rng.below(self.zones);
+        let other = self.rng.below(self.zones);
         let zone = format!("zone-{}", if self.even { one } else { one.min(other) });
         let weight = self.weight();
         self.members.push(Member { id: NodeId::initial("blue", &name), name, zone, weight });
@@ -59,8 +59,8 @@ impl Cluster {
     /// One join, leave or new weight.
     fn change(&mut self) {
         let nodes = self.members.len() as u64;
-        let some = self.chance.below(nodes) as usize;
-        match self.chance.below(3) {
+        let some = self.rng.below(nodes) as usize;
+        match self.rng.below(3) {
             0 if nodes < 200 && 4 * nodes < u64::from(self.partitions.get()) => self.join(),
             1 if nodes > 1 => drop(self.members.remove(some)),
             _ => self.members[some].weight = self.weight(),
@@ -124,7 +124,7 @@ fn main() {
         let mut ring = Ring::bootstrap(cluster.n, cluster.partitions, cluster.members.clone()).expect("a ring");
         for step in 0..30 {
             let before = cluster.kind();
-            let changes = if cluster.chance.below(4) == 0 { 1 + cluster.chance.below(4) } else { 1 };
+            let changes = if cluster.rng.below(4) == 0 { 1 + cluster.rng.below(4) } else { 1 };
             for _ in 0..changes {
                 cluster.change();
             }

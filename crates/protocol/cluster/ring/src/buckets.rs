@@ -63,7 +63,7 @@ struct Rank {
 /// A bucket's settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bucket {
-    /// Its name.
+    /// The name by which clients address the bucket.
     pub name: String,
     /// What happens to concurrent writes.
     pub mode: BucketMode,

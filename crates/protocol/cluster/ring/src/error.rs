@@ -31,7 +31,7 @@ pub enum RingError {
     BadWeight {
         /// Of the member with this name.
         name: String,
-        /// The weight.
+        /// The weight that was refused.
         weight: u32,
     },
     /// A preference list lacks nodes or zones that it could have (§4.3).

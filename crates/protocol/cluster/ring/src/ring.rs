@@ -23,7 +23,7 @@ const WEIGHT_MAX: u32 = 1_000_000;
 /// A node of the ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
+    /// Identifies the node, also if its address changes.
     pub id: NodeId,
     /// Its stable name, 1 to 253 bytes; no other member has it.
     pub name: String,

@@ -113,7 +113,7 @@ pub enum Event<ReplyPermit> {
 
 /// A peer's request.
 pub struct PeerRequest<ReplyPermit> {
-    /// The peer.
+    /// The node that has sent the request.
     pub from: NodeId,
     /// The peer's number for the request.
     pub id: u64,
@@ -194,14 +194,14 @@ pub enum Observation<'a> {
     Sampled,
     /// Requests go by a newer ring configuration.
     Adopted {
-        /// Its version.
+        /// The register's version of the ring configuration.
         version: u64,
         /// The ring configuration.
         ring_config: &'a RingConfig,
     },
     /// A peer's request can't be decoded.
     BadRequest {
-        /// The peer.
+        /// The node that has sent the request.
         from: NodeId,
         /// What is wrong with the request.
         error: &'a dyn std::fmt::Display,

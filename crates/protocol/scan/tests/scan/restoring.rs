@@ -43,9 +43,9 @@ impl Scene {
 #[test]
 fn a_record_replaces_what_the_key_has_also_while_a_replica_is_down() {
     let mut scene = Scene::new();
-    for (standing, connected) in [(Availability::Up, true), (Availability::Down, false)] {
+    for (availability, connected) in [(Availability::Up, true), (Availability::Down, false)] {
         scene.node(2).connected = connected;
-        scene.node(2).availability = standing;
+        scene.node(2).availability = availability;
         for values in [&[][..], &["a"], &["b", "c"], &["b", "c"], &[], &["a"]] {
             assert_eq!(scene.restore(scene.record(values), false), (Stored::Written, values.concat()));
         }

@@ -36,7 +36,7 @@ pub trait Reporter: Sync {
     fn sleep(&self, duration: Duration) -> BoxFuture<'_, ()>;
 }
 
-/// All that a working archiver needs of its surroundings.
+/// All that a working archiver needs from its host.
 pub trait Host: Reporter {
     /// The handle of a job. Dropping it cancels the job.
     type RunningJob: Send + Sync;

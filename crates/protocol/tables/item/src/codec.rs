@@ -21,7 +21,7 @@ pub trait Codec: Sized {
     /// Takes a value from the front of the input. `None` if there is no valid one.
     fn take(input: &mut Bytes) -> Option<Self>;
 
-    /// The encoding.
+    /// Encodes the value into a new buffer.
     fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(BUFFER_BYTES);
         self.put(&mut out);

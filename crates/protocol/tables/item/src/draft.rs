@@ -17,10 +17,10 @@ pub trait Draft {
     /// The leader's time.
     fn clock(&self) -> WallClock;
 
-    /// The size of a table in the partition, before this write. It needs no disk.
+    /// The size of a table in the partition, before this write: [`Draft::set`] does not change it. It needs no disk.
     fn count(&self, table: TableId) -> Count;
 
-    /// Reads an item.
+    /// Reads an item, with what [`Draft::set`] has changed in this draft.
     fn get(&mut self, table: TableId, key: &Key, if_damaged: IfDamaged) -> Result<Option<Item>, Self::Failure>;
 
     /// Replaces an item. `None` deletes it.
@@ -55,7 +55,8 @@ pub(crate) trait DraftExt: Draft {
         self.set(table, key, None)
     }
 
-    /// An item with the version of this write, and without a write timestamp yet.
+    /// An item with the version of this write, and the write timestamp 0. If the table has regions,
+    /// `region::write::assign_write_timestamp` fills that in.
     fn new_item(&self, value: Bytes, index_keys: Vec<IndexKey>) -> Item {
         Item { version: self.position(), value, index_keys, write_timestamp_us: 0 }
     }
@@ -65,7 +66,8 @@ pub(crate) trait DraftExt: Draft {
         self.count(table).items > 0
     }
 
-    /// Whether the partition has the table's [drop marker](TableId::drop_marker).
+    /// Whether the partition had the table's [drop marker](TableId::drop_marker) before this write. A marker that this
+    /// draft has set does not count.
     fn is_dropped(&self, table: TableId) -> bool {
         self.has_items(table.drop_marker())
     }

@@ -23,7 +23,7 @@ pub struct LogPosition {
 /// A partition that a node leads and serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
-    /// The partition.
+    /// The partition that this node leads.
     pub partition: u16,
     /// Its last chosen write, under the leader's ballot. While this stays the same, so do all chosen items.
     pub chosen: LogPosition,

@@ -9,7 +9,7 @@ use crate::{Error, IndexKey, Item, Key, LogPosition, enum_codec};
 pub enum Mutation {
     /// Sets the value, if the condition holds.
     Put {
-        /// The condition.
+        /// The put happens only if the present item meets this.
         condition: Condition,
         /// The new value.
         value: Bytes,

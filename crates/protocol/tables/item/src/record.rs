@@ -34,7 +34,7 @@ const WRITE_TIMESTAMP_INDEX: u8 = u8::MAX;
 pub struct Item {
     /// The log position of the write that made it.
     pub version: LogPosition,
-    /// Its value.
+    /// The item's content. Replication does not look into it.
     pub value: Bytes,
     /// Its keys in its table's local indexes.
     pub index_keys: Vec<IndexKey>,

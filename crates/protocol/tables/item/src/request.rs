@@ -58,7 +58,7 @@ pub fn partition_of(partitions: PartitionCount, partition_key: &[u8]) -> u16 {
 pub struct Request {
     /// For an item: [`partition_of`] its key. A drop marker goes to each partition, whatever its key is.
     pub partition: u16,
-    /// The table.
+    /// The table whose items the action reads or changes.
     pub table: TableId,
     /// Whether a read must see every write that was acknowledged before it. If not, it may see an older state, but
     /// never a write that can still be undone. Writes ignore this.
@@ -74,9 +74,9 @@ pub enum Action {
     Get(Key),
     /// Changes an item atomically: [`Response::Written`].
     Write {
-        /// The item.
+        /// The key of the item to change.
         key: Key,
-        /// The change.
+        /// What the leader does to the item.
         mutation: Mutation,
     },
     /// Reads a range of the items of one partition key: [`Response::Page`].
@@ -114,9 +114,9 @@ pub enum Action {
     PastLocks(Box<Read>),
     /// Changes the shard with this id in the request's table, which is a stream: [`Response::Shard`].
     Shard {
-        /// The shard.
+        /// The id of the stream's shard.
         id: u64,
-        /// The change.
+        /// What the leader does to the shard.
         change: ShardAction,
     },
     /// Raises the partition's clock for the archiver, whatever the request's table is: [`Response::Resolved`].
@@ -126,11 +126,11 @@ pub enum Action {
     /// Like [`Action::Write`], but a retry gets the response of the attempt that has written. It needs peer
     /// protocol 11 on all nodes.
     WriteOnce {
-        /// The item.
+        /// The key of the item to change.
         key: Key,
-        /// The change.
+        /// What the leader does to the item.
         mutation: Mutation,
-        /// The attempt.
+        /// Identifies the write, so that a retry does not write again.
         invocation: Invocation,
     },
     /// Finds partitions in which the table has no items, whatever the request's partition is: [`Response::Empty`]. The
@@ -171,7 +171,7 @@ impl Read {
             .then_some(Read(action))
     }
 
-    /// The action.
+    /// What this read asks of the partition.
     pub fn action(&self) -> &Action {
         &self.0
     }

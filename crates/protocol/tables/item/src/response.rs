@@ -16,7 +16,7 @@ use crate::{
 /// The size of a table in one partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Count {
-    /// Its items.
+    /// The number of items.
     pub items: u64,
     /// The stored bytes of their keys and records.
     pub bytes: u64,
@@ -58,7 +58,7 @@ pub enum Response {
     Delivered,
     /// A write or a consistent read has met locks, and has done nothing. [`Action::WriteMany`] skips locked items.
     Blocked {
-        /// The locks.
+        /// The locks of transactions that are in the way.
         locks: Vec<Locked>,
         /// Whether the read's range has no others.
         is_all: bool,

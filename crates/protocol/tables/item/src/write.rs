@@ -1,5 +1,5 @@
 //! How a leader turns a request into one write. A write may change several records of its partition, and each replica
-//! that counts as complete has all of these changes or none (docs/internals/TABLES.md, rule 12).
+//! that counts as complete has all of these changes or none (docs/internals/TABLES.md, "Replication", rule 12).
 
 use crate::{
     Action, Condition, ConsumerKind, Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Mutation,

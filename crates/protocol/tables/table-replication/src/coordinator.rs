@@ -1,5 +1,5 @@
-//! Takes a client's request to the partition's leader (TABLES.md, rules 6 and 7). Any node does this, also one that is
-//! no replica.
+//! Takes a client's request to the partition's leader (TABLES.md, "Replication", rules 6 and 7). Any node does this,
+//! also one that is no replica.
 //!
 //! The coordinator repeats a write only if it knows that the last attempt wrote nothing. Requests wait here during an
 //! election, and never at a replica.

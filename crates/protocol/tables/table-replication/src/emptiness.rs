@@ -2,8 +2,8 @@
 //! otherwise make a request to each partition.
 //!
 //! Each node reports what its replicas have, and what they have promised. The coordinator applies the rules for reads
-//! to that (TABLES.md, rules 5 and 6). It repeats no request: a partition that is in doubt is left out, and the caller
-//! reads it as usual.
+//! to that (TABLES.md, "Replication", rules 5 and 6). It repeats no request: a partition that is in doubt is left out,
+//! and the caller reads it as usual.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
 //! An *idempotency record* says that a client's write got a log position, and has the response to it. Each replica
-//! keeps the records of the last minute in memory, so that a retry does not write again (TABLES.md, rule 13).
+//! keeps the records of the last minute in memory, so that a retry does not write again (TABLES.md, "Replication",
+//! rule 13).
 //!
 //! An idempotency record does not say that its write has survived. [`Lineage`](crate::lineage::Lineage) decides that.
 

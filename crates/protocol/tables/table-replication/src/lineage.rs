@@ -1,5 +1,5 @@
 //! Tells which writes of earlier leaders have survived in a partition. An idempotency record counts only if its write
-//! has (TABLES.md, rule 13).
+//! has (TABLES.md, "Replication", rule 13).
 //!
 //! A lineage has only facts that stay true. So replicas can pool theirs, and a replica may forget any of them.
 

@@ -5,14 +5,24 @@
 //! 1. Add a variant to [`PartitionRequest`], and to [`ReplicationResponse`] unless a [`Status`] answers it. Give each a
 //!    number that was never used, in the `enum_codec!` lists below.
 //! 2. Handle the request in `Replica::on_request`, in `replica/dispatch.rs`. Answer it once, with `Node::respond`.
+//!    If the response needs the store, call `Node::submit` or `Node::read` with a `Waiter` (`node.rs`) that has the
+//!    `reply_id`, and answer in that waiter's arm of `Replica::on_stored`.
 //! 3. Send it with `Node::call_replica`. Add a variant to `PendingRequest` in `node.rs`, and take the response in
-//!    `Replica::on_response`.
+//!    `Replica::on_response`. That passes the responses to a leader's calls on to `Leader::on_response`.
 //! 4. If it carries much data, name it in [`ReplicationRequest::class`], so that it does not delay writes.
 //! 5. Pin its bytes in `tests/table/messages.rs`. If it changes a rule, change docs/internals/TABLES.md and the model
 //!    in `tests/table/model`.
 //!
-//! A node of an earlier release answers an unknown request with [`ReplicationResponse::Refused`].
-//! docs/internals/FORMATS.md, "Versions", says when a new format may be used.
+//! A node of an earlier release answers an unknown request with [`ReplicationResponse::Refused`]. If the sender can
+//! go on after that, as after a refused `Recall`, the message needs no version. Otherwise send it only once all members
+//! know it (docs/internals/FORMATS.md, "Versions").
+//!
+//! No message waits for a version at present, so this crate gets none. The first one needs this path:
+//!
+//! 1. Raise `PEER_PROTOCOL`, and call `protocol_version::known_by_all` with what gossip knows of the members, in
+//!    `round_ended` of `node/src/cluster/membership/host.rs`. The simulator's host needs the same.
+//! 2. Pass the result through a new setter of the [driver](crate::driver), like `set_wall_clock`, into a field of
+//!    `Node`. Each replica has the `Node` at hand when it sends. The field starts at the lowest version.
 //!
 //! A request that concerns no single replica is a variant of [`ReplicationRequest`]. `router/messages.rs` handles
 //! those.
@@ -35,7 +45,7 @@ pub enum ReplicationRequest {
     WallPing,
     /// A client's request, for the partition's leader: [`ReplicationResponse::Served`].
     Forward {
-        /// The request.
+        /// What the client has asked its coordinator.
         request: Request,
         /// An eventually consistent read must see the writes up to here.
         at_least: LogPosition,
@@ -47,14 +57,14 @@ pub enum ReplicationRequest {
     },
     /// A request to the peer's replica of a partition.
     Replica {
-        /// The partition.
+        /// The partition whose replica gets the request.
         partition: u16,
-        /// The request.
+        /// What that replica is asked.
         request: PartitionRequest,
     },
     /// Where a table is empty: [`ReplicationResponse::Emptiness`].
     Emptiness {
-        /// The table.
+        /// The table whose empty partitions are wanted.
         table: TableId,
         /// Where to look.
         run: PartitionRun,
@@ -71,7 +81,7 @@ pub enum PartitionRequest {
     },
     /// Promise a ballot. A replica refuses while its leader works, so a late candidate interrupts no write.
     Prepare {
-        /// The ballot.
+        /// The candidate's ballot, which the replica is asked to promise.
         ballot: Ballot,
         /// Whether the last leader has stepped down for the sender.
         successor: bool,
@@ -116,7 +126,7 @@ pub enum PartitionRequest {
     },
     /// Send an idempotency record, if the receiver has it: [`ReplicationResponse::Recalled`].
     Recall {
-        /// Its id.
+        /// The id that all attempts of the write share.
         id: u128,
     },
     /// Send the leader's hash tree: [`ReplicationResponse::Outline`].
@@ -165,7 +175,7 @@ pub enum PartitionRequest {
 pub enum ReplicationResponse {
     /// The peer runs.
     WallPong {
-        /// Its clock.
+        /// The responder's monotonic clock.
         clock: Moment,
         /// What it can do.
         health: Health,
@@ -215,7 +225,7 @@ pub enum ReplicationResponse {
 /// What a replica knows about a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaView {
-    /// Its partition.
+    /// The partition of the replica that reports.
     pub partition: u16,
     /// Its promise, if it is a voter.
     pub promised: Option<Ballot>,
@@ -269,7 +279,7 @@ pub struct Status {
 pub enum Served {
     /// The request is over.
     Done {
-        /// Its result.
+        /// What the client gets.
         result: Result<Response, Error>,
         /// All writes up to here are chosen.
         chosen: LogPosition,

@@ -7,7 +7,7 @@ use crate::message::Status;
 
 pub(crate) type Nodes = SmallVec<[NodeId; 8]>;
 
-/// How a replica that agrees counts in a quorum (TABLES.md, rule 8).
+/// How a replica that agrees counts in a quorum (TABLES.md, "Replication", rule 8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Vote {
     /// Its disk remembers all promises and writes that it has confirmed.

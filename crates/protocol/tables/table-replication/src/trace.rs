@@ -1,4 +1,5 @@
-//! Finds the items in which a follower may differ from its leader, from the key histories of both (TABLES.md, rule 2).
+//! Finds the items in which a follower may differ from its leader, from the key histories of both (TABLES.md,
+//! "Replication", rule 2).
 //!
 //! For each leaf that differs, the trace walks back from the follower's sum through the follower's history, and from
 //! the leader's sum through the leader's. It takes a transition only if that ends in the sum where the walk stands.
@@ -25,7 +26,7 @@ const SETTLED_PAGES: u8 = 2;
 /// The sums of a leaf that differs.
 #[derive(Clone, Copy, Debug)]
 pub struct LeafSums {
-    /// The leaf.
+    /// The leaf's number in the partition's hash tree.
     pub leaf: u32,
     /// The follower's sum.
     pub own: u64,

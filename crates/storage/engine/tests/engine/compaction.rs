@@ -161,7 +161,7 @@ fn a_compaction_waits_for_a_snapshot_and_ends_when_the_engine_is_opened_again() 
 #[long]
 #[test]
 fn every_read_has_the_last_write_while_compactions_run() {
-    let seed = dynamo_test_support::chance::seed();
+    let seed = dynamo_test_support::random::seed();
     let dir = tempfile::tempdir().unwrap();
     let engine = busy_engine(dir.path());
     let mut random = StdRng::seed_from_u64(seed);

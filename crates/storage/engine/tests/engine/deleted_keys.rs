@@ -124,7 +124,7 @@ fn a_key_that_is_stored_while_its_gap_is_being_found_is_not_hidden() {
 #[test]
 fn any_read_agrees_with_a_map_whatever_was_deleted_and_stored_again() {
     const KEYS: u32 = 6_000;
-    let seed = dynamo_test_support::chance::seed();
+    let seed = dynamo_test_support::random::seed();
     let mut random = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
     let engine = busy_engine(dir.path());

@@ -40,7 +40,7 @@ use dynamo_ring::{NodeId, Partition};
 pub struct PlanSettings {
     /// This node's id in dots.
     pub node: u128,
-    /// Its incarnation.
+    /// The incarnation of the node's disk.
     pub incarnation: u64,
     /// The limit on stored hints, bytes.
     pub hints_bytes_max: u64,

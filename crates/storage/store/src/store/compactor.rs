@@ -55,7 +55,7 @@ pub enum CompactionPhase {
 /// The compactions that a store starts by itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompactionStatus {
-    /// Its phase.
+    /// What the compaction is doing at present.
     pub phase: CompactionPhase,
     /// What a compaction would free, roughly.
     pub reclaimable_bytes: u64,

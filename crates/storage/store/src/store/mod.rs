@@ -99,7 +99,7 @@ impl Durability {
 pub struct Identity {
     /// The node's id.
     pub node: u128,
-    /// Its incarnation.
+    /// The incarnation of the node's disk. An emptied disk has a new one.
     pub incarnation: u64,
 }
 

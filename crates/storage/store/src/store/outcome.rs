@@ -17,7 +17,7 @@ use crate::{
 pub struct Applied {
     /// Canonical encoding of the record's sibling set after the operation.
     pub set: Bytes,
-    /// Its digest.
+    /// The digest of the record's state after the operation.
     pub digest: u64,
     /// The dot minted by a write.
     pub dot: Option<Dot>,
@@ -55,7 +55,7 @@ pub struct HintEntry {
 /// A record in a scan.
 #[derive(Clone, Debug)]
 pub struct ScanEntry {
-    /// Its key.
+    /// The key under which the record is stored.
     pub key: RecordKey,
     /// Its state and digest. An error if this one record is damaged.
     pub state: Result<(Bytes, u64), StoreError>,
@@ -99,14 +99,14 @@ pub enum OpOutcome {
     State(Option<(Bytes, u64)>),
     /// `Read::HintPage`.
     Hints {
-        /// The hints.
+        /// The hints of this page.
         entries: Vec<HintEntry>,
         /// True if there are no more.
         end: bool,
     },
     /// `Read::Scan`.
     Scan {
-        /// The records.
+        /// The records of this page.
         entries: Vec<ScanEntry>,
         /// True if there are no more.
         end: bool,

@@ -95,7 +95,7 @@ pub enum Read {
     },
     /// A value set by `PutMeta`.
     Meta {
-        /// Its key.
+        /// The name under which the value was stored.
         key: Bytes,
     },
 }

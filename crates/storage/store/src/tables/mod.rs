@@ -59,7 +59,7 @@ pub enum TableOp {
     DiscardUndo,
     /// Begins to lead under the promised ballot, with the items that are here. This makes the disk a voter.
     Lead {
-        /// The ballot.
+        /// The ballot under which this replica leads.
         ballot: Ballot,
         /// The disk's incarnation.
         incarnation: u64,
@@ -68,7 +68,7 @@ pub enum TableOp {
     Write {
         /// The ballot under which this node leads.
         ballot: Ballot,
-        /// The table.
+        /// The table whose items the write changes.
         table: TableId,
         /// The items and their changes.
         action: Action,
@@ -83,7 +83,7 @@ pub enum TableOp {
     Purge {
         /// The ballot under which this node leads.
         ballot: Ballot,
-        /// The table.
+        /// The table whose items are deleted.
         table: TableId,
     },
     /// Promises the log position's ballot, and takes the leader's writes behind the log position from now on.
@@ -139,7 +139,7 @@ pub enum TableRead {
     Serve(Request),
     /// Where a table is empty, whatever the request's partition is: [`Detail::Empty`].
     Emptiness {
-        /// The table.
+        /// The table whose empty partitions are wanted.
         table: TableId,
         /// Where to look.
         run: PartitionRun,
@@ -252,7 +252,7 @@ pub enum Detail {
     Damaged(u32),
     /// A client's request was served.
     Served {
-        /// Its result.
+        /// What the client gets.
         result: Result<Response, Error>,
         /// What a write has changed. If there is nothing, it took no log position.
         changes: Vec<Change>,
@@ -262,7 +262,7 @@ pub enum Detail {
     Empty(Vec<(u16, LogPosition)>),
     /// The hash tree.
     Leaves {
-        /// Its root.
+        /// The root hash of the partition's tree.
         root: u64,
         /// The leaves that are not empty, with their sums.
         leaves: Vec<(u32, u64)>,

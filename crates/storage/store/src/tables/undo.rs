@@ -1,4 +1,5 @@
-//! Undo records: what a replica had stored for an item when it was last complete (docs/internals/TABLES.md, rule 12).
+//! Undo records: what a replica had stored for an item when it was last complete (docs/internals/TABLES.md,
+//! "Replication", rule 12).
 //!
 //! ```text
 //! key     "undo/" | partition (u16) | the replica's `complete` (3 x u64) | the item's key      in Space::Meta

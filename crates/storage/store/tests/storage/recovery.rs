@@ -16,8 +16,8 @@ use dynamo_store::{
 };
 use dynamo_test_long::long;
 use dynamo_test_support::{
-    chance::{Chance, seed},
     processes::{child_argument, this_test},
+    random::{SeededRng, seed},
 };
 use proptest::prelude::*;
 
@@ -101,10 +101,10 @@ fn kill_at_random_moments(name: &str) {
     }
     let dir = tempfile::tempdir().unwrap();
     let mut acknowledged = BTreeSet::new();
-    let mut chance = Chance(seed());
+    let mut rng = SeededRng(seed());
     for _ in 0..3 {
         let from = acknowledged.last().map_or(0, |last| last + 1_000);
-        let count = 1 + chance.index(2_499);
+        let count = 1 + rng.index(2_499);
         write_and_kill(dir.path(), name, from, count, &mut acknowledged);
         let (store, opened) = open(dir.path(), settings(durability(name)));
         assert!(!opened.lost_tail, "{opened:?}");
@@ -221,11 +221,11 @@ fn examine(dir: &Path, count: u64) -> Found {
 fn a_journal_cut_inside_what_was_synced_is_noticed() {
     let image = image(40);
     let bytes = written(&journal(image.path()));
-    let mut chance = Chance(seed());
+    let mut rng = SeededRng(seed());
     for _ in 0..12 {
         let dir = tempfile::tempdir().unwrap();
         copy(image.path(), dir.path());
-        let cut = chance.index(bytes.len() - 1);
+        let cut = rng.index(bytes.len() - 1);
         fs::write(journal(dir.path()), &bytes[..cut]).unwrap();
         assert_ne!(examine(dir.path(), 40), Found::All, "cut at {cut} of {}", bytes.len());
     }

@@ -490,9 +490,9 @@ fn closing_finishes_what_was_taken_and_refuses_the_rest() {
     for notifications in &notifications {
         end_of(notifications).1.unwrap();
     }
-    let (notifier, _told) = channel();
+    let (notifier, _notices) = channel();
     assert!(matches!(store.submit(put(key("late"), "v"), Notifier(notifier)), Err((_, Busy::Closed))));
-    let (notifier, _told) = channel();
+    let (notifier, _notices) = channel();
     assert!(matches!(store.read(request(key("late"), &[]), Notifier(notifier)), Err((_, Busy::Closed))));
     assert!(store.read_now(&request(key("0"), &[])).is_err());
     drop(store);

@@ -190,16 +190,16 @@ fn a_restart_keeps_everything_but_the_leadership() {
 #[test]
 fn queries_by_sort_key_and_by_index_agree_with_a_sorted_map() {
     on_both(small(), |store| {
-        let chance = &mut StdRng::seed_from_u64(1);
-        let word = |chance: &mut StdRng| -> Vec<u8> {
-            (0..chance.random_range(0..4)).map(|_| [0, 1, 0xFF][chance.random_range(0..3)]).collect()
+        let rng = &mut StdRng::seed_from_u64(1);
+        let word = |rng: &mut StdRng| -> Vec<u8> {
+            (0..rng.random_range(0..4)).map(|_| [0, 1, 0xFF][rng.random_range(0..3)]).collect()
         };
         let partition_keys = [&b"a"[..], b"a\0", b"a\0\x01"];
         let mut model = BTreeMap::new();
         let mut ops = Vec::new();
         for n in 0..400_u16 {
-            let key = key(partition_keys[usize::from(n % 3)], &word(chance));
-            let value = (n % 5 != 0).then(|| [&word(chance)[..], &n.to_be_bytes()].concat());
+            let key = key(partition_keys[usize::from(n % 3)], &word(rng));
+            let value = (n % 5 != 0).then(|| [&word(rng)[..], &n.to_be_bytes()].concat());
             ops.push(write(TABLE, key.clone(), value.as_deref()));
             model.insert(key, value.map(Bytes::from));
         }
@@ -207,11 +207,11 @@ fn queries_by_sort_key_and_by_index_agree_with_a_sorted_map() {
         apply_all(store, ops);
 
         for n in 0..600 {
-            let from = word(chance).into();
-            let until = chance.random_bool(0.7).then(|| word(chance).into());
-            let index = chance.random_bool(0.5).then_some(0);
-            let backward = chance.random();
-            let size = PageSize { items: chance.random_range(1..30), bytes: u32::MAX };
+            let from = word(rng).into();
+            let until = rng.random_bool(0.7).then(|| word(rng).into());
+            let index = rng.random_bool(0.5).then_some(0);
+            let backward = rng.random();
+            let size = PageSize { items: rng.random_range(1..30), bytes: u32::MAX };
             let query = Query { partition_key: partition_keys[n % 3].into(), index, from, until, backward, size };
             let order = |(key, value): &(Key, Bytes)| if index.is_some() { value } else { &key.sort_key }.clone();
             let mut wanted: Vec<_> = model.clone().into_iter().filter_map(|(key, value)| Some((key, value?))).collect();

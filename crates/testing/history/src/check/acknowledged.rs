@@ -7,9 +7,9 @@ use crate::history::{WriteId, WriteOutcome};
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     let (key, lost) = lost(evidence).next()?;
     let record = evidence.history.write(lost);
-    let standing = &evidence.ending(key).standing;
+    let survivors = &evidence.ending(key).survivors;
     let what = format!(
-        "write {lost} of client-{} was acknowledged at {:.3} s and is lost: {standing:?} stand, and none has seen it",
+        "write {lost} of client-{} was acknowledged at {:.3} s and is lost: {survivors:?} stand, and none has seen it",
         record.client,
         record.ended_us.unwrap_or(0) as f64 / 1e6
     );
@@ -20,7 +20,7 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
 pub fn lost<'a>(evidence: &'a Evidence<'_>) -> impl Iterator<Item = (u16, WriteId)> + 'a {
     let keys = if evidence.terms.may_lose { 0..0 } else { evidence.keys() };
     keys.filter(|key| !evidence.bucket(*key).last_write_wins).flat_map(move |key| {
-        let surviving = evidence.covered_by(key, &evidence.ending(key).standing);
+        let surviving = evidence.covered_by(key, &evidence.ending(key).survivors);
         let acknowledged = |write: &WriteId| {
             let record = evidence.history.write(*write);
             record.outcome == WriteOutcome::Acknowledged && !record.delete
@@ -45,7 +45,7 @@ mod tests {
     fn a_lost_write_is_noticed_and_an_overwritten_one_is_none() {
         let terms = terms(Bucket::DEFAULT);
         let history = histories::history(&[&[], &[0], &[]]);
-        let found = |standing: &[u32]| check(&Evidence::new(&terms, &history, &ending(standing)));
+        let found = |survivors: &[u32]| check(&Evidence::new(&terms, &history, &ending(survivors)));
         assert_eq!(found(&[1, 2]), None);
         assert_eq!(found(&[0, 1, 2]), None);
         assert!(found(&[2]).unwrap().what.contains("write 0"));

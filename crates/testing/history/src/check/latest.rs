@@ -16,15 +16,15 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
 fn check_key(evidence: &Evidence<'_>, key: u16) -> Option<Violation> {
     let history = evidence.history;
     let violation = |what: String| Some(Violation::new("latest", Some(key), what));
-    let standing = &evidence.ending(key).standing;
-    if standing.len() > 1 {
-        return violation(format!("{standing:?} stand, and only the latest may"));
+    let survivors = &evidence.ending(key).survivors;
+    if survivors.len() > 1 {
+        return violation(format!("{survivors:?} stand, and only the latest may"));
     }
 
     let collected = history.collected.get(&key).map(Vec::as_slice).unwrap_or_default();
     let is_acknowledged = |write: &WriteId| history.write(*write).outcome == WriteOutcome::Acknowledged;
     let mut acknowledged = evidence.writes(key).iter().copied().filter(is_acknowledged);
-    let lost = match standing.first() {
+    let lost = match survivors.first() {
         // Nothing is left, so the latest write has to be a delete whose tombstone was collected.
         None => {
             let last_delete = collected.iter().map(|delete| (delete.timestamp, delete.dot)).max();
@@ -35,7 +35,7 @@ fn check_key(evidence: &Evidence<'_>, key: u16) -> Option<Violation> {
             acknowledged.find(|write| past.binary_search(write).is_err() && beats(history, *write, winner, collected))
         }
     }?;
-    violation(format!("write {lost} was acknowledged and is later than what stands: {standing:?}"))
+    violation(format!("write {lost} was acknowledged and is later than what stands: {survivors:?}"))
 }
 
 /// What decides between two versions: the timestamp, and then the dot. `None` if the write has no version.
@@ -75,7 +75,7 @@ mod tests {
             let dot = Dot { actor: Actor { node: 1, incarnation: 1, key_epoch: 1 }, counter: u64::from(write) + 1 };
             history.minted(write, Minted { dot, timestamp: Timestamp(timestamp), at_us: 0 });
         }
-        let found = |standing: &[u32]| check(&Evidence::new(&terms, &history, &ending(standing)));
+        let found = |survivors: &[u32]| check(&Evidence::new(&terms, &history, &ending(survivors)));
         assert_eq!(found(&[0]), None);
         assert!(found(&[1]).unwrap().what.contains("write 0"));
         assert!(found(&[0, 1]).unwrap().what.contains("only the latest"));

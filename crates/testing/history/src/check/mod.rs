@@ -52,7 +52,7 @@ impl fmt::Display for Violation {
 #[derive(Debug, Clone, Default)]
 pub struct Ending {
     /// The writes whose versions are left, deletes included.
-    pub standing: Vec<WriteId>,
+    pub survivors: Vec<WriteId>,
     /// Values that belong to no write of the key.
     pub strange: Vec<String>,
     /// The number of siblings, tombstones included.
@@ -136,7 +136,7 @@ mod tests {
         Terms { keys: 1, buckets: vec![bucket], replication: 3, nodes: 3, siblings_max: 100, apart: 1, may_lose: false }
     }
 
-    pub fn ending(standing: &[WriteId]) -> Vec<Ending> {
-        vec![Ending { standing: standing.to_vec(), siblings: standing.len(), actors: 1, ..Ending::default() }]
+    pub fn ending(survivors: &[WriteId]) -> Vec<Ending> {
+        vec![Ending { survivors: survivors.to_vec(), siblings: survivors.len(), actors: 1, ..Ending::default() }]
     }
 }

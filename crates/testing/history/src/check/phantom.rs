@@ -49,11 +49,11 @@ fn revived(evidence: &Evidence<'_>) -> Option<Violation> {
         return None;
     }
     evidence.keys().filter(|key| !evidence.bucket(*key).last_write_wins).find_map(|key| {
-        let standing = &evidence.ending(key).standing;
+        let survivors = &evidence.ending(key).survivors;
         let acknowledged = |write: &&WriteId| history.write(**write).outcome == WriteOutcome::Acknowledged;
         evidence.writes(key).iter().filter(acknowledged).find_map(|replacing| {
             let replaced = |write: &&WriteId| **write != *replacing && history.follows(*replacing, **write);
-            let revived = standing.iter().find(replaced)?;
+            let revived = survivors.iter().find(replaced)?;
             let how = if history.write(*replacing).delete { "deleted" } else { "replaced" };
             violation(key, format!("write {revived} is back: it was {how} by {replacing}, which was acknowledged"))
         })
@@ -90,7 +90,7 @@ mod tests {
         let terms = terms(Bucket::DEFAULT);
         let mut history = histories::history(&[&[], &[0], &[]]);
         history.writes[1].delete = true;
-        let found = |standing: &[u32]| check(&Evidence::new(&terms, &history, &ending(standing)));
+        let found = |survivors: &[u32]| check(&Evidence::new(&terms, &history, &ending(survivors)));
         assert_eq!(found(&[1, 2]), None);
         assert!(found(&[0, 2]).unwrap().what.contains("deleted by 1"));
     }
@@ -107,9 +107,9 @@ mod tests {
         assert!(found(&history).unwrap().contains("before it was written"));
         history.reads[1] = ReadRecord { strange: vec!["?".into()], ..read(&[], 60) };
         assert!(found(&history).unwrap().contains("nobody wrote"));
-        let standing = vec![Ending { strange: vec!["?".into()], ..Ending::default() }];
+        let survivors = vec![Ending { strange: vec!["?".into()], ..Ending::default() }];
         history.reads.clear();
-        assert!(check(&Evidence::new(&terms, &history, &standing)).is_some());
+        assert!(check(&Evidence::new(&terms, &history, &survivors)).is_some());
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     };
     history.restored.iter().filter(has_overlapping_quorums).find_map(|&Restored { key, began_us, ended_us }| {
         let later_reads = history.reads.iter().filter(|read| read.key == key && read.began_us > ended_us);
-        let mut shown = later_reads.flat_map(|read| read.found.iter()).chain(&evidence.ending(key).standing);
+        let mut shown = later_reads.flat_map(|read| read.found.iter()).chain(&evidence.ending(key).survivors);
         let is_old = |write: &&WriteId| {
             let write = history.write(**write);
             !write.delete && write.is_acknowledged_before(began_us)

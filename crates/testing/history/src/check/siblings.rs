@@ -14,7 +14,7 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     });
     read.or_else(|| {
         evidence.keys().find_map(|key| {
-            let (earlier, later) = causal_pair(history, &evidence.ending(key).standing)?;
+            let (earlier, later) = causal_pair(history, &evidence.ending(key).survivors)?;
             Some(Violation::new("siblings", Some(key), format!("{earlier} stands beside {later}, which replaced it")))
         })
     })
@@ -40,7 +40,7 @@ mod tests {
     fn a_false_sibling_is_noticed() {
         let terms = terms(Bucket::DEFAULT);
         let history = histories::history(&[&[], &[0], &[], &[1]]);
-        let found = |standing: &[u32]| check(&Evidence::new(&terms, &history, &ending(standing)));
+        let found = |survivors: &[u32]| check(&Evidence::new(&terms, &history, &ending(survivors)));
         assert_eq!(found(&[2, 3]), None);
         assert!(found(&[0, 2, 3]).unwrap().what.contains("0 stands beside 3"));
         assert!(found(&[2, 2]).is_some());

@@ -61,11 +61,11 @@ pub enum TableCallOutcome {
 /// One request to one item. A query counts as a read of each item in its range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Operation {
-    /// The item.
+    /// The item's number in the run.
     pub item: u16,
-    /// The request.
+    /// What the client has asked for.
     pub command: Command,
-    /// Its result.
+    /// What the client has learnt about it.
     pub outcome: TableCallOutcome,
     /// When the request began.
     pub began_us: u64,

@@ -1,7 +1,7 @@
 //! The acts of the tests: what an operator, people, kubelets and machines do to a StatefulSet, its pods and its
 //! claims.
 
-use dynamo_kube_model::Chance;
+use dynamo_kube_model::SeededRng;
 use dynamo_operator_planner::PARKED;
 
 use crate::model::Model;
@@ -44,21 +44,21 @@ pub enum Act {
 }
 
 /// Draws an act that is possible now.
-pub fn draw(chance: &mut Chance, model: &Model) -> Act {
+pub fn draw(rng: &mut SeededRng, model: &Model) -> Act {
     loop {
-        let act = any(chance);
+        let act = any(rng);
         if fits(&act, model) {
             return act;
         }
     }
 }
 
-fn any(chance: &mut Chance) -> Act {
-    let ordinal = chance.below(5) as u32;
-    let template = chance.pick(&["one", "two", "three", "bad"]).expect("some");
-    match chance.below(100) {
-        0..8 => Act::Create { replicas: chance.below(5) as u32, template, bytes: 1 + chance.below(3) },
-        8..18 => Act::Scale(chance.below(6) as u32),
+fn any(rng: &mut SeededRng) -> Act {
+    let ordinal = rng.below(5) as u32;
+    let template = rng.pick(&["one", "two", "three", "bad"]).expect("some");
+    match rng.below(100) {
+        0..8 => Act::Create { replicas: rng.below(5) as u32, template, bytes: 1 + rng.below(3) },
+        8..18 => Act::Scale(rng.below(6) as u32),
         18..28 => Act::Template(template),
         28..31 => Act::ByHand(template),
         31..42 => Act::Partition(ordinal),

@@ -14,7 +14,7 @@ mod snapshots;
 mod written;
 
 use acts::{Act, draw, fits};
-use dynamo_kube_model::Chance;
+use dynamo_kube_model::SeededRng;
 use dynamo_test_apiserver::{ControlPlane, Controllers};
 use kube::Client;
 use model::Model;
@@ -126,9 +126,9 @@ impl Case {
 
 async fn at_random(seed: u64, server: Server) {
     let mut case = Case::new(&format!("seed-{seed}"), seed, &server);
-    let mut chance = Chance(seed);
+    let mut rng = SeededRng(seed);
     for _ in 0..ACTS {
-        let act = draw(&mut chance, &case.model);
+        let act = draw(&mut rng, &case.model);
         case.act(act).await;
     }
     case.ends().await;

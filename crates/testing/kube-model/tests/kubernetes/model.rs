@@ -1,6 +1,6 @@
 //! The model's side of the comparison.
 
-use dynamo_kube_model::{Chance, Claim, Kube, Pod, Set};
+use dynamo_kube_model::{Claim, Kube, Pod, SeededRng, Set};
 use dynamo_operator_planner::{HostView, PodId};
 
 use crate::{
@@ -19,7 +19,7 @@ const STILL: u32 = 30;
 /// A cluster with one machine and at most one StatefulSet.
 pub struct Model {
     kube: Kube,
-    chance: Chance,
+    rng: SeededRng,
     name: String,
     /// Whether the controller rolls as in Kubernetes 1.37 and later.
     is_newest: bool,
@@ -29,7 +29,7 @@ impl Model {
     pub fn new(name: &str, seed: u64, is_newest: bool) -> Self {
         let mut kube = Kube::default();
         kube.hosts.insert(HOST.to_owned(), HostView { zone: Some(ZONE.to_owned()), ..HostView::default() });
-        Self { kube, chance: Chance(seed), name: name.to_owned(), is_newest }
+        Self { kube, rng: SeededRng(seed), name: name.to_owned(), is_newest }
     }
 
     fn id(&self, ordinal: u32) -> PodId {
@@ -88,10 +88,10 @@ impl Model {
             }),
             Act::ByHand(to) => self.kube.edit_set(&name, |set| set.template = to.to_owned()),
             Act::Partition(to) => self.kube.edit_set(&name, |set| set.partition = to),
-            Act::Delete { orphan } => self.kube.delete_set(&name, orphan, NOW, &mut self.chance),
+            Act::Delete { orphan } => self.kube.delete_set(&name, orphan, NOW, &mut self.rng),
             Act::DeletePod(at) => {
                 let pod = self.id(at);
-                self.kube.delete_pod(&pod, NOW, &mut self.chance);
+                self.kube.delete_pod(&pod, NOW, &mut self.rng);
             }
             Act::Start(at) => self.pod_mut(at).comes_up(),
             Act::Run(at) => self.pod_mut(at).ran = true,
@@ -121,9 +121,9 @@ impl Model {
         for _ in 0..1000 {
             let before = self.snapshot();
             if self.is_newest {
-                newest::step(&mut self.kube, &self.name, NOW, &mut self.chance);
+                newest::step(&mut self.kube, &self.name, NOW, &mut self.rng);
             } else {
-                self.kube.step(NOW, &mut self.chance);
+                self.kube.step(NOW, &mut self.rng);
             }
             still = if self.snapshot() == before { still + 1 } else { 0 };
             if still == STILL {

@@ -6,20 +6,20 @@
 //! below the partition. While there is one, it deletes no ready pod. It deletes all outdated pods that are not ready
 //! at once.
 
-use dynamo_kube_model::{Chance, Kube, Pod, Set};
+use dynamo_kube_model::{Kube, Pod, SeededRng, Set};
 use dynamo_operator_planner::{PARKED, PodId};
 
 /// Runs one step of everything, with this controller instead of the model's.
-pub fn step(kube: &mut Kube, name: &str, now: u64, chance: &mut Chance) {
+pub fn step(kube: &mut Kube, name: &str, now: u64, rng: &mut SeededRng) {
     let Some(partition) = kube.sets.get(name).map(|set| set.partition) else {
-        kube.step(now, chance);
+        kube.step(now, rng);
         return;
     };
     let before = kube.pods.clone();
     // With a parked partition the model's controller rolls nothing. It also creates new pods from the current
     // revision, which is corrected below.
     kube.sets.get_mut(name).expect("it is there").partition = PARKED;
-    kube.step(now, chance);
+    kube.step(now, rng);
     let set = kube.sets.get_mut(name).expect("a step deletes none");
     set.partition = partition;
     let set = set.clone();
@@ -29,7 +29,7 @@ pub fn step(kube: &mut Kube, name: &str, now: u64, chance: &mut Chance) {
         }
     }
     for pod in to_delete(kube, name, &set) {
-        kube.delete_pod(&pod, now, chance);
+        kube.delete_pod(&pod, now, rng);
     }
 }
 

@@ -39,7 +39,7 @@ const SEGMENT_BYTES: &[usize] = &[200, 2_000, 16 << 20];
 /// The share of the planned restarts that are orderly stops. The others are crashes.
 const STOP_PERMILLE: u32 = 250;
 /// The archiver's part of [`Purpose::Api`]. No node and no plan draws from it.
-const CHANCE_PART: u64 = u32::MAX as u64;
+const RNG_PART: u64 = u32::MAX as u64;
 
 /// What the archiver learns at a tick.
 pub struct Tick {
@@ -60,7 +60,7 @@ pub struct SimArchiver {
 
 impl SimArchiver {
     pub fn new(seed: u64) -> Self {
-        Self { host: SimHost::new(Rng::new(seed, Purpose::Api, CHANCE_PART)), process: None, jobs: Vec::new() }
+        Self { host: SimHost::new(Rng::new(seed, Purpose::Api, RNG_PART)), process: None, jobs: Vec::new() }
     }
 
     pub fn record(&self) -> MappedMutexGuard<'_, Record> {

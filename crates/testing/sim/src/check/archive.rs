@@ -101,7 +101,8 @@ fn times_to_restore(reach: &Reach<'_>, segments: &[&LogSegment], count: usize) -
     // No change and no round has a time at which the nodes were down.
     let pauses = times.iter().zip(times.iter().skip(1)).filter(|(one, next)| *next - *one > PAUSE_US);
     let middles = pauses.map(|(one, next)| one.midpoint(*next));
-    times.iter().take(count).chain(times.last()).copied().chain(middles).collect()
+    let first_and_last = times.iter().take(count).chain(times.last()).copied();
+    first_and_last.chain(middles).collect()
 }
 
 /// The simulated time at which the window's last round with a clock up to `time_us` began. With any clocks, a restore

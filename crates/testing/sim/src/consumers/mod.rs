@@ -33,7 +33,7 @@ use self::stage::Stage;
 use crate::{
     Violation,
     consumer_plan::{ConsumerPlan, Story},
-    regions::wire::{Arrival, RegionClient, Wire},
+    regions::wire::{Arrival, CallError, RegionClient, Wire},
     world::{World, say},
 };
 
@@ -95,11 +95,11 @@ fn step(world: &mut World, wire: &mut Wire) {
         world.accept_agreed_loss();
     }
     for (number, response) in world.kernel.region_responses.drain(..) {
-        wire.on_served(number, response);
+        wire.on_served(number, response.map_err(CallError::Api));
     }
     while let Some(Arrival { number, via, work, .. }) = wire.next() {
         if !world.give_work(number, via, work) {
-            wire.on_served(number, Err("no node serves".to_owned()));
+            wire.on_served(number, Err(CallError::NoNode));
         }
     }
 }

@@ -20,7 +20,10 @@ use crate::{
     Plan,
     consumer_plan::ConsumerPlan,
     known_bad::KnownBad,
-    regions::{Work, wire::RegionClient},
+    regions::{
+        Work,
+        wire::{CallError, RegionClient},
+    },
     rng::{Purpose, Rng},
     world::EPOCH_MS,
 };
@@ -57,20 +60,20 @@ impl Stage {
         }
     }
 
-    fn chance(&self) -> RefMut<'_, Rng> {
+    fn rng(&self) -> RefMut<'_, Rng> {
         self.rng.borrow_mut()
     }
 
     pub fn permille(&self, chances: u32) -> bool {
-        self.chance().permille(chances)
+        self.rng().permille(chances)
     }
 
     pub fn below(&self, bound: u64) -> u64 {
-        self.chance().below(bound)
+        self.rng().below(bound)
     }
 
     pub fn pick<T: Copy>(&self, from: &[T]) -> T {
-        *self.chance().pick(from)
+        *self.rng().pick(from)
     }
 
     pub fn host(&self) -> &dyn Host {
@@ -90,10 +93,10 @@ impl Stage {
     pub async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value> {
         match self.region.call(0, None, Work::Api(operation, parameters.to_string().into())).await {
             Ok(json) => Ok(serde_json::from_slice(&json).expect("the API answers with JSON")),
-            Err(why) => Err(match why.split_once(": ") {
-                Some((name, message)) => Error::Api { name: name.to_owned(), message: message.to_owned() },
-                None => Error::Unavailable(why),
-            }),
+            Err(CallError::Api(error)) => {
+                Err(Error::Api { name: error.name().to_owned(), message: error.message().to_owned() })
+            }
+            Err(error @ (CallError::NoNode | CallError::TimedOut)) => Err(Error::Unavailable(error.to_string())),
         }
     }
 
@@ -140,7 +143,7 @@ impl Host for Stage {
     }
 
     fn random(&self) -> u64 {
-        self.chance().next()
+        self.rng().next()
     }
 
     fn note(&self, line: &str) {

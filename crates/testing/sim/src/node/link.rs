@@ -123,19 +123,19 @@ impl ClientHost for LinkHost<'_> {
         Some(self.node.peers[usize::from(index_of(peer))].availability)
     }
 
-    fn bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply) {
+    fn on_bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply) {
         coordinator::on_reply(peer, reply, &mut SimHost::new(self.node, self.kernel));
     }
 
-    fn bucket_stream_end(&mut self, peer: NodeId, lost: Lost) {
+    fn on_bucket_stream_end(&mut self, peer: NodeId, lost: Lost) {
         self.node.peer_lost(index_of(peer), lost, self.kernel);
     }
 
-    fn table_response(&mut self, peer: NodeId, response: TableMessage) {
+    fn on_table_response(&mut self, peer: NodeId, response: TableMessage) {
         self.node.on_table_response(index_of(peer), response, self.kernel);
     }
 
-    fn table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost) {
+    fn on_table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost) {
         self.node.on_table_stream_end(peer, class, lost, self.kernel);
     }
 
@@ -143,7 +143,7 @@ impl ClientHost for LinkHost<'_> {
         self.node.on_peer_bytes(peer, self.kernel);
     }
 
-    fn peer_failed(&mut self, peer: NodeId, lost: Lost) {
+    fn on_peer_failed(&mut self, peer: NodeId, lost: Lost) {
         self.node.on_peer_failed(peer, lost, self.kernel);
     }
 

@@ -65,7 +65,7 @@ pub enum ListenerEvent {
 pub struct Listener {
     queue: FairQueue<Waiting>,
     /// The permits of the calls that have begun.
-    seats: BTreeMap<CallId, QueuePermit>,
+    queue_permits: BTreeMap<CallId, QueuePermit>,
     /// Counts the ticks while there are any.
     ticks: Option<u64>,
     /// When the next tick comes, unless the node is paused.
@@ -93,7 +93,7 @@ impl Listener {
     pub fn new() -> Self {
         Self {
             queue: FairQueue::new(TIMEOUT_US, WAITING_MAX),
-            seats: BTreeMap::new(),
+            queue_permits: BTreeMap::new(),
             ticks: None,
             tick_due: 0,
             pause_counts_until_us: 0,
@@ -166,8 +166,8 @@ impl Node {
 
     /// Begins a call. It holds its permit, if it has one, until [`Node::end_call`].
     fn admit_call(&mut self, call: IncomingCall, queue_permit: Option<QueuePermit>, kernel: &mut Kernel) {
-        if let Some(seat) = queue_permit {
-            self.listener.seats.insert(call.id(), seat);
+        if let Some(queue_permit) = queue_permit {
+            self.listener.queue_permits.insert(call.id(), queue_permit);
         }
         match call {
             IncomingCall::Request(request) => self.on_client(request, kernel),
@@ -206,7 +206,7 @@ impl Node {
     /// Returns the permit of a call that has ended. The next call begins in an event of its own, because this may run
     /// within the step of a request.
     pub(super) fn end_call(&mut self, call_id: CallId, kernel: &mut Kernel) {
-        let Some(queue_permit) = self.listener.seats.remove(&call_id) else { return };
+        let Some(queue_permit) = self.listener.queue_permits.remove(&call_id) else { return };
         let cost = if matches!(call_id, CallId::Flood(_)) { FLOOD_CALL_COST } else { Cost(1) };
         self.listener.queue.finish(kernel.clock_us(), queue_permit, cost);
         if self.listener.queue.waiting() > 0 {

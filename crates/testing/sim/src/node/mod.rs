@@ -182,7 +182,7 @@ pub struct Node {
     /// The factor by which the disk is slower than usual.
     slow_disk: u64,
     rng: Rng,
-    disk_chance: Rng,
+    disk_rng: Rng,
 }
 
 impl Node {
@@ -261,7 +261,7 @@ impl Node {
             version_at_start: version,
             slow_disk: 1,
             rng,
-            disk_chance: Rng::new(plan.seed, Purpose::Disk, stream),
+            disk_rng: Rng::new(plan.seed, Purpose::Disk, stream),
             shape,
         };
         node.count_lost_handover(kernel);
@@ -355,7 +355,7 @@ impl Node {
 
     /// Draws the duration of a read. It includes the wait behind a flood's work.
     pub fn read_time(&mut self, kernel: &Kernel) -> u64 {
-        self.disk_chance.between(READ_MIN_US, READ_MAX_US) * self.slow_disk + kernel.backlog_us(self.me)
+        self.disk_rng.between(READ_MIN_US, READ_MAX_US) * self.slow_disk + kernel.backlog_us(self.me)
     }
 
     fn apply(&mut self, kernel: &mut Kernel) {
@@ -369,7 +369,7 @@ impl Node {
 
     fn begin_sync(&mut self, kernel: &mut Kernel) {
         if self.store.begin_sync() {
-            let after = self.disk_chance.between(SYNC_MIN_US, SYNC_MAX_US) * self.slow_disk;
+            let after = self.disk_rng.between(SYNC_MIN_US, SYNC_MAX_US) * self.slow_disk;
             kernel.node_after(after, self.me, self.boot, NodeEvent::Synced);
         }
     }

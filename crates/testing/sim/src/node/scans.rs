@@ -2,7 +2,7 @@
 
 use dynamo_bucket_requests::Notice;
 use dynamo_ring::NodeId;
-use dynamo_scan::{BucketScan, NodeScanRequest, NodeScanResponse, Reading, Served, Step};
+use dynamo_scan::{BucketScan, NodeScanRequest, NodeScanResponse, PendingPage, Served, Step};
 use dynamo_store::{OpOutcome, StoreError};
 
 use super::{Node, SimHost};
@@ -31,7 +31,7 @@ impl Node {
     /// Turns the result of that read into the response, and reports damaged records to maintenance.
     pub fn finish_scan(
         &mut self,
-        reading: Reading,
+        reading: PendingPage,
         result: Result<OpOutcome, StoreError>,
         kernel: &mut Kernel,
     ) -> NodeScanResponse {

@@ -321,7 +321,8 @@ impl Store {
 
     /// Whether the version of this write is made here, and waits for a sync.
     pub fn awaits_sync(&self, write: WriteId) -> bool {
-        let mut waiting = self.unsynced.iter().chain(self.syncing.iter().flat_map(|sync| &sync.waiting));
+        let being_synced = self.syncing.iter().flat_map(|sync| &sync.waiting);
+        let mut waiting = self.unsynced.iter().chain(being_synced);
         waiting.any(|(done, _)| matches!(done, Done::Request { mints, .. } if *mints == Some(write)))
     }
 

@@ -6,7 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dynamo_kube_model::{Chance, ChangeResult, Harm, RingChange, RingReport, Store};
+use dynamo_kube_model::{ChangeResult, Harm, RingChange, RingReport, SeededRng, Store};
 use dynamo_operator_planner::{Edit, PodId, Uid};
 
 /// What the model wants from the nodes.
@@ -84,7 +84,7 @@ impl Store for Nodes {
         self.requests.push(AdminRequest::Found(members.into_keys().collect()));
     }
 
-    fn step(&mut self, _: u64, _: &mut Chance) {}
+    fn step(&mut self, _: u64, _: &mut SeededRng) {}
 
     fn start(&mut self, pod: &PodId, disk: &Uid, retired: Option<u64>, _: u64) -> bool {
         let is_up = self.up.contains(pod);
@@ -114,7 +114,7 @@ impl Store for Nodes {
         operator: usize,
         RingChange { version, edits, fewer_zones }: RingChange<'_>,
         _: u64,
-        _: &mut Chance,
+        _: &mut SeededRng,
     ) -> Result<(), String> {
         self.pending.insert(operator, ChangeResult::Waits);
         let change = Change::Edits { version, edits: edits.to_vec(), fewer_zones };

@@ -1,4 +1,11 @@
-//! What clients and administrators do with the table `shared`. Each put stores the number of its write in `v`.
+//! What clients and administrators do with the table `shared`.
+//!
+//! | attribute | value |
+//! | --- | --- |
+//! | `k` | the item's number, which is the table's key |
+//! | `v` | the number of the write: its position in [`History::writes`] |
+//! | `g`, `h` | the keys of the indexes `by_g` and `by_h`. They follow from `v`, so writes move items in the indexes |
+//! | `until` | when the item expires, in seconds since 1970 |
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,18 +15,18 @@ use std::{
 use dynamo_dynamodb_server::Operation;
 use dynamo_table_layer::regions::{
     Event,
-    calls::{Json as Carried, LinkCall, LocalCall},
+    calls::{Json, LinkCall, LocalCall},
     records::Check,
 };
 use parking_lot::Mutex;
-use serde_json::{Value as Json, json};
+use serde_json::{Value, json};
 
 use super::{
     Work,
     claims::{self, FalseClaim},
     name, person,
     settings::{Setting, SettingChange},
-    wire::RegionClient,
+    wire::{CallError, RegionClient},
 };
 use crate::{
     coverage::cover,
@@ -29,7 +36,14 @@ use crate::{
 
 pub const TABLE: &str = "shared";
 
-/// A write of one item, unless it was refused.
+/// How many different keys each index has.
+const G_KEYS: u64 = 3;
+const H_KEYS: u64 = 5;
+/// Both lifetimes outlast a run. See [`FIRST_SESSION`].
+const SESSION_LIFETIME_S: u64 = 30 * 60;
+const ITEM_LIFETIME_S: u64 = 30 * 86_400;
+
+/// A write of one item that a client has begun, whatever has become of it.
 #[derive(Debug, Clone)]
 pub struct Write {
     pub region: usize,
@@ -41,6 +55,7 @@ pub struct Write {
     pub ended_us: Option<u64>,
     /// The write whose value it has replaced.
     pub replaced: Option<usize>,
+    /// Whether it has surely had no effect. After any other failure, it may have.
     pub is_refused: bool,
 }
 
@@ -54,7 +69,7 @@ pub struct History {
     pub checks: BTreeMap<(String, String), Check>,
     pub difference: Option<String>,
     /// The items of the last backup.
-    pub backup: Vec<Json>,
+    pub backup: Vec<Value>,
     /// The regions that may have replaced their table, and the writes that they have saved from it.
     pub rejoined: BTreeSet<usize>,
     pub saved: BTreeSet<usize>,
@@ -67,7 +82,7 @@ pub struct History {
 impl History {
     /// Notes what a replicator's call shows: old disks, revived items, and the results of comparisons.
     pub fn watch(&mut self, region: usize, work: &Work) {
-        if let Work::Local(LocalCall::Decide { event: Carried(Event::OldDisks(_)), .. }) = work {
+        if let Work::Local(LocalCall::Decide { event: Json(Event::OldDisks(_)), .. }) = work {
             cover!("region.too_old");
             self.too_old.insert(region);
         }
@@ -76,7 +91,7 @@ impl History {
         {
             cover!("region.revived");
         }
-        let Work::Local(LocalCall::Survey { site: Carried(site), .. }) = work else { return };
+        let Work::Local(LocalCall::Survey { site: Json(site), .. }) = work else { return };
         for (link, check) in site.links.iter().filter_map(|link| Some((link, link.tables.first()?.check.as_ref()?))) {
             if check.differences > 0 {
                 self.difference =
@@ -89,7 +104,7 @@ impl History {
 
 impl RegionClient {
     /// A call about the table in this region.
-    pub async fn api(&self, operation: Operation, mut parameters: Json) -> Result<Json, String> {
+    pub async fn api(&self, operation: Operation, mut parameters: Value) -> Result<Value, CallError> {
         if operation.has_field("TableName") {
             parameters["TableName"] = TABLE.into();
         }
@@ -114,17 +129,17 @@ impl RegionClient {
     }
 }
 
-pub fn attribute(name: &str) -> Json {
+pub fn attribute(name: &str) -> Value {
     json!({ "AttributeName": name, "AttributeType": "N" })
 }
 
-pub fn index(key: &str, projection: &str) -> Json {
+pub fn index(key: &str, projection: &str) -> Value {
     let keys = [json!({ "AttributeName": key, "KeyType": "HASH" })];
     json!({ "IndexName": format!("by_{key}"), "KeySchema": keys, "Projection": { "ProjectionType": projection } })
 }
 
 /// The parameters of `CreateTable`.
-pub fn definition() -> Json {
+pub fn definition() -> Value {
     json!({
         "AttributeDefinitions": [attribute("k"), attribute("g")], "BillingMode": "PAY_PER_REQUEST",
         "KeySchema": [{ "AttributeName": "k", "KeyType": "HASH" }],
@@ -134,24 +149,28 @@ pub fn definition() -> Json {
 }
 
 /// An attribute that is a number.
-pub fn number(value: &Json) -> Option<usize> {
+pub fn number(value: &Value) -> Option<usize> {
     value["N"].as_str()?.parse().ok()
 }
 
 /// Carries out an act that is no fault. A failure is ignored, because the plan repeats what has to happen.
-pub async fn carry_out(Act { what, about, at_ms, .. }: Act, client: RegionClient, history: Arc<Mutex<History>>) {
-    let other = name(about.into());
-    match what {
+pub async fn carry_out(act: Act, client: RegionClient, history: Arc<Mutex<History>>) {
+    let other = name(act.other_region());
+    match act.what {
         ActKind::Put | ActKind::StalePut | ActKind::Lease | ActKind::Delete | ActKind::Transact => {
-            write(what, about, &client, &history).await
+            write(act.what, act.item(), &client, &history).await
         }
         ActKind::Create => {
             client.api(Operation::CreateTable, definition()).await.ok();
-            Setting::Ttl.set(1, &client, &history).await;
+            Setting::Ttl.enable(&client, &history).await;
         }
         ActKind::SwitchIndex => Setting::Index.switch(&client, &history).await,
         ActKind::SwitchTtl => Setting::Ttl.switch(&client, &history).await,
-        ActKind::SetLimit => Setting::Limit.set(at_ms.into(), &client, &history).await,
+        ActKind::SetLimit => {
+            // The act's time serves as the limit, so the final value shows which act has won.
+            let limit = u64::from(act.at_ms);
+            Setting::Limit.set(limit, &client, &history).await
+        }
         ActKind::Audit => claims::audit(&client, &history).await,
         ActKind::Add => client.update_replicas("Create", &other).await,
         ActKind::Remove => {
@@ -165,7 +184,7 @@ pub async fn carry_out(Act { what, about, at_ms, .. }: Act, client: RegionClient
         ActKind::Force => client.try_once(Work::Order(Event::Remove(other))).await,
         ActKind::Repair => client.try_once(Work::Order(Event::Restart(None))).await,
         ActKind::Check => client.try_once(Work::Order(Event::Check)).await,
-        ActKind::Overflow => client.try_once(Work::DropCursors(about)).await,
+        ActKind::Overflow => client.try_once(Work::DropCursors(act.partition())).await,
         ActKind::BackUp => {
             let scan = client.api(Operation::Scan, json!({})).await.unwrap_or_default();
             history.lock().backup = scan["Items"].as_array().cloned().unwrap_or_default();
@@ -180,6 +199,22 @@ pub async fn carry_out(Act { what, about, at_ms, .. }: Act, client: RegionClient
             unreachable!("these are faults")
         }
     }
+}
+
+/// The attribute value of a number.
+fn number_attribute(number: u64) -> Value {
+    json!({ "N": number.to_string() })
+}
+
+/// What the write with this number stores in an item.
+fn item_json(item: u16, write: u64, expires_s: u64) -> Value {
+    json!({
+        "k": number_attribute(item.into()),
+        "v": number_attribute(write),
+        "g": number_attribute(write % G_KEYS),
+        "h": number_attribute(write % H_KEYS),
+        "until": number_attribute(expires_s),
+    })
 }
 
 /// Writes an item, and records the write. A transaction also writes the next item.
@@ -199,29 +234,25 @@ async fn write(what: ActKind, item: u16, client: &RegionClient, history: &Mutex<
     };
     history.lock().writes.extend(items.clone().map(begun));
 
-    let text = |number: u64| json!({ "N": number.to_string() });
-    let lifetime_s = if item >= FIRST_SESSION { 30 * 60 } else { 30 * 86_400 };
-    let until = (EPOCH_MS + began_us / 1000) / 1000 + if is_lasting { lifetime_s } else { 0 };
-    let value = |(item, v): (u16, u64)| {
-        let [k, g, h] = [item.into(), v % 3, v % 5].map(text);
-        json!({ "k": k, "v": text(v), "g": g, "h": h, "until": text(until) })
-    };
-    let values = Vec::from_iter(items.zip(first as u64..).map(value));
+    let began_s = (EPOCH_MS + began_us / 1000) / 1000;
+    let lifetime_s = if item >= FIRST_SESSION { SESSION_LIFETIME_S } else { ITEM_LIFETIME_S };
+    let expires_s = if is_lasting { began_s + lifetime_s } else { began_s };
+    let values = Vec::from_iter(items.zip(first as u64..).map(|(item, write)| item_json(item, write, expires_s)));
 
     let (operation, parameters) = match what {
         ActKind::Delete => {
-            (Operation::DeleteItem, json!({ "Key": { "k": text(item.into()) }, "ReturnValues": "ALL_OLD" }))
+            (Operation::DeleteItem, json!({ "Key": { "k": number_attribute(item.into()) }, "ReturnValues": "ALL_OLD" }))
         }
         ActKind::Transact => {
             let puts =
-                Json::from_iter(values.iter().map(|item| json!({ "Put": { "TableName": TABLE, "Item": item } })));
+                Value::from_iter(values.iter().map(|item| json!({ "Put": { "TableName": TABLE, "Item": item } })));
             (Operation::TransactWriteItems, json!({ "TransactItems": puts }))
         }
         _ => (Operation::PutItem, json!({ "Item": values[0], "ReturnValues": "ALL_OLD" })),
     };
     let response = if what == ActKind::StalePut {
         let line = json!({ "Item": values[0] }).to_string();
-        client.call(client.region, None, Work::StalePut(line)).await.map(|_| Json::Null)
+        client.call(client.region, None, Work::StalePut(line)).await.map(|_| Value::Null)
     } else {
         client.api(operation, parameters).await
     };
@@ -233,7 +264,7 @@ async fn write(what: ActKind, item: u16, client: &RegionClient, history: &Mutex<
                 write.ended_us = Some(ended_us);
                 write.replaced = number(&response["Attributes"]["v"]);
             }
-            Err(why) => write.is_refused = why.starts_with("ResourceNotFoundException") || why == "no node serves",
+            Err(error) => write.is_refused = error.is_not_found() || *error == CallError::NoNode,
         }
     }
 }

@@ -99,7 +99,7 @@ async fn read_region(client: &RegionClient, members: usize) -> Result<RegionStat
     let items = scanned.filter_map(|item| number(&item["k"]).zip(number(&item["v"]))).collect();
     let mut settings = Vec::new();
     for setting in Setting::ALL {
-        settings.push((setting, setting.read(client).await.map_err(differ)?));
+        settings.push((setting, setting.read(client).await.map_err(|error| differ(error.to_string()))?));
     }
     Ok(RegionState { items, attributes: table["Table"]["AttributeDefinitions"].clone(), settings })
 }
@@ -149,7 +149,7 @@ impl Regions {
         let first_client = clients[0].clone();
         let described =
             self.block_on(first, async move { first_client.api(Operation::DescribeTable, json!({})).await });
-        if described.is_err_and(|why| why.starts_with("ResourceNotFoundException")) {
+        if described.is_err_and(|error| error.is_not_found()) {
             return None;
         }
         if let Some(violation) = self.follow_runbook(first, &clients) {

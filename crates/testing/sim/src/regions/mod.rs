@@ -30,13 +30,13 @@ use std::{
 };
 
 use dynamo_dynamodb_server::BoxFuture;
-use dynamo_table_layer::regions::replicator::{Settings, replicate};
+use dynamo_table_layer::regions::replicator::{Settings, reasons, replicate};
 use parking_lot::Mutex;
 
 pub use self::work::Work;
 use self::{
     acts::History,
-    wire::{Arrival, RegionClient, Wire},
+    wire::{Arrival, CallError, RegionClient, Wire},
 };
 use crate::{
     Plan, Violation,
@@ -195,7 +195,7 @@ impl Regions {
         for world in self.others.iter_mut().chain([&mut *first]) {
             world.run_until(now);
             for (number, response) in world.kernel.region_responses.drain(..) {
-                self.wire.lock().on_served(number, response);
+                self.wire.lock().on_served(number, response.map_err(CallError::Api));
             }
         }
 
@@ -210,13 +210,13 @@ impl Regions {
             let is_begun = tamper::work(first.kernel.known_bad, &mut work)
                 && self.world(first, region).give_work(number, via, work);
             if !is_begun {
-                self.wire.lock().on_served(number, Err("no node serves".to_owned()));
+                self.wire.lock().on_served(number, Err(CallError::NoNode));
             }
         }
 
         self.tasks.retain(|_, task| task.poll());
         for message in std::mem::take(&mut self.wire.lock().messages) {
-            count(&message);
+            count_branches(&message);
             say!(first.kernel, "{message}");
         }
     }
@@ -227,7 +227,7 @@ impl Regions {
 
     fn act(&mut self, first: &mut World, act: Act) {
         let region = usize::from(act.region);
-        let other = usize::from(act.about);
+        let other = act.other_region();
         self.note_risk(act.what, region, other);
         match act.what {
             ActKind::Cut => {
@@ -235,7 +235,7 @@ impl Regions {
             }
             ActKind::Heal => self.wire.lock().cuts.retain(|(from, _)| *from != region),
             ActKind::RestartReplicator => self.start_replicator(first, region),
-            ActKind::Restore => self.restore(first, region, act.about == 1),
+            ActKind::Restore => self.restore(first, region, act.backup_names_regions()),
             ActKind::Destroy => self.destroy(first, region),
             _ => {
                 let client = self.client(first, region);
@@ -302,15 +302,16 @@ impl Regions {
     }
 }
 
-/// Counts the rare branches that a replicator's message shows.
-fn count(message: &str) {
-    if message.contains("dropped writes") {
+/// Counts the rare branches that a replicator's log shows. The log is all that a replicator gives its host.
+fn count_branches(message: &str) {
+    let rollbacks = [reasons::OLDER_DISKS, reasons::REPORT_FORGOTTEN, reasons::WRITES_FORGOTTEN];
+    if message.contains(reasons::WRITES_DROPPED) {
         cover!("region.overflowed");
-    } else if message.contains("older disks") || message.contains("has forgotten") {
+    } else if rollbacks.iter().any(|reason| message.contains(reason)) {
         cover!("region.rolled_back");
-    } else if message.contains("clock has gone back") {
+    } else if message.contains(reasons::CLOCK_WENT_BACK) {
         cover!("region.clock_corrected");
-    } else if message.contains("have all writes") {
+    } else if message.contains(reasons::DRAINED) {
         cover!("region.drained");
     }
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_dynamodb_server::{
-    Operation,
+    Operation, TABLE_EXISTS,
     portable::item_to_json,
-    regions::{ProblemKind, RegionStatus, RejoinCall},
+    regions::{ProblemKind, RegionStatus, RejoinCall, TABLE_DELETED},
 };
 use dynamo_item::codec::Codec;
 use dynamo_table_layer::regions::{
@@ -22,7 +22,7 @@ use super::{
     Work,
     acts::{History, TABLE, definition, number},
     name,
-    wire::RegionClient,
+    wire::{CallError, RegionClient},
 };
 use crate::coverage::cover;
 
@@ -31,12 +31,12 @@ const PAUSE_MS: u64 = 200;
 const BATCH_ITEMS: usize = 25;
 
 impl RegionClient {
-    pub async fn status(&self) -> Result<RegionStatus, String> {
+    pub async fn status(&self) -> Result<RegionStatus, CallError> {
         let status = self.call(self.region, None, Work::Status).await?;
         Ok(serde_json::from_slice(&status).expect("a status is JSON"))
     }
 
-    async fn rejoin_call(&self, call: RejoinCall) -> Result<Bytes, String> {
+    async fn rejoin_call(&self, call: RejoinCall) -> Result<Bytes, CallError> {
         self.call(self.region, None, Work::Rejoin(call)).await
     }
 }
@@ -44,7 +44,7 @@ impl RegionClient {
 /// Fills an empty cluster from the last backup. One of release 0.4 has no `regions`.
 pub async fn restore(client: &RegionClient, history: &Mutex<History>, regions: Vec<String>) {
     let items = history.lock().backup.clone();
-    while client.api(Operation::CreateTable, definition()).await.is_err_and(|why| !why.contains("already exists")) {
+    while client.api(Operation::CreateTable, definition()).await.is_err_and(|error| !is_table_there(&error)) {
         client.sleep(PAUSE_MS).await;
     }
     for batch in items.chunks(BATCH_ITEMS) {
@@ -52,6 +52,11 @@ pub async fn restore(client: &RegionClient, history: &Mutex<History>, regions: V
         client.api(Operation::BatchWriteItem, json!({ "RequestItems": { TABLE: puts } })).await.ok();
     }
     client.try_once(Work::NameRegions(regions)).await;
+}
+
+/// Whether `CreateTable` has failed because the table exists.
+fn is_table_there(error: &CallError) -> bool {
+    matches!(error, CallError::Api(error) if error.message().starts_with(TABLE_EXISTS))
 }
 
 /// `dynamo region keep`, if the table is split.
@@ -68,7 +73,7 @@ pub async fn keep(client: &RegionClient, history: &Mutex<History>) -> Result<(),
 /// `dynamo region rejoin`, which is interrupted while the table is filled. A later call saves the former copy.
 pub async fn rejoin(client: &RegionClient, history: &Mutex<History>, from: Option<String>) -> Result<(), String> {
     let begun = client.rejoin_call(RejoinCall::Begin { from }).await;
-    if !begun.as_ref().is_err_and(|why| why.starts_with("ValidationException")) {
+    if !begun.as_ref().is_err_and(CallError::is_invalid) {
         history.lock().rejoined.insert(client.region);
     }
     begun?;
@@ -113,7 +118,7 @@ pub async fn follow_runbook(clients: Vec<RegionClient>, history: Arc<Mutex<Histo
         }
 
         let refusal = best.flow(TABLE, &region).and_then(|flow| flow.problem.as_ref());
-        if refusal.is_some_and(|why| why.contains("has deleted this table")) {
+        if refusal.is_some_and(|why| why.contains(TABLE_DELETED)) {
             cover!("region.deleted_table_refused");
             clients[0].call(0, None, Work::Order(Event::Remove(region))).await?;
             continue;

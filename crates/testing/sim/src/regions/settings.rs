@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use super::{
     acts::{History, attribute, index},
     check::CLOCK_ERROR_US,
-    wire::RegionClient,
+    wire::{CallError, RegionClient},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct SettingChange {
 impl Setting {
     pub const ALL: [Self; 3] = [Self::Index, Self::Ttl, Self::Limit];
 
-    pub async fn read(self, client: &RegionClient) -> Result<u64, String> {
+    pub async fn read(self, client: &RegionClient) -> Result<u64, CallError> {
         let operation = if self == Self::Ttl { Operation::DescribeTimeToLive } else { Operation::DescribeTable };
         let response = client.api(operation, json!({})).await?;
         let mut indexes = response["Table"]["GlobalSecondaryIndexes"].as_array().into_iter().flatten();
@@ -42,6 +42,11 @@ impl Setting {
             Self::Ttl => (response["TimeToLiveDescription"]["TimeToLiveStatus"] == "ENABLED").into(),
             Self::Limit => response["Table"]["OnDemandThroughput"]["MaxReadRequestUnits"].as_u64().unwrap_or(0),
         })
+    }
+
+    /// Switches the setting on.
+    pub async fn enable(self, client: &RegionClient, history: &Mutex<History>) {
+        self.set(1, client, history).await;
     }
 
     /// Switches the setting off if it is on, and otherwise on.
@@ -56,7 +61,7 @@ impl Setting {
         let began_us = client.now_us();
         let ended_us = match client.api(operation, self.parameters(value)).await {
             Ok(_) => Some(client.now_us()),
-            Err(why) if why.starts_with("ValidationException") || why.starts_with("ResourceNotFound") => return,
+            Err(error) if error.is_invalid() || error.is_not_found() => return,
             Err(_) => None,
         };
         history.lock().settings.push(SettingChange { setting: self, value, began_us, ended_us });

@@ -2,17 +2,19 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt,
     future::poll_fn,
     sync::Arc,
     task::{Poll, Waker},
 };
 
 use bytes::Bytes;
-use dynamo_dynamodb_server::BoxFuture;
+use dynamo_dynamodb_server::{ApiError, BoxFuture};
 use dynamo_table_layer::regions::{
     calls::{LinkCall, LocalCall},
     replicator::{ReplicatorHost, Route},
 };
+use futures_util::TryFutureExt;
 use parking_lot::Mutex;
 
 use super::{Work, name};
@@ -28,15 +30,63 @@ const LATE_US: u64 = 12_000_000;
 pub struct Arrival {
     pub number: u64,
     pub region: usize,
-    /// With `Ok` it needs exactly that node. With `Err` it takes the first one from there on that serves.
-    pub via: Result<u8, u8>,
+    pub via: Via,
     pub work: Work,
+}
+
+/// The node that gets a call.
+#[derive(Clone, Copy)]
+pub enum Via {
+    /// The call fails if this node does not serve.
+    Exactly(u8),
+    /// The first node from this one on that serves.
+    AnyFrom(u8),
+}
+
+/// Why a call has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CallError {
+    /// No node has taken the call, so it has had no effect.
+    NoNode,
+    /// The caller has stopped waiting. The call may still take effect.
+    TimedOut,
+    /// A node has answered with this error.
+    Api(ApiError),
+}
+
+impl CallError {
+    /// Whether the API knows no such table.
+    pub fn is_not_found(&self) -> bool {
+        matches!(self, Self::Api(error) if error.name() == "ResourceNotFoundException")
+    }
+
+    /// Whether the API has refused the call's parameters.
+    pub fn is_invalid(&self) -> bool {
+        matches!(self, Self::Api(error) if error.name() == "ValidationException")
+    }
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoNode => formatter.write_str("no node serves"),
+            Self::TimedOut => formatter.write_str("no answer in time"),
+            Self::Api(error) => error.fmt(formatter),
+        }
+    }
+}
+
+/// Replicators and violations only show an error, and take it as text.
+impl From<CallError> for String {
+    fn from(error: CallError) -> Self {
+        error.to_string()
+    }
 }
 
 /// What happens at a later time: a call arrives, or the call with a number ends.
 enum Due {
     Arrives(Arrival),
-    Ends(u64, Result<Bytes, String>),
+    Ends(u64, Result<Bytes, CallError>),
 }
 
 /// A call or a pause whose caller waits.
@@ -44,7 +94,7 @@ struct Open {
     /// For a call between regions: the way of its response.
     back: Option<(usize, usize)>,
     waker: Option<Waker>,
-    response: Option<Result<Bytes, String>>,
+    response: Option<Result<Bytes, CallError>>,
 }
 
 /// The calls under way, in and between all regions.
@@ -95,12 +145,12 @@ impl Wire {
         self.last_number += 1;
         let number = self.last_number;
         self.open.insert(number, Open { back, waker: None, response: None });
-        self.after(timeout_us, Due::Ends(number, Err("no answer in time".to_owned())));
+        self.after(timeout_us, Due::Ends(number, Err(CallError::TimedOut)));
         number
     }
 
     /// Sends a node's response back, unless the caller has stopped waiting.
-    pub fn on_served(&mut self, number: u64, response: Result<Bytes, String>) {
+    pub fn on_served(&mut self, number: u64, response: Result<Bytes, CallError>) {
         let Some(open) = self.open.get(&number) else { return };
         if let Some(us) = self.travel_us(open.back) {
             self.after(us, Due::Ends(number, response));
@@ -124,7 +174,7 @@ impl Wire {
     }
 }
 
-/// The surroundings of a replicator or a client in one region.
+/// The host of a replicator, or the connection of a client, in one region.
 #[derive(Clone)]
 pub struct RegionClient {
     pub wire: Arc<Mutex<Wire>>,
@@ -134,13 +184,15 @@ pub struct RegionClient {
 
 impl RegionClient {
     /// Makes a call to a node of a region, or to any of its nodes, and waits for the response.
-    pub async fn call(&self, region: usize, node: Option<usize>, work: Work) -> Result<Bytes, String> {
+    pub async fn call(&self, region: usize, node: Option<usize>, work: Work) -> Result<Bytes, CallError> {
         let number = {
             let wire = &mut *self.wire.lock();
             let path = (self.region != region).then_some((self.region, region));
             let timeout_us = if matches!(work, Work::Api(..) | Work::Rejoin(_)) { API_TIMEOUT_US } else { TIMEOUT_US };
             let number = wire.begin(path.map(|(from, to)| (to, from)), timeout_us);
-            let via = node.map(|node| node as u8).ok_or(wire.rng.below(64) as u8);
+            // This number is drawn also for a call that names its node. Kept seeds depend on the order of the draws.
+            let any = Via::AnyFrom(wire.rng.below(64) as u8);
+            let via = node.map_or(any, |node| Via::Exactly(node as u8));
             if let Some(us) = wire.travel_us(path) {
                 // Some messages between regions arrive a second time. No open call has the number 0 of that copy.
                 if path.is_some() && wire.rng.permille(50) {
@@ -154,7 +206,7 @@ impl RegionClient {
         self.wait(number).await
     }
 
-    async fn wait(&self, number: u64) -> Result<Bytes, String> {
+    async fn wait(&self, number: u64) -> Result<Bytes, CallError> {
         poll_fn(|context| {
             let mut wire = self.wire.lock();
             let open = wire.open.get_mut(&number).expect("it is open until it is answered");
@@ -174,11 +226,12 @@ impl RegionClient {
 impl ReplicatorHost for RegionClient {
     fn local(&self, route: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>> {
         let node = if let Route::Node(node) = route { Some(node) } else { None };
-        Box::pin(self.call(self.region, node, Work::Local(call)))
+        Box::pin(self.call(self.region, node, Work::Local(call)).map_err(String::from))
     }
 
     fn remote(&self, region: &str, call: LinkCall) -> BoxFuture<'_, Result<Bytes, String>> {
-        Box::pin(self.call((0..).find(|other| name(*other) == region).expect("it has a link"), None, Work::Link(call)))
+        let index = (0..).find(|other| name(*other) == region).expect("it has a link");
+        Box::pin(self.call(index, None, Work::Link(call)).map_err(String::from))
     }
 
     fn nodes(&self) -> usize {

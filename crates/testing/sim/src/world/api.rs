@@ -17,7 +17,7 @@ use crate::{
     coverage::cover,
     fault::{Fault, TimedFault},
     history::Violation,
-    regions::Work,
+    regions::{Work, wire::Via},
 };
 
 /// The time that the background tasks of a settled cluster get for their work.
@@ -70,11 +70,13 @@ impl World {
         }
     }
 
-    /// Gives a node a call of [regions](crate::regions): exactly this node, or with `Err` any from there on. Returns
-    /// whether one has taken it.
-    pub fn give_work(&mut self, number: u64, via: Result<u8, u8>, work: Work) -> bool {
-        let found = self.serving_from(via.unwrap_or_else(|any| any) % self.kernel.shape.nodes());
-        let Some(node) = found.filter(|found| via.is_err() || via == Ok(*found)) else { return false };
+    /// Gives a node a call of [regions](crate::regions). Returns whether one has taken it.
+    pub fn give_work(&mut self, number: u64, via: Via, work: Work) -> bool {
+        let (Via::Exactly(first) | Via::AnyFrom(first)) = via;
+        let Some(node) = self.serving_from(first % self.kernel.shape.nodes()) else { return false };
+        if matches!(via, Via::Exactly(wanted) if wanted != node) {
+            return false;
+        }
         let host = &mut self.hosts[usize::from(node)];
         // A paused node never answers.
         if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= self.kernel.now) {

@@ -25,7 +25,8 @@ impl World {
     /// The handshake of a stream ends.
     pub(super) fn stream_opens(&mut self, stream: u16, client_boot: u32, server_boot: u32) {
         let (client, server, class) = self.kernel.network.ends(stream);
-        // News about a stream of its former boot can make a node connect twice. A real node has one attempt at a time.
+        // An event about a stream of its former boot can make a node connect twice. A real node has one attempt at a
+        // time.
         let is_open = self.hosts[usize::from(client)].node.as_ref().is_some_and(|node| node.is_open(server, class));
         if self.kernel.boots[usize::from(client)] != client_boot {
             return;

@@ -91,7 +91,7 @@ pub struct Kernel {
     pub handed_over: BTreeMap<u16, u64>,
     pub distance: Distance,
     /// What the nodes have answered to the calls of [regions](crate::regions), by number.
-    pub region_responses: Vec<(u64, Result<bytes::Bytes, String>)>,
+    pub region_responses: Vec<(u64, Result<bytes::Bytes, dynamo_dynamodb_server::ApiError>)>,
     /// The open quorum reads, by number. Each has the newest version at the time when it began.
     pub quorum_reads: BTreeMap<u64, u64>,
     /// Nodes' responses to operators.

@@ -5,7 +5,7 @@ use std::fs;
 use bytes::Bytes;
 use dynamo_dynamodb_server::portable::{self, ItemFormat};
 use dynamo_terminal::progress::Progress;
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 use serde_json::{Map, Value, json};
 
 use super::{declared::Declared, source::Source};
@@ -21,44 +21,44 @@ const WORDS: &[&str] = &[
 const NUMBERS: &[&str] = &["0", "-1", "1.234", "99999999999999999999999999999999999999", "1E-130", "1E+100"];
 const BINARIES: &[&str] = &["AA==", "+w==", "/wD/", "true"];
 
-fn pick(chance: &mut Chance, texts: &[&str]) -> String {
-    texts[chance.index(texts.len())].to_owned()
+fn pick(rng: &mut SeededRng, texts: &[&str]) -> String {
+    texts[rng.index(texts.len())].to_owned()
 }
 
-fn text(chance: &mut Chance) -> String {
-    let words = if chance.percent(70) { 1 } else { 2 };
-    (0..words).map(|_| pick(chance, WORDS)).collect()
+fn text(rng: &mut SeededRng) -> String {
+    let words = if rng.percent(70) { 1 } else { 2 };
+    (0..words).map(|_| pick(rng, WORDS)).collect()
 }
 
-fn scalar(chance: &mut Chance, kind: &str) -> String {
+fn scalar(rng: &mut SeededRng, kind: &str) -> String {
     match kind {
-        "N" => pick(chance, NUMBERS),
-        "B" => pick(chance, BINARIES),
-        _ => text(chance),
+        "N" => pick(rng, NUMBERS),
+        "B" => pick(rng, BINARIES),
+        _ => text(rng),
     }
 }
 
-fn entries(chance: &mut Chance, count: usize, depth: usize) -> Map<String, Value> {
-    (0..count).map(|_| (text(chance), value(chance, depth + 1))).collect()
+fn entries(rng: &mut SeededRng, count: usize, depth: usize) -> Map<String, Value> {
+    (0..count).map(|_| (text(rng), value(rng, depth + 1))).collect()
 }
 
-fn value(chance: &mut Chance, depth: usize) -> Value {
-    let kind = pick(chance, &["S", "S", "N", "B"]);
-    let count = chance.index(3);
-    match chance.index(if depth < 4 { 12 } else { 7 }) {
-        0..=2 => json!({ &kind: scalar(chance, &kind) }),
-        3 => json!({ pick(chance, &["S", "B"]): "" }),
-        4 => json!({ "BOOL": chance.percent(50) }),
+fn value(rng: &mut SeededRng, depth: usize) -> Value {
+    let kind = pick(rng, &["S", "S", "N", "B"]);
+    let count = rng.index(3);
+    match rng.index(if depth < 4 { 12 } else { 7 }) {
+        0..=2 => json!({ &kind: scalar(rng, &kind) }),
+        3 => json!({ pick(rng, &["S", "B"]): "" }),
+        4 => json!({ "BOOL": rng.percent(50) }),
         5 => json!({ "NULL": true }),
         6 => {
-            let mut members = vec![scalar(chance, &kind), scalar(chance, &kind)];
+            let mut members = vec![scalar(rng, &kind), scalar(rng, &kind)];
             members.dedup();
             json!({ format!("{kind}S"): members })
         }
-        7 => json!({ "L": Vec::from_iter((0..count).map(|_| value(chance, depth + 1))) }),
+        7 => json!({ "L": Vec::from_iter((0..count).map(|_| value(rng, depth + 1))) }),
         8 => json!({ "M": { "type": { "S": "Buffer" }, "data": { "L": [{ "N": "1" }] } } }),
-        9 => json!({ "M": { pick(chance, &["$set", "$binary", "$map", "$string", "S"]): value(chance, depth + 1) } }),
-        _ => json!({ "M": entries(chance, count, depth) }),
+        9 => json!({ "M": { pick(rng, &["$set", "$binary", "$map", "$string", "S"]): value(rng, depth + 1) } }),
+        _ => json!({ "M": entries(rng, count, depth) }),
     }
 }
 
@@ -131,13 +131,13 @@ impl Table {
 #[tokio::test]
 async fn random_items_come_back_from_each_format() {
     for seed in 0..SEEDS {
-        let chance = &mut Chance(seed);
-        let key = if chance.percent(50) { "id".to_owned() } else { text(chance) };
-        let kind = pick(chance, &["S", "S", "N", "B"]);
+        let rng = &mut SeededRng(seed);
+        let key = if rng.percent(50) { "id".to_owned() } else { text(rng) };
+        let kind = pick(rng, &["S", "S", "N", "B"]);
         let item = |_| {
-            let count = chance.index(5);
-            let mut item = entries(chance, count, 0);
-            item.insert(key.clone(), json!({ &kind: scalar(chance, &kind) }));
+            let count = rng.index(5);
+            let mut item = entries(rng, count, 0);
+            item.insert(key.clone(), json!({ &kind: scalar(rng, &kind) }));
             Value::from(item)
         };
         Table::new(&key, &kind).check(&Vec::from_iter((0..1 + seed % 4).map(item))).await;

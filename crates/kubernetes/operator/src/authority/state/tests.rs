@@ -3,7 +3,7 @@
 
 use dynamo_crd::{DynamoCluster, DynamoClusterSpec};
 use dynamo_operator_planner::{Action, NodeView, Observed, Plan, PodId, PodView, RingView, certificates};
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::*;
@@ -316,25 +316,23 @@ fn one_that_ends_while_its_follower_waits_for_nodes_is_followed_all_the_same() {
 #[test]
 fn no_order_of_crashes_old_views_late_nodes_and_deleted_objects_cuts_a_node_off() {
     for seed in 1..=40 {
-        let mut chance = Chance(seed);
+        let mut rng = SeededRng(seed);
         let mut world = World::new();
         world.settle();
         let mut old = world.read();
         for _ in 0..120 {
-            match chance.below(20) {
+            match rng.below(20) {
                 0 => world.ask(),
                 // An observation without a bundle would say nothing about the bundle that is missing now.
                 1 if world.trust.data.is_some() => old = world.read(),
                 // An operator slept with a write in hand.
                 2 => drop(world.reconcile(&old.clone())),
-                3 if chance.below(4) == 0 && world.is_kept(|state| state.keys.keys().collect()) => world.trust.delete(),
-                4 if chance.below(8) == 0 && world.is_kept(|state| state.trusts_of().collect()) => {
-                    world.secret.delete()
-                }
+                3 if rng.below(4) == 0 && world.is_kept(|state| state.keys.keys().collect()) => world.trust.delete(),
+                4 if rng.below(8) == 0 && world.is_kept(|state| state.trusts_of().collect()) => world.secret.delete(),
                 5..=9 => drop(world.reconcile(&world.read())),
                 _ => {
-                    let number = chance.below(NODES.into());
-                    let loads = chance.below(2) == 0;
+                    let number = rng.below(NODES.into());
+                    let loads = rng.below(2) == 0;
                     world.node(usize::try_from(number).unwrap(), loads);
                 }
             }

@@ -12,7 +12,7 @@ use std::{
 };
 
 use dynamo_dynamodb_server::regions::RegionStatus;
-use dynamo_kube_model::{Chance, Nodes};
+use dynamo_kube_model::{Nodes, SeededRng};
 use dynamo_operator_planner::{Edit, Founders, PodId, RingView};
 use dynamo_ring::NodeId;
 use dynamo_wire::{
@@ -61,7 +61,7 @@ pub struct Cluster {
 
 struct Inner {
     nodes: Nodes,
-    chance: Chance,
+    rng: SeededRng,
     stepped: u64,
     serving: BTreeSet<PodId>,
     servers: JoinSet<()>,
@@ -79,7 +79,7 @@ impl Cluster {
     pub fn shown(id: Id, (net, port): (u8, u16), (n, speed): (u32, u32), tls: Option<Arc<Tls>>) -> Arc<Cluster> {
         let inner = Inner {
             nodes: Nodes { n, ..Nodes::default() },
-            chance: Chance(net.into()),
+            rng: SeededRng(net.into()),
             stepped: 0,
             serving: BTreeSet::new(),
             servers: JoinSet::new(),
@@ -113,8 +113,8 @@ impl Cluster {
         let now = self.now();
         while inner.stepped < now {
             inner.stepped += 1;
-            let Inner { nodes, chance, stepped, .. } = &mut *inner;
-            nodes.step(*stepped, chance);
+            let Inner { nodes, rng, stepped, .. } = &mut *inner;
+            nodes.step(*stepped, rng);
         }
         inner
     }
@@ -336,8 +336,8 @@ impl ring_admin_server::RingAdmin for Node {
         let mut inner = self.up_for(&request)?;
         let request = request.into_inner();
         let edits: Vec<Edit> = request.edits.iter().map(edit).collect();
-        let Inner { nodes, chance, applied, .. } = &mut *inner;
-        nodes.apply(request.version, &edits, chance).map_err(Status::failed_precondition)?;
+        let Inner { nodes, rng, applied, .. } = &mut *inner;
+        nodes.apply(request.version, &edits, rng).map_err(Status::failed_precondition)?;
         *applied += 1;
         Ok(Response::new(ApplyResponse { change: nodes.version, steps: 1 }))
     }

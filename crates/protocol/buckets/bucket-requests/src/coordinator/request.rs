@@ -134,7 +134,7 @@ impl Event<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub enum Progress {
-    /// The request waits for news.
+    /// The request waits for an event.
     Pending,
     /// The request can be dropped.
     Ended,
@@ -208,7 +208,7 @@ impl<C> Request<C> {
         progress
     }
 
-    /// Takes news. News of an earlier attempt changes nothing, nor does [`RequestEvent::time`] before its time.
+    /// Takes an event. One of an earlier attempt changes nothing, nor does [`RequestEvent::time`] before its time.
     pub fn step(&mut self, event: RequestEvent<'_>, host: &mut impl Host<Caller = C>) -> Progress {
         let late = event.attempt.is_some_and(|attempt| attempt != self.call.attempt());
         let early = matches!(event.event, Event::Time) && host.now_us() < self.next_time();

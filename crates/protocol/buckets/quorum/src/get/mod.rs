@@ -52,7 +52,7 @@ pub enum GetEffect {
     /// Ask a node, possibly the coordinator itself. Report the result with [`Get::on_state`], [`Get::on_digest`] or
     /// [`Get::on_refusal`]. A node is asked at most twice, the second time for the whole state.
     Request {
-        /// The node.
+        /// The node that is asked.
         to: NodeId,
         /// True to ask for the digest alone, false for the whole state.
         digest: bool,
@@ -63,7 +63,7 @@ pub enum GetEffect {
     Fail(NotEnough),
     /// Send this state to a replica that answered with another one, to be merged there (§5). No response is expected.
     Repair {
-        /// The replica.
+        /// The replica whose state is stale.
         to: NodeId,
         /// The join of all states that came in, including those that came after the client's response.
         state: Found,

@@ -51,7 +51,7 @@ pub enum PutEffect {
     /// No other node can keep a hint. The coordinator notes that this replica misses the write, and makes sure that it
     /// has something to deliver, even if it is no replica of the key itself. This never counts toward W.
     KeepHint {
-        /// The replica.
+        /// The replica that is to get the write later.
         hint_for: NodeId,
     },
     /// Always the last effect. The machine may be dropped.

@@ -23,9 +23,9 @@ fn write(store: &mut Store, node: u128, number: usize, seen: bool, delete: bool)
     let context = if seen { set.causality().clone() } else { Causality::new() };
     let minter = Minter { node, incarnation: 1, epoch_watermark: 1 };
     let (dot, _epoch) = mint(&set, &context, &minter, None, || 1);
-    let stamp = set.next_timestamp(1_700_000_000_000, set.max_timestamp());
+    let timestamp = set.next_timestamp(1_700_000_000_000, set.max_timestamp());
     let payload = if delete { Payload::Tombstone } else { Payload::Value(Bytes::from(vec![node as u8; 20])) };
-    set.write(&context, dot, stamp, payload, Mode::Siblings);
+    set.write(&context, dot, timestamp, payload, Mode::Siblings);
     // The store's own join accepts it, because the new set covers the one before.
     store.merge(&key(number), &set.encode());
 }

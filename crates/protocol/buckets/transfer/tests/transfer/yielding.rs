@@ -1,13 +1,13 @@
 //! The controller with a simulated foreground that suffers from background work (§6.5).
 
 use dynamo_test_long::long;
-use dynamo_transfer::{BackgroundBudget, Class, SliceSettings};
+use dynamo_transfer::{BackgroundBudget, BudgetSettings, Class};
 use proptest::prelude::*;
 
 const MIB: u64 = 1 << 20;
 const SECOND: u64 = 1_000_000;
 const REQUEST_BYTES: u64 = MIB / 8;
-const SETTINGS: SliceSettings = SliceSettings {
+const SETTINGS: BudgetSettings = BudgetSettings {
     p99_target_us: 50_000,
     bearable_percent: 125,
     window_us: SECOND / 2,
@@ -23,7 +23,7 @@ const SETTINGS: SliceSettings = SliceSettings {
 /// A machine whose foreground has a percentile of `quiet_us`. The percentile doubles with each `bears` bytes per second
 /// of background work.
 struct Machine {
-    slices: BackgroundBudget,
+    budget: BackgroundBudget,
     now: u64,
     quiet_us: u64,
     bears: u64,
@@ -35,7 +35,7 @@ struct Machine {
 impl Machine {
     fn new(quiet_us: u64, bears: u64) -> Machine {
         Machine {
-            slices: BackgroundBudget::new(SETTINGS, 0),
+            budget: BackgroundBudget::new(SETTINGS, 0),
             now: 0,
             quiet_us,
             bears,
@@ -49,7 +49,7 @@ impl Machine {
         let mut moved = 0;
         for _ in 0..100 {
             self.now += SECOND / 100;
-            while work && self.slices.take(Class::Transfers, REQUEST_BYTES, self.now) {
+            while work && self.budget.take(Class::Transfers, REQUEST_BYTES, self.now) {
                 moved += REQUEST_BYTES;
             }
         }
@@ -57,7 +57,7 @@ impl Machine {
         if (self.now / SECOND).is_multiple_of(self.sample_s) {
             let a_second = std::mem::take(&mut self.moved_since_sample) / self.sample_s;
             let p99 = self.quiet_us + self.quiet_us * a_second / self.bears;
-            self.slices.on_sample(Some(p99), None, self.now);
+            self.budget.on_sample(Some(p99), None, self.now);
         }
         moved
     }
@@ -110,7 +110,7 @@ proptest! {
         machine.seconds(300, true);
         let a_second = machine.seconds(88, true) / 88;
         prop_assert!(a_second >= 16 * MIB, "{a_second} a second");
-        prop_assert!(machine.slices.state(machine.now).target_us >= 4 * quiet_us, "it still holds what was in the \
+        prop_assert!(machine.budget.state(machine.now).target_us >= 4 * quiet_us, "it still holds what was in the \
             morning");
     }
 }
@@ -119,7 +119,7 @@ proptest! {
 fn nothing_is_worse_than_the_configured_target() {
     let mut machine = Machine::new(80_000, 1_000 * MIB);
     machine.seconds(20, false);
-    assert_eq!(machine.slices.state(machine.now).target_us, SETTINGS.p99_target_us);
+    assert_eq!(machine.budget.state(machine.now).target_us, SETTINGS.p99_target_us);
     let moved = machine.seconds(120, true);
     assert!(
         moved <= 120 * MIB + SETTINGS.burst_bytes + MIB,

@@ -26,9 +26,9 @@ fn merged(states: [&SiblingSet; 3]) -> SiblingSet {
 #[test]
 fn a_write_supersedes_what_it_read_though_its_clock_is_behind() {
     let first = written(&SiblingSet::new(), 1, Timestamp::after(5_000, Timestamp::default()));
-    let stamp = first.next_timestamp(20, first.max_timestamp());
-    assert_eq!(stamp, Timestamp(first.max_timestamp().0 + 1));
-    let second = written(&first, 2, stamp);
+    let timestamp = first.next_timestamp(20, first.max_timestamp());
+    assert_eq!(timestamp, Timestamp(first.max_timestamp().0 + 1));
+    let second = written(&first, 2, timestamp);
     for mut set in [first.clone(), second.clone()] {
         set.merge(&second, Mode::LastWriteWins);
         set.merge(&first, Mode::LastWriteWins);

@@ -165,7 +165,7 @@ impl World {
     }
 
     /// The updates from which nothing has taken this name, or else their increment.
-    fn standing(&self, seen_updates: u128, name: Option<char>) -> impl Iterator<Item = (usize, &Made)> {
+    fn survivors(&self, seen_updates: u128, name: Option<char>) -> impl Iterator<Item = (usize, &Made)> {
         let known = move || self.made.iter().enumerate().filter(move |(number, _)| seen_updates >> number & 1 == 1);
         let has = move |names: &str| name.is_some_and(|name| names.contains(name));
         let taken_by = move |later: &Made| match later.change {
@@ -184,11 +184,11 @@ impl World {
 
     fn check(&self, at: usize) {
         let Replica { set, seen_updates, .. } = &self.replicas[at];
-        let newest = |name| Some((name, self.standing(*seen_updates, Some(name)).max_by_key(|(_, one)| one.rank)?.0));
+        let newest = |name| Some((name, self.survivors(*seen_updates, Some(name)).max_by_key(|(_, one)| one.rank)?.0));
         let shown = set.entries().into_iter().map(|(name, value)| (name[0].into(), usize::from(value[0] - 128)));
         let entries = BTreeMap::from_iter("abc".chars().filter_map(newest));
         assert_eq!(BTreeMap::from_iter(shown), entries);
-        let increments = Vec::from_iter(self.standing(*seen_updates, None).map(|(_, one)| i128::from(one.increment)));
+        let increments = Vec::from_iter(self.survivors(*seen_updates, None).map(|(_, one)| i128::from(one.increment)));
         assert_eq!(set.counter(), increments.iter().sum());
         assert_eq!(set.is_deleted() || set.is_empty(), entries.is_empty() && increments.is_empty());
         assert_eq!(SiblingSet::decode(set.encode()).as_ref(), Ok(set));

@@ -223,25 +223,25 @@ proptest! {
     ) {
         let mut queue = FairQueue::new(TIMEOUT_US, 20);
 let mut now_us = 0;
-        let mut seats = Vec::<QueuePermit>::new();
+        let mut held = Vec::<QueuePermit>::new();
 let mut ended = Vec::new();
 let mut arrived = 0;
         for (step, who, table, cost, pause) in steps {
             now_us += 8_u64.pow(pause);
             let mut claim = claim_of(["a", "b", "c"][who], ["x", "y", "z"][table], Kind::Read, cost as usize);
             match step {
-                0 if !seats.is_empty() => queue.finish(now_us, seats.swap_remove(who % seats.len()), Cost(cost)),
+                0 if !held.is_empty() => queue.finish(now_us, held.swap_remove(who % held.len()), Cost(cost)),
                 1 => ended.extend(queue.tick(now_us, u64::from(cost) * 1000)),
                 _ => {
                     arrived += 1;
                     match queue.try_begin(now_us, &mut claim) {
-                        Some(queue_permit) => (seats.push(queue_permit), ended.push(arrived)).1,
+                        Some(queue_permit) => { held.push(queue_permit); ended.push(arrived); }
                         None => ended.extend(queue.wait(now_us, claim, arrived).err()),
                     }
                 }
             }
             while let Some((call, queue_permit)) = queue.admit_next() {
-                seats.push(queue_permit);
+                held.push(queue_permit);
                 ended.push(call);
             }
             prop_assert!(queue.waiting() == 0 || queue.is_pressed(now_us));

@@ -18,10 +18,10 @@ fn alone() -> Gossip {
     Gossip::new(info(0), 1, Vec::new(), vec![info(1), info(2)], SETTINGS)
 }
 
-fn news(nodes: std::ops::Range<usize>, number: u64) -> Message {
+fn updates(nodes: std::ops::Range<usize>, number: u64) -> Message {
     let version = Version { boot: 1, number };
-    let news_of = |node| (NodeInfo { ring_epoch: number, ..info(node) }, version);
-    Message::Delta { nodes: nodes.map(news_of).collect(), digest: None }
+    let updates_of = |node| (NodeInfo { ring_epoch: number, ..info(node) }, version);
+    Message::Delta { nodes: nodes.map(updates_of).collect(), digest: None }
 }
 
 fn tell(gossip: &mut Gossip, message: Message) -> Effects {
@@ -69,8 +69,8 @@ fn pair() -> (Gossip, Gossip) {
 #[test]
 fn a_delta_holds_256_nodes_and_all_arrive_after_some_exchanges() {
     let (mut asker, mut asked) = pair();
-    tell(&mut asker, news(1_000..1_300, 1));
-    asked.on_message(id(0), news(2_000..2_999, 1), 1, &mut Effects::new());
+    tell(&mut asker, updates(1_000..1_300, 1));
+    asked.on_message(id(0), updates(2_000..2_999, 1), 1, &mut Effects::new());
     for _ in 0..4 {
         let sizes = exchange(&mut asker, &mut asked);
         assert!(sizes.iter().all(|size| *size <= DELTA_NODES_MAX), "{sizes:?}");
@@ -84,7 +84,7 @@ fn a_delta_holds_256_nodes_and_all_arrive_after_some_exchanges() {
 fn nodes_that_change_all_the_time_do_not_starve_the_others() {
     let (mut asker, mut asked) = pair();
     for round in 1..=4 {
-        asked.on_message(id(0), news(1_000..1_900, round), 1, &mut Effects::new());
+        asked.on_message(id(0), updates(1_000..1_900, round), 1, &mut Effects::new());
         exchange(&mut asker, &mut asked);
     }
     let learnt = (1_000..1_900).filter(|node| asker.info(id(*node)).is_some()).count();
@@ -103,7 +103,7 @@ proptest! {
         let (mut asker, mut asked) = pair();
         for (which, first, count, number) in deltas {
             let (from, to) = if which { (id(1), &mut asker) } else { (id(0), &mut asked) };
-            to.on_message(from, news(first..first + count, number), 1, &mut Effects::new());
+            to.on_message(from, updates(first..first + count, number), 1, &mut Effects::new());
         }
         // Deltas of 256 nodes each.
         for _ in 0..12 {
@@ -141,10 +141,10 @@ fn errands_about_nobody_this_node_or_the_asker_itself_are_not_run() {
 #[test]
 fn no_more_nodes_are_remembered_than_a_cluster_can_have_but_those_go_on_to_be_told_of() {
     let mut gossip = alone();
-    tell(&mut gossip, news(1..NODES_MAX + 20, 1));
+    tell(&mut gossip, updates(1..NODES_MAX + 20, 1));
     assert_eq!(gossip.members().count(), NODES_MAX);
-    assert!(tell(&mut gossip, news(NODES_MAX + 20..NODES_MAX + 30, 1)).is_empty());
-    tell(&mut gossip, news(5..6, 2));
+    assert!(tell(&mut gossip, updates(NODES_MAX + 20..NODES_MAX + 30, 1)).is_empty());
+    tell(&mut gossip, updates(5..6, 2));
     assert_eq!(gossip.info(id(5)).unwrap().ring_epoch, 2);
 }
 
@@ -211,8 +211,8 @@ fn any_digest() -> impl Strategy<Value = Digest> {
 }
 
 fn any_message() -> impl Strategy<Value = Message> {
-    let news = (any_id(), "[a-c]?", any_version());
-    let news = news.prop_map(|(id, peer_addr, version)| (NodeInfo { id, peer_addr, ..info(0) }, version));
+    let updates = (any_id(), "[a-c]?", any_version());
+    let updates = updates.prop_map(|(id, peer_addr, version)| (NodeInfo { id, peer_addr, ..info(0) }, version));
     let bucket =
         ("[a-c]", any_number(), any_id(), prop::option::of(any::<u8>())).prop_map(|(name, ms, node, r)| Bucket {
             name,
@@ -224,7 +224,7 @@ fn any_message() -> impl Strategy<Value = Message> {
             generation: 0,
             state: BucketState::Live,
         });
-    let nodes = prop::collection::vec(news, 0..6);
+    let nodes = prop::collection::vec(updates, 0..6);
     prop_oneof![
         any_digest().prop_map(Message::Digest),
         (nodes, prop::option::of(any_digest())).prop_map(|(nodes, digest)| Message::Delta { nodes, digest }),

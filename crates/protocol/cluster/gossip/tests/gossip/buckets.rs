@@ -246,7 +246,7 @@ fn a_node_knows_that_there_is_no_other_bucket_once_a_peer_has_said_so_and_alone_
     assert!(!old.knows_buckets());
     old.restore_buckets(vec![bucket("carts", 1, 0)]);
     assert!(!old.knows_buckets(), "what its disk has may be old");
-    // Another node that has just started asks for news. It names no buckets, and is told.
+    // Another node that has just started asks for updates. It names no buckets, and gets them.
     let mut emptied = start(1, vec![info(0)]);
     old.on_message(
         id(1),

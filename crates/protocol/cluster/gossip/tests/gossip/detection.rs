@@ -8,7 +8,7 @@ use dynamo_test_hosts::gossip::{
     DOWN_AFTER, Health, ROUND, SETTINGS, World, configured, id, info, message_of, sent_to_node,
 };
 use dynamo_test_long::long;
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 use proptest::prelude::*;
 
 /// How many rounds it takes until a silent peer of a small cluster is down. In one round of four a node happens to ask
@@ -28,14 +28,14 @@ fn pairs(nodes: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..nodes).flat_map(move |one| (0..nodes).filter(move |other| *other != one).map(move |other| (one, other)))
 }
 
-fn others_heard_us(world: &World, node: usize, of: usize) -> u64 {
+fn last_indirect_response_us(world: &World, node: usize, of: usize) -> u64 {
     let mut members = world.gossip(node).members();
     members.find(|(info, _)| info.id == id(of)).expect("it is known").1.last_indirect_response_us()
 }
 
 fn state_changes(world: &World, node: usize, of: usize) -> Vec<PeerState> {
-    let turns = world.state_changes.iter().filter(|(who, whom, _)| (*who, *whom) == (id(node), id(of)));
-    turns.map(|(.., state)| *state).collect()
+    let changes = world.state_changes.iter().filter(|change| change.observer == id(node) && change.peer == id(of));
+    changes.map(|change| change.to).collect()
 }
 
 proptest! {
@@ -49,7 +49,7 @@ proptest! {
         world.rounds_until(DOWN_BOUND, "down for all", down);
         for node in 0..4 {
             prop_assert_eq!(state_changes(&world, node, 4), [PeerState::Suspect, PeerState::Down]);
-            prop_assert_eq!(others_heard_us(&world, node, 4), 0, "nobody heard it, so nobody says so");
+            prop_assert_eq!(last_indirect_response_us(&world, node, 4), 0, "nobody heard it, so nobody says so");
         }
         prop_assert_eq!(world.state_changes.len(), 4 * 2, "nothing else turned: {:?}", &world.state_changes);
         let configuration = (0..4).map(configured).collect();
@@ -77,7 +77,7 @@ proptest! {
             world.run(1);
             prop_assert_eq!(ends(&world), [PeerState::Down; 2], "requests that come through are no responses");
             for (one, other) in [(0, 1), (1, 0)] {
-                let ago = world.now - others_heard_us(&world, one, other);
+                let ago = world.now - last_indirect_response_us(&world, one, other);
                 prop_assert!(ago < 2 * ROUND, "{one} was told {ago} us ago that {other} answers others");
             }
         }
@@ -96,7 +96,7 @@ proptest! {
         world.rounds_until(2 * DOWN_BOUND, "down", silent);
         world.run(6);
         for peer in 1..=4 {
-            let ago = world.now - others_heard_us(&world, 0, peer);
+            let ago = world.now - last_indirect_response_us(&world, 0, peer);
             prop_assert!(ago < 6 * ROUND, "with four suspects each has its turn in four rounds: {peer} {ago} us ago");
         }
     }
@@ -310,7 +310,7 @@ fn two_different_helpers_are_asked_where_there_are_two() {
         let mut gossip = with_one_down(nodes);
         let mut all = BTreeSet::new();
         for random in 0..200_u64 {
-            let asked = requests(&mut gossip, Chance(random).draw());
+            let asked = requests(&mut gossip, SeededRng(random).draw());
             assert_eq!(asked.len(), helpers, "{nodes} nodes: {asked:?}");
             assert!(asked.iter().all(|(helper, target, _)| *target == id(1) && *helper > id(1)));
             assert!(helpers < 2 || asked[0].0 != asked[1].0, "{asked:?}");
@@ -322,7 +322,7 @@ fn two_different_helpers_are_asked_where_there_are_two() {
 
 #[test]
 fn what_others_heard_counts_only_when_it_was_asked_of_late() {
-    let others_heard =
+    let indirect_response_us =
         |gossip: &Gossip| gossip.members().find(|(info, _)| info.id == id(1)).unwrap().1.last_indirect_response_us();
     let mut gossip = with_one_down(4);
     let (helper, target, seq) = requests(&mut gossip, 1)[0];
@@ -331,13 +331,13 @@ fn what_others_heard_counts_only_when_it_was_asked_of_late() {
     };
     reply(&mut gossip, target, seq + 1, 11);
     reply(&mut gossip, id(3), seq, 12);
-    assert_eq!(others_heard(&gossip), 0, "another request, another target");
+    assert_eq!(indirect_response_us(&gossip), 0, "another request, another target");
     requests(&mut gossip, 2);
     reply(&mut gossip, target, seq, 13);
-    assert_eq!(others_heard(&gossip), 13, "a round late is not too late");
+    assert_eq!(indirect_response_us(&gossip), 13, "a round late is not too late");
     requests(&mut gossip, 3);
     reply(&mut gossip, target, seq, 14);
-    assert_eq!(others_heard(&gossip), 13, "two rounds late says nothing of now");
+    assert_eq!(indirect_response_us(&gossip), 13, "two rounds late says nothing of now");
 }
 
 #[test]

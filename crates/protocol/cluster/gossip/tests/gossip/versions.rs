@@ -3,11 +3,11 @@
 use dynamo_gossip::{Effects, Gossip, Message, NodeInfo, PeerState, Target, Version};
 use dynamo_test_hosts::gossip::{Health, ROUND, SETTINGS, World, address, configured, id, info, message_of};
 use dynamo_test_long::long;
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 use proptest::prelude::*;
 
 /// What node `node` said at some version. Everything in it follows from the version.
-fn news_at(node: usize, version: Version) -> (NodeInfo, Version) {
+fn update_at(node: usize, version: Version) -> (NodeInfo, Version) {
     let mut info = info(node);
     info.load.keys = version.boot;
     info.load.bytes = version.number;
@@ -31,12 +31,12 @@ proptest! {
         deltas in prop::collection::vec(prop::collection::vec((1..4usize, any_version()), 1..4), 1..10),
         doubled in any::<u64>(),
     ) {
-        let mut chance = Chance(doubled);
+        let mut rng = SeededRng(doubled);
         let mut gossip = Gossip::new(info(0), 1, Vec::new(), Vec::new(), SETTINGS);
         let mut newest = [Version::default(); 4];
         for delta in &deltas {
-            for _ in 0..1 + chance.below(2) {
-                let nodes = delta.iter().map(|(node, version)| news_at(*node, *version)).collect();
+            for _ in 0..1 + rng.below(2) {
+                let nodes = delta.iter().map(|(node, version)| update_at(*node, *version)).collect();
                 gossip.on_message(id(9), Message::Delta { nodes, digest: None }, 1, &mut Effects::new());
             }
             for (node, version) in delta {
@@ -136,9 +136,9 @@ fn two_incarnations_of_a_node_never_give_one_version_to_two_things() {
         "the later incarnation is the newer without a word from others"
     );
     let remembered = Version { boot: 4, number: 1_700 };
-    second.on_message(id(0), delta_with(news_at(1, remembered)), 1, &mut Effects::new());
+    second.on_message(id(0), delta_with(update_at(1, remembered)), 1, &mut Effects::new());
     assert!(version_of(&mut second) > remembered);
-    first.on_message(id(0), delta_with(news_at(1, remembered)), 1, &mut Effects::new());
+    first.on_message(id(0), delta_with(update_at(1, remembered)), 1, &mut Effects::new());
     assert_ne!(version_of(&mut first), version_of(&mut second));
 }
 
@@ -159,10 +159,10 @@ fn a_node_of_which_others_remember_something_else_as_new_says_it_anew() {
 fn a_node_that_says_something_older_of_itself_is_told_so_where_it_is_now() {
     let mut gossip = Gossip::new(info(0), 1, Vec::new(), Vec::new(), SETTINGS);
     let mut effects = Effects::new();
-    let newer = news_at(1, Version { boot: 5, number: 3 });
+    let newer = update_at(1, Version { boot: 5, number: 3 });
     gossip.on_message(id(2), delta_with(newer.clone()), 1, &mut effects);
     effects.clear();
-    let (mut older, version) = news_at(1, Version { boot: 1, number: 9 });
+    let (mut older, version) = update_at(1, Version { boot: 1, number: 9 });
     older.peer_addr = "moved:1".into();
     gossip.on_message(id(2), delta_with((older.clone(), version)), 1, &mut effects);
     assert!(effects.is_empty(), "another's old news is nobody's loss");
@@ -181,8 +181,8 @@ fn setting_what_is_so_already_is_no_news_and_the_id_stays() {
     assert_eq!(gossip.info(id(1)).unwrap().id, id(1));
 }
 
-fn delta_with(news: (NodeInfo, Version)) -> Message {
-    Message::Delta { nodes: vec![news], digest: None }
+fn delta_with(update: (NodeInfo, Version)) -> Message {
+    Message::Delta { nodes: vec![update], digest: None }
 }
 
 /// The version that a node gives to its information about itself.
@@ -190,9 +190,9 @@ fn version_of(gossip: &mut Gossip) -> Version {
     let mut effects = Effects::new();
     gossip.on_message(id(0), Message::Digest(dynamo_gossip::Digest::default()), 1, &mut effects);
     let responses = effects.into_iter().filter_map(message_of);
-    let mut news = responses.filter_map(|message| match message {
+    let mut update = responses.filter_map(|message| match message {
         Message::Delta { nodes, .. } => nodes.into_iter().find(|(info, _)| info.id == id(1)),
         _ => None,
     });
-    news.next().expect("it tells of itself").1
+    update.next().expect("it tells of itself").1
 }

@@ -31,7 +31,16 @@ pub struct Moves {
     /// Of these, nodes that are down for good and whose tokens do not all go to one new node.
     pub removes: Vec<NodeId>,
     /// Of these, nodes that are down for good, each with the new node that gets all of its tokens.
-    pub replaces: Vec<(NodeId, NodeId)>,
+    pub replaces: Vec<Replaced>,
+}
+
+/// A node that is down for good, and its successor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replaced {
+    /// The node that is down for good.
+    pub node: NodeId,
+    /// The new node that gets all of its tokens.
+    pub with: NodeId,
 }
 
 impl View<'_> {
@@ -98,7 +107,7 @@ impl View<'_> {
         let mut replaces = Vec::new();
         for &lost in leaves.iter().filter(|id| change.lost.contains(id)) {
             match heir(self.ring_config.ring(), change, lost) {
-                Some(heir) if joins.contains(&heir) => replaces.push((lost, heir)),
+                Some(heir) if joins.contains(&heir) => replaces.push(Replaced { node: lost, with: heir }),
                 _ => removes.push(lost),
             }
         }

@@ -40,16 +40,16 @@ pub enum BucketChange {
     Create(Bucket),
     /// Marks this generation of a bucket as being deleted, if it is live.
     BeginDeletion {
-        /// The bucket.
+        /// The name of the bucket to delete.
         name: String,
-        /// Its generation.
+        /// Only this generation is deleted, not a later bucket of the same name.
         generation: u64,
     },
     /// Frees the name of this generation, if it is being deleted.
     FinishDeletion {
-        /// The bucket.
+        /// The name of the bucket that is being deleted.
         name: String,
-        /// Its generation.
+        /// The generation whose deletion has begun.
         generation: u64,
     },
 }

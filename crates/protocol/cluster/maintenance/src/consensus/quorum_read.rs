@@ -3,7 +3,7 @@
 
 use dynamo_ring::{
     NodeId,
-    register::{Ballot, ReadOutcome, Reading, RegisterRequest, RegisterResponse, Value, Voter},
+    register::{Ballot, QuorumRead, ReadOutcome, RegisterRequest, RegisterResponse, Value, Voter},
 };
 
 /// How long a quorum read may take, in microseconds.
@@ -29,9 +29,9 @@ pub struct ReadEffects {
     pub ended: Vec<(u64, Result<u64, String>)>,
 }
 
-struct QuorumRead {
+struct PendingRead {
     request: u64,
-    reading: Reading,
+    quorum_read: QuorumRead,
     until: u64,
     again_at: u64,
     /// Since when the voters' responses show a half-made change.
@@ -41,7 +41,7 @@ struct QuorumRead {
 /// The quorum reads of a node.
 pub struct QuorumReads {
     me: NodeId,
-    all: Vec<QuorumRead>,
+    all: Vec<PendingRead>,
     next: u64,
 }
 
@@ -65,9 +65,9 @@ impl QuorumReads {
         self.next += 1;
         // The counter tells this read from others. It is never used as an attempt's ballot.
         let name = Ballot { counter: self.next, proposer: Voter { id: self.me, incarnation: 0 } };
-        self.all.push(QuorumRead {
+        self.all.push(PendingRead {
             request,
-            reading: Reading::new(name),
+            quorum_read: QuorumRead::new(name),
             until: now.saturating_add(TIMEOUT_US),
             again_at: now.saturating_add(AGAIN_US),
             half_done_since: None,
@@ -78,7 +78,7 @@ impl QuorumReads {
     pub fn on_reply(&mut self, reply: &RegisterResponse) {
         // A reply belongs to one read only, because each read has its own name.
         for read in &mut self.all {
-            if read.reading.on_reply(reply.clone()) {
+            if read.quorum_read.on_reply(reply.clone()) {
                 break;
             }
         }
@@ -90,17 +90,17 @@ impl QuorumReads {
     }
 }
 
-impl QuorumRead {
+impl PendingRead {
     /// Continues the read. Returns whether it has ended.
     fn advance(&mut self, known: &Value, now: u64, read_effects: &mut ReadEffects) -> bool {
         let again = now >= self.again_at;
         if again {
             self.again_at = now.saturating_add(AGAIN_US);
-            read_effects.requests.extend(self.reading.ask_again(known));
+            read_effects.requests.extend(self.quorum_read.ask_again(known));
         }
-        read_effects.requests.extend(self.reading.ask(known));
+        read_effects.requests.extend(self.quorum_read.ask(known));
 
-        let outcome = self.reading.outcome(known);
+        let outcome = self.quorum_read.outcome(known);
         if outcome != ReadOutcome::HalfDone {
             self.half_done_since = None;
         }
@@ -119,8 +119,8 @@ impl QuorumRead {
                 let since = *self.half_done_since.get_or_insert(now);
                 read_effects.finish |= now >= since.saturating_add(HALF_DONE_US);
                 if again {
-                    self.reading.begin_again();
-                    read_effects.requests.extend(self.reading.ask(known));
+                    self.quorum_read.begin_again();
+                    read_effects.requests.extend(self.quorum_read.ask(known));
                 }
                 "a change of the ring is being made, and may or may not have been".to_owned()
             }

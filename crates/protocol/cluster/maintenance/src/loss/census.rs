@@ -39,7 +39,7 @@ pub struct DiskReport {
     pub other_disk: Option<u64>,
     /// Whether the asking node and all other members have found that the answering node's disk is no old copy.
     pub noted: bool,
-    /// Its ledger.
+    /// The possible losses that the reporting node knows.
     pub ledger: Ledger,
 }
 

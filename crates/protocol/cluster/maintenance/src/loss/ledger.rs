@@ -59,18 +59,18 @@ pub struct PossibleLoss {
 }
 
 impl Ledger {
-    /// Adds to a disk's entry. Returns whether that was news.
-    pub(super) fn add(&mut self, disk: DiskId, news: &Entry) -> bool {
+    /// Adds to a disk's entry. Returns whether that has changed anything.
+    pub(super) fn add(&mut self, disk: DiskId, update: &Entry) -> bool {
         let before = self.0.get(&disk);
-        let known = before.unwrap_or(news);
-        let is_accepted = known.accepted.is_some() || news.accepted.is_some();
-        let accepted = BTreeSet::from_iter(known.accepted.iter().chain(&news.accepted).flatten().copied());
-        let partitions = BTreeSet::from_iter(known.partitions.iter().chain(&news.partitions).copied());
+        let known = before.unwrap_or(update);
+        let is_accepted = known.accepted.is_some() || update.accepted.is_some();
+        let accepted = BTreeSet::from_iter(known.accepted.iter().chain(&update.accepted).flatten().copied());
+        let partitions = BTreeSet::from_iter(known.partitions.iter().chain(&update.partitions).copied());
         // Each field merges in a way that does not depend on the order, and an accepted partition stays accepted.
         let merged = Entry {
-            noticed_ms: known.noticed_ms.min(news.noticed_ms),
+            noticed_ms: known.noticed_ms.min(update.noticed_ms),
             partitions: partitions.difference(&accepted).copied().collect(),
-            ring: (known.ring || news.ring) && !is_accepted,
+            ring: (known.ring || update.ring) && !is_accepted,
             accepted: is_accepted.then(|| accepted.into_iter().collect()),
         };
         let changed = before != Some(&merged);
@@ -85,7 +85,7 @@ impl Ledger {
         }
     }
 
-    /// Takes everything from another ledger. Returns whether that was news.
+    /// Takes everything from another ledger. Returns whether that has changed anything.
     pub(super) fn merge(&mut self, other: &Ledger) -> bool {
         let mut changed = false;
         for (disk, entry) in &other.0 {

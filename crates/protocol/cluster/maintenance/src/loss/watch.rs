@@ -434,10 +434,10 @@ impl LossWatch {
     fn begin_round(&mut self, node: &NodeView, peers: &Peers, facts: &DiskFacts<'_>, now: u64, out: &mut Outbox) {
         let searches = self.must_search(node, facts);
         let is_member = |id: NodeId| node.ring_config.ring().member(id).is_some();
-        let has_news = |id: &NodeId| {
+        let has_update = |id: &NodeId| {
             !self.have_ledger.contains(id) || (is_member(node.me) && is_member(*id) && !self.trusted.contains(id))
         };
-        let is_due = |id: &NodeId| (searches || has_news(id)) && !out.is_open(*id, PendingRequest::Disk);
+        let is_due = |id: &NodeId| (searches || has_update(id)) && !out.is_open(*id, PendingRequest::Disk);
         let waits_for: BTreeSet<NodeId> = peers.reachable().iter().copied().filter(is_due).collect();
         if waits_for.is_empty() && !searches {
             return;

@@ -41,7 +41,7 @@ struct Source {
 /// A partition that is being filled, and its sources.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fill {
-    /// The partition.
+    /// The partition that this node is being filled with.
     pub partition: u16,
     sources: Vec<Source>,
     sealing: bool,

@@ -51,9 +51,9 @@ impl JobReason {
 /// A comparison that this node began with another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Job {
-    /// The partition.
+    /// The partition whose records are compared.
     pub partition: u16,
-    /// The peer.
+    /// The other node in the comparison.
     pub peer: NodeId,
     /// Which way data moves.
     pub purpose: Purpose,
@@ -88,30 +88,30 @@ pub enum Owner {
 pub enum JobEffect {
     /// Ask the peer. The response belongs to comparison `job`.
     Request {
-        /// The peer.
+        /// The other node in the comparison.
         to: NodeId,
-        /// The comparison.
+        /// The number of the comparison that sends this.
         job: u32,
-        /// The request.
+        /// What the peer is asked.
         request: SyncRequest,
     },
     /// Answer a peer.
     Response {
         /// The driver's number of the request.
         call: u64,
-        /// The response.
+        /// What to send back to the peer.
         response: dynamo_transfer::SyncResponse,
     },
     /// Do this with the store.
     Store {
         /// The comparison to which the operation belongs.
         owner: Owner,
-        /// The operation.
+        /// What the store is asked to read or write.
         what: StoreRequest,
     },
     /// A comparison has ended.
     Ended {
-        /// The comparison.
+        /// The comparison that has ended.
         job: Job,
         /// How it ended.
         outcome: ComparisonOutcome,

@@ -60,14 +60,14 @@ impl Scrub {
     pub(crate) fn read_next_page(
         &mut self,
         node: &NodeView,
-        slices: &mut BackgroundBudget,
+        budget: &mut BackgroundBudget,
         context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
         if self.reading || context.now < self.not_before {
             return;
         }
-        if !slices.take(Class::Scrub, PAGE_BYTES as u64, context.now) {
+        if !budget.take(Class::Scrub, PAGE_BYTES as u64, context.now) {
             return;
         }
         if self.position().is_none() {
@@ -86,7 +86,7 @@ impl Scrub {
     pub(crate) fn on_page(
         &mut self,
         node: &NodeView,
-        slices: &mut BackgroundBudget,
+        budget: &mut BackgroundBudget,
         done: StoreDone,
         context: &DriverContext<'_>,
     ) -> Vec<Bytes> {
@@ -95,7 +95,7 @@ impl Scrub {
             self.not_before = context.now.saturating_add(RETRY_US);
             return Vec::new();
         };
-        slices.give_back(Class::Scrub, (PAGE_BYTES as u64).saturating_sub(bytes));
+        budget.give_back(Class::Scrub, (PAGE_BYTES as u64).saturating_sub(bytes));
 
         self.after = go_on;
         if self.after.is_none() {

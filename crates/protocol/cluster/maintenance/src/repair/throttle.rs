@@ -73,7 +73,7 @@ impl PeerRequestQueue {
         &mut self,
         node: &NodeView,
         handover: &Handover,
-        slices: &mut BackgroundBudget,
+        budget: &mut BackgroundBudget,
         incoming: Incoming,
         now: u64,
         out: &mut Outbox,
@@ -84,7 +84,7 @@ impl PeerRequestQueue {
         // Other requests do not overtake those that wait for the same share.
         let class = handover.class_of(incoming.partition());
         let is_first = || self.queue.iter().all(|held| handover.class_of(held.incoming.partition()) != class);
-        if is_free || (is_first() && slices.take(class, 0, now)) {
+        if is_free || (is_first() && budget.take(class, 0, now)) {
             return Some(incoming);
         }
 
@@ -101,7 +101,7 @@ impl PeerRequestQueue {
         &mut self,
         node: &NodeView,
         handover: &Handover,
-        slices: &mut BackgroundBudget,
+        budget: &mut BackgroundBudget,
         pass: &mut Pass,
         now: u64,
         out: &mut Outbox,
@@ -109,7 +109,7 @@ impl PeerRequestQueue {
         loop {
             let HeldRequest { since, incoming } = self.queue.get(pass.next)?;
             let class = handover.class_of(incoming.partition());
-            if handover.has_sealed(incoming.partition()) || (!pass.spent.contains(&class) && slices.take(class, 0, now))
+            if handover.has_sealed(incoming.partition()) || (!pass.spent.contains(&class) && budget.take(class, 0, now))
             {
                 return self.queue.remove(pass.next).map(|held| held.incoming);
             }
@@ -125,40 +125,40 @@ impl PeerRequestQueue {
 }
 
 /// What a peer pushes counts like this node's own work.
-pub(crate) fn charge_push(slices: &mut BackgroundBudget, handover: &Handover, incoming: &Incoming, now: u64) {
+pub(crate) fn charge_push(budget: &mut BackgroundBudget, handover: &Handover, incoming: &Incoming, now: u64) {
     if let SyncRequestBody::Push(records) = &incoming.request.body {
         let bytes = records.iter().map(|record| record.bytes()).sum();
-        slices.owe(handover.class_of(incoming.partition()), bytes, now);
+        budget.owe(handover.class_of(incoming.partition()), bytes, now);
     }
 }
 
 /// What was read for a peer counts like this node's own work. What the peer pushed was counted when it came.
-pub(crate) fn charge_response(slices: &mut BackgroundBudget, handover: &Handover, response: &SyncResponse, now: u64) {
+pub(crate) fn charge_response(budget: &mut BackgroundBudget, handover: &Handover, response: &SyncResponse, now: u64) {
     let bytes: u64 = match &response.body {
         SyncResponseBody::Fetched(found) => found.iter().map(|stored| stored.set_bytes()).sum(),
         SyncResponseBody::Page(page) => page.records.iter().map(|record| record.bytes()).sum(),
         SyncResponseBody::Tree(_) | SyncResponseBody::Pushed { .. } | SyncResponseBody::Refused(_) => 0,
     };
     if bytes > 0 {
-        slices.owe(handover.class_of(response.call.partition), bytes, now);
+        budget.owe(handover.class_of(response.call.partition), bytes, now);
     }
 }
 
 /// Lets comparisons without budget move what their class may. Comparisons for which old replicas are sealed do not
 /// wait, because clients do.
-pub(crate) fn grant(slices: &mut BackgroundBudget, jobs: &mut Jobs, sealing: bool, now: u64) -> Vec<JobEffect> {
+pub(crate) fn grant(budget: &mut BackgroundBudget, jobs: &mut Jobs, sealing: bool, now: u64) -> Vec<JobEffect> {
     let awaiting_grant = jobs.awaiting_grant();
     if awaiting_grant.is_empty() {
         return Vec::new();
     }
-    let bytes = (slices.state(now).rate_bytes_per_s / GRANTS_PER_S).clamp(GRANT_BYTES_MIN, GRANT_BYTES_MAX);
+    let bytes = (budget.state(now).rate_bytes_per_s / GRANTS_PER_S).clamp(GRANT_BYTES_MIN, GRANT_BYTES_MAX);
     let mut out = Vec::new();
     for (job, reason) in awaiting_grant {
         let urgent = sealing && reason == JobReason::Fill;
         if urgent {
-            slices.owe(reason.class(), bytes, now);
+            budget.owe(reason.class(), bytes, now);
         }
-        if urgent || slices.take(reason.class(), bytes, now) {
+        if urgent || budget.take(reason.class(), bytes, now) {
             jobs.grant(job, bytes, now, &mut out);
         }
     }

@@ -45,7 +45,7 @@ impl Maintenance {
         // Background work that begins by itself.
         let due = self.anti_entropy.due_work(&self.view(), context);
         self.carry_out_schedule(due, context);
-        self.scrub.read_next_page(&self.view(), &mut self.slices, context, &mut self.outbox);
+        self.scrub.read_next_page(&self.view(), &mut self.budget, context, &mut self.outbox);
         self.handed_off.scan(&self.view(), &self.handover, context);
         self.completeness.complete_unreplicated(&self.view(), &self.peers, &mut self.outbox);
 
@@ -113,7 +113,7 @@ impl Maintenance {
                 let admitted = self.peer_requests.admit(
                     &self.view(),
                     &self.handover,
-                    &mut self.slices,
+                    &mut self.budget,
                     incoming,
                     context.now,
                     &mut self.outbox,
@@ -254,7 +254,7 @@ impl Maintenance {
                 self.propose_own(release::proposal(&self.view(), &self.handed_off, &done, context), context)
             }
             PendingIo::Scrubbed => {
-                for key in self.scrub.on_page(&self.view(), &mut self.slices, done, context) {
+                for key in self.scrub.on_page(&self.view(), &mut self.budget, done, context) {
                     self.scrub.mend(&self.view(), &mut self.completeness, key, &mut self.outbox);
                 }
             }
@@ -267,7 +267,7 @@ impl Maintenance {
         let node = &self.view();
         match pending {
             RoundIo::Page(round) => {
-                let page = listing::page(done, &mut self.slices);
+                let page = listing::page(done, &mut self.budget);
                 if let Some(listing) = self.participant.listing_of(round) {
                     listing.on_page(node, page, &mut self.outbox);
                 }

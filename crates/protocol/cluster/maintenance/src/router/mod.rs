@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dynamo_gossip::Founding;
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
-use dynamo_transfer::{BackgroundBudget, SliceState, Watch};
+use dynamo_transfer::{BackgroundBudget, BudgetState, Watch};
 
 use crate::{
     cluster::{NodeView, Peers},
@@ -60,7 +60,7 @@ pub struct Maintenance {
     peers: Peers,
     outbox: Outbox,
     /// The rate that all background work shares.
-    slices: BackgroundBudget,
+    budget: BackgroundBudget,
 
     // Consensus.
     registry: Registry,
@@ -115,7 +115,7 @@ impl Maintenance {
             incarnation,
             peers: Peers::new(ring),
             outbox: Outbox::new(random),
-            slices: BackgroundBudget::new(settings.slices, now),
+            budget: BackgroundBudget::new(settings.budget, now),
             registry,
             adoption: Adoption::new(&kept.fences),
             spread: Spread::default(),
@@ -261,12 +261,12 @@ impl Maintenance {
 
     /// What the driver waits for before the next call of [`Maintenance::on_foreground`].
     pub fn foreground_watch(&self) -> Watch {
-        self.slices.watch()
+        self.budget.watch()
     }
 
     /// What background work may do at present, and what it does.
-    pub fn slices(&self, now: u64) -> SliceState {
-        self.slices.state(now)
+    pub fn budget(&self, now: u64) -> BudgetState {
+        self.budget.state(now)
     }
 
     /// The state of tombstone collection.

@@ -37,14 +37,14 @@ impl Maintenance {
         self.drive_bucket_changes(context);
         self.begin_jobs(context);
         let deleting =
-            self.handed_off.delete_next(&self.view(), &self.peers, &mut self.slices, context, &mut self.outbox);
+            self.handed_off.delete_next(&self.view(), &self.peers, &mut self.budget, context, &mut self.outbox);
         if let Some(partition) = deleting {
             self.participant.on_deleting(partition);
         }
 
         self.collect_tombstones(context);
         self.respond_to_waiting(context);
-        let granted = throttle::grant(&mut self.slices, &mut self.jobs, self.handover.is_sealing(), context.now);
+        let granted = throttle::grant(&mut self.budget, &mut self.jobs, self.handover.is_sealing(), context.now);
         self.carry_out_jobs(granted, context);
         self.assert_invariants();
     }
@@ -291,12 +291,12 @@ impl Maintenance {
                     self.outbox.request(to, PendingRequest::Compare(job), MaintenanceRequest::Compare(request));
                 }
                 JobEffect::Response { call, response } => {
-                    throttle::charge_response(&mut self.slices, &self.handover, &response, context.now);
+                    throttle::charge_response(&mut self.budget, &self.handover, &response, context.now);
                     self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Compare(response) });
                 }
                 JobEffect::Store { owner, what } => self.outbox.store(PendingIo::Job(owner), what),
                 JobEffect::Ended { job, outcome, left } => {
-                    self.slices.give_back(job.reason.class(), left);
+                    self.budget.give_back(job.reason.class(), left);
                     self.job_ended(job, outcome, context);
                 }
             }
@@ -331,7 +331,7 @@ impl Maintenance {
         while let Some(incoming) = self.peer_requests.next_ready(
             &self.view(),
             &self.handover,
-            &mut self.slices,
+            &mut self.budget,
             &mut pass,
             context.now,
             &mut self.outbox,
@@ -344,7 +344,7 @@ impl Maintenance {
         let node = &self.view();
         let complete = self.completeness.has(node, incoming.partition());
         let sealed = self.handover.gives_all(node, incoming.partition(), complete);
-        throttle::charge_push(&mut self.slices, &self.handover, &incoming, context.now);
+        throttle::charge_push(&mut self.budget, &self.handover, &incoming, context.now);
         let out = self.jobs.serve(node, incoming, sealed, complete, context.trees);
         self.carry_out_jobs(out, context);
     }
@@ -361,7 +361,7 @@ impl Maintenance {
         self.propose_own(barrier, context);
         let node = &self.view();
         if let Some(listing) = self.participant.listing() {
-            listing.read_next_page(node, &mut self.slices, context, &mut self.outbox);
+            listing.read_next_page(node, &mut self.budget, context, &mut self.outbox);
         }
         self.removal.advance(node, context, &mut self.outbox);
     }

@@ -16,22 +16,10 @@ use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};
 use dynamo_version::Mode;
 
-use crate::{StoreDone, StoreRequest, consensus::registry, tombstones::Item};
+use crate::{StoreDone, StoreRequest, tombstones::Item};
 
 /// The most records in one page, whatever their bytes.
 const PAGE_MAX: usize = 4096;
-
-/// The keys of the values that maintenance reads at its start.
-pub(crate) const KEYS: [&str; 8] = [
-    registry::STATE_KEY,
-    registry::KNOWN_KEY,
-    registry::INCARNATIONS_KEY,
-    crate::COMPLETE_KEY,
-    crate::STARTS_KEY,
-    crate::CLEAR_KEY,
-    crate::NONCES_KEY,
-    crate::loss::LOSSES_KEY,
-];
 
 /// The key under which the store keeps a value of maintenance.
 pub fn meta_key(key: &str) -> Bytes {

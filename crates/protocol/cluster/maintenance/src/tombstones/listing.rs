@@ -95,7 +95,7 @@ impl Listing {
     pub(crate) fn read_next_page(
         &mut self,
         node: &NodeView,
-        slices: &mut BackgroundBudget,
+        budget: &mut BackgroundBudget,
         context: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
@@ -107,7 +107,7 @@ impl Listing {
             return;
         }
         let Some(&partition) = self.unread.front() else { return };
-        if !slices.take(Class::Scrub, PAGE_BYTES as u64, context.now) {
+        if !budget.take(Class::Scrub, PAGE_BYTES as u64, context.now) {
             return;
         }
         let retired = retired(&node.ring_config);
@@ -175,13 +175,13 @@ pub(crate) struct Page {
 }
 
 /// Takes the store's result for a page, and gives back the share that the read did not use.
-pub(crate) fn page(done: StoreDone, slices: &mut BackgroundBudget) -> Page {
+pub(crate) fn page(done: StoreDone, budget: &mut BackgroundBudget) -> Page {
     let (items, go_on, bytes) = match done {
         StoreDone::Spent { items, go_on, bytes } => (items, go_on, bytes),
         // This partition waits for the next round.
         _ => (Vec::new(), None, 0),
     };
-    slices.give_back(Class::Scrub, (PAGE_BYTES as u64).saturating_sub(bytes));
+    budget.give_back(Class::Scrub, (PAGE_BYTES as u64).saturating_sub(bytes));
     Page { items, go_on }
 }
 

@@ -33,7 +33,7 @@ pub struct RoundRequest {
     pub round: u64,
     /// The register's version under which the caller asks.
     pub version: u64,
-    /// The stage.
+    /// The step of the round that the receiver is asked to take.
     pub stage: Stage,
     /// For [`Stage::Collect`]: the partitions.
     pub partitions: BTreeSet<u16>,

@@ -163,7 +163,7 @@ impl HandedOffPartitions {
         &mut self,
         node: &NodeView,
         peers: &Peers,
-        slices: &mut BackgroundBudget,
+        budget: &mut BackgroundBudget,
         context: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<u16> {
@@ -182,7 +182,7 @@ impl HandedOffPartitions {
         assert!(!ring_config.ring().is_replica(Partition(partition), node.me), "a replica never deletes its partition");
         let epoch = ring_config.ring().epoch();
         let limit = self.forget_max;
-        if !slices.take(Class::Forget, limit as u64 * FORGET_BYTES, context.now) {
+        if !budget.take(Class::Forget, limit as u64 * FORGET_BYTES, context.now) {
             return None;
         }
 

@@ -10,7 +10,7 @@ const BLOCKED_BYTES_MAX: usize = 1000;
 /// How far a gaining node has come with one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FillReport {
-    /// The partition.
+    /// The partition that the reporting node is being filled with.
     pub partition: u16,
     /// Old replicas from which it has had everything once.
     pub caught_up: Vec<NodeId>,

@@ -8,7 +8,7 @@ use dynamo_ring::{NodeId, ring_config::RingConfig};
 /// A partition whose preference list differs between the settled ring and the next one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Affected {
-    /// The partition.
+    /// A partition that the change concerns.
     pub partition: u16,
     /// Its replicas now.
     pub old: Vec<NodeId>,

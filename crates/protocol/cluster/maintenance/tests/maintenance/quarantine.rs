@@ -51,7 +51,7 @@ fn a_disk_rolled_back_past_a_collection_is_emptied_and_resurrects_nothing() {
         let copy = world.copy(2);
         collect_more(&mut world);
         let incarnation = world.incarnation(2);
-        world.roll_back(2, copy, world.chance.0 % S);
+        world.roll_back(2, copy, world.rng.0 % S);
         world.run_until(30 * S, "it is emptied", |world| world.emptied == [2]);
         ends_clean(&mut world);
         assert!(world.incarnation(2) > incarnation && world.records(2) > 0);
@@ -187,19 +187,19 @@ fn no_rollback_resurrects_a_collected_key() {
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = opened(9000 + seed, 5);
-        world.faults = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
+        world.faults = Weather { lost_percent: world.rng.below(4), slow_us: 1000 + world.rng.below(20_000) };
         world.add(6);
         for round in 0..4 {
-            let number = 1 + u128::from(world.chance.below(5));
+            let number = 1 + u128::from(world.rng.below(5));
             let copy = world.copy(number);
-            let us = 2 * S + world.chance.below(8 * S);
+            let us = 2 * S + world.rng.below(8 * S);
             world.run_for(us);
-            let other = 1 + u128::from(world.chance.below(5));
-            match world.chance.below(4) {
+            let other = 1 + u128::from(world.rng.below(5));
+            match world.rng.below(4) {
                 0 if other != number => world.crash(other, S / 3),
                 1 => {
                     for other in (1..=6).filter(|other| *other != number) {
-                        if world.chance.percent(60) {
+                        if world.rng.percent(60) {
                             world.cut.extend([(id(number), id(other)), (id(other), id(number))]);
                         }
                     }
@@ -208,9 +208,9 @@ fn no_rollback_resurrects_a_collected_key() {
                 _ => {}
             }
             let found_out = world.superseded.len();
-            let down = world.chance.below(S);
+            let down = world.rng.below(S);
             world.roll_back(number, copy, down);
-            let us = world.chance.below(4 * S);
+            let us = world.rng.below(4 * S);
             world.run_for(us);
             world.cut.clear();
             world.run_until(60 * S, "it is found out", |world| world.superseded.len() > found_out);

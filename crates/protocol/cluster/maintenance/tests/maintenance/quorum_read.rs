@@ -95,8 +95,8 @@ fn a_quorum_read_finishes_an_abandoned_change() {
         world.run_for(3 * S);
         world.cut.extend([(id(1), id(3)), (id(3), id(1))]);
         world.change(1, 7, |ring_config, _| Some(ring_config.renew()));
-        // The node dies at any point: while it has a ballot, collects promises or votes, or tells others the news.
-        let survives_for = world.chance.below(16 * MS);
+        // The node dies at any point: while it has a ballot, collects promises or votes, or spreads the result.
+        let survives_for = world.rng.below(16 * MS);
         world.run_for(survives_for);
         world.kill(1);
         let half_made = (2..=3).all(|number| world.version(number) == 1);
@@ -117,9 +117,9 @@ fn a_quorum_read_never_confirms_a_stale_version_under_faults() {
         world.run_for(3 * S);
         world.faults = Weather { lost_percent: 10, slow_us: 60 * MS };
         for round in 0..30 {
-            let by = 1 + world.chance.below(5);
-            let at = 1 + world.chance.below(5);
-            match world.chance.below(6) {
+            let by = 1 + world.rng.below(5);
+            let at = 1 + world.rng.below(5);
+            match world.rng.below(6) {
                 0 => world.crash(u128::from(by), 300 * MS),
                 1 => cut_off(&mut world, u128::from(by), 5),
                 2 => world.cut.clear(),
@@ -128,7 +128,7 @@ fn a_quorum_read_never_confirms_a_stale_version_under_faults() {
             // The world checks each response.
             world.change(u128::from(by), round, |ring_config, _| Some(ring_config.renew()));
             world.quorum_read(u128::from(at), 1000 + round);
-            let pause = world.chance.below(S);
+            let pause = world.rng.below(S);
             world.run_for(pause);
         }
         world.run_for(3 * S);

@@ -311,23 +311,23 @@ fn under_random_faults_no_acknowledged_write_is_lost_and_strict_reads_see_them()
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = World::new(1000 + seed, 4);
-        world.faults = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
+        world.faults = Weather { lost_percent: world.rng.below(4), slow_us: 1000 + world.rng.below(20_000) };
         world.run_for(3 * S);
         world.add(5);
         world.add(6);
         let mut request = 10;
         for _ in 0..12 {
-            let us = world.chance.below(4 * S);
+            let us = world.rng.below(4 * S);
             world.run_for(us);
             request += 1;
-            let number = 1 + u128::from(world.chance.below(6));
-            match world.chance.below(8) {
+            let number = 1 + u128::from(world.rng.below(6));
+            match world.rng.below(8) {
                 0 | 1 => {
                     let newest = world.newest();
                     let mut members: Vec<_> = newest.ring().members().to_vec();
                     if !members.iter().any(|member| member.id == id(number)) {
                         members.push(member(number));
-                        let steps = 1 + world.chance.below(4) as usize;
+                        let steps = 1 + world.rng.below(4) as usize;
                         world.propose(1 + number % 4, request, members, vec![], steps);
                     }
                 }
@@ -340,15 +340,15 @@ fn under_random_faults_no_acknowledged_write_is_lost_and_strict_reads_see_them()
                 }
                 4 => world.change(number, request, |ring_config, _| ring_config.cancel().ok()),
                 5 | 6 => {
-                    let down = world.chance.below(2 * S);
+                    let down = world.rng.below(2 * S);
                     world.crash(number, down);
                 }
                 _ => {
-                    let other = 1 + u128::from(world.chance.below(6));
+                    let other = 1 + u128::from(world.rng.below(6));
                     if other != number {
                         world.cut.insert((id(number), id(other)));
                         world.cut.insert((id(other), id(number)));
-                        let us = world.chance.below(3 * S);
+                        let us = world.rng.below(3 * S);
                         world.run_for(us);
                         world.cut.clear();
                     }

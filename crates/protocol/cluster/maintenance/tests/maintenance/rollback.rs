@@ -77,9 +77,9 @@ fn a_disk_that_was_started_since_the_copy_was_made_takes_a_new_incarnation() {
     world.crash(2, S / 10);
     world.run_for(2 * S);
     world.roll_back(2, copy, S / 10);
-    let told = found_out(&mut world);
-    assert_eq!((told.started.boot, told.mark.boot), (2, 2), "the same number, and another nonce");
-    assert!(told.to_string().contains("old copy"), "{told}");
+    let superseded = found_out(&mut world);
+    assert_eq!((superseded.started.boot, superseded.mark.boot), (2, 2), "the same number, and another nonce");
+    assert!(superseded.to_string().contains("old copy"), "{superseded}");
     settle(&mut world);
     assert!(world.incarnation(2) > incarnation);
     assert_eq!(world.newest().voter(id(2)).map(|voter| voter.incarnation), Some(world.incarnation(2)));
@@ -95,8 +95,11 @@ fn a_rollback_within_one_boot_is_detected_by_the_durable_count() {
     let copy = world.copy(3);
     world.run_for(2 * S);
     world.roll_back(3, copy, S / 10);
-    let told = found_out(&mut world);
-    assert!(told.mark.boot < told.started.boot && told.mark.durable > told.started.found, "{told:?}");
+    let superseded = found_out(&mut world);
+    assert!(
+        superseded.mark.boot < superseded.started.boot && superseded.mark.durable > superseded.started.found,
+        "{superseded:?}"
+    );
     settle(&mut world);
     world.run_for(S);
     world.check_nothing_lost();
@@ -136,8 +139,11 @@ fn a_full_copy_of_a_superseded_incarnation_is_stale() {
     settle(&mut world);
     let incarnation = world.incarnation(1);
     world.roll_back(1, late, S / 10);
-    let told = found_out(&mut world);
-    assert!(told.newest_incarnation == incarnation && told.to_string().contains("has been seen"), "{told}");
+    let superseded = found_out(&mut world);
+    assert!(
+        superseded.newest_incarnation == incarnation && superseded.to_string().contains("has been seen"),
+        "{superseded}"
+    );
     settle(&mut world);
     assert!(world.incarnation(1) > incarnation);
     world.run_for(S);
@@ -194,17 +200,17 @@ fn rollbacks_under_faults_reuse_no_dot_and_strict_reads_see_every_write() {
         settle(&mut world);
         world.faults = Weather { lost_percent: 5, slow_us: 20_000 };
         for round in 0..4 {
-            let number = 1 + u128::from(world.chance.below(5));
+            let number = 1 + u128::from(world.rng.below(5));
             let copy = world.copy(number);
             // This is longer than the node needs to tell others what is durable by now.
-            let us = 2 * S + world.chance.below(2 * S);
+            let us = 2 * S + world.rng.below(2 * S);
             world.run_for(us);
-            if world.chance.percent(50) {
-                let restarted = 1 + u128::from(world.chance.below(5));
+            if world.rng.percent(50) {
+                let restarted = 1 + u128::from(world.rng.below(5));
                 world.crash(restarted, S / 5);
                 world.run_for(2 * S);
             }
-            let other = 1 + u128::from(world.chance.below(5));
+            let other = 1 + u128::from(world.rng.below(5));
             if other != number {
                 world.crash(other, S / 3);
             }

@@ -4,8 +4,7 @@
 use dynamo_test_long::long;
 
 use crate::world::{self, World, id, member};
-use dynamo_ring::NodeId;
-use dynamo_transfer::SliceSettings;
+use dynamo_transfer::BudgetSettings;
 
 const S: u64 = 1_000_000;
 /// Worse than any target.
@@ -18,7 +17,7 @@ const PASSING: u64 = 8 * 512;
 /// Four nodes with records. Then the requests of all of them suffer, and a fifth node appears.
 fn suffering(seed: u64) -> World {
     let mut world = World::new(seed, 4);
-    world.slices = SliceSettings { rate_min_bytes_per_s: RATE, burst_bytes: BURST, ..world.slices };
+    world.budget = BudgetSettings { rate_min_bytes_per_s: RATE, burst_bytes: BURST, ..world.budget };
     for number in 1..=4 {
         // The settings apply from the start of a node on.
         world.crash(number, 1);
@@ -53,8 +52,9 @@ fn a_source_gives_no_more_than_its_requests_bear_and_the_join_ends() {
     let mut gave = 0;
     for number in 1..=4 {
         let mut given = 0;
-        for (at, _, bytes, sealed) in world.watch.given.iter().filter(|(_, node, ..)| *node == id(number)) {
-            given += if *sealed { 0 } else { *bytes };
+        for transfer in world.watch.given.iter().filter(|transfer| transfer.from == id(number)) {
+            let at = transfer.at_us;
+            given += if transfer.was_sealed { 0 } else { transfer.bytes };
             let most = RATE * (at - began) / S + BURST + PASSING;
             assert!(given <= most, "node {number} gave {given} of {most} within {} ms", (at - began) / 1000);
         }
@@ -89,7 +89,7 @@ fn handed_off_partitions_are_deleted_one_at_a_time_and_block_no_change() {
 fn two_joins(seed: u64) {
     let mut world = suffering(seed);
     let first = join(&mut world, 5);
-    let moved = |world: &World| world.watch.given.iter().map(|(_, _, bytes, _)| bytes).sum::<u64>();
+    let moved = |world: &World| world.watch.given.iter().map(|transfer| transfer.bytes).sum::<u64>();
     let first_moved = moved(&world);
     world.run_for(10 * S);
     let left = |world: &World| (1..=4).map(|number| world.maintenance(number).unwrap().handed_off()).sum::<usize>();
@@ -105,11 +105,13 @@ fn two_joins(seed: u64) {
     );
     world.run_until(3_000 * S, "nothing is left over", |world| left(world) == 0);
     for number in 1..=4 {
-        let of = |(node, ..): &&(NodeId, u16, bool)| *node == id(number);
-        let mine: Vec<(NodeId, u16, bool)> = world.watch.forgotten.iter().filter(of).copied().collect();
+        let mine = Vec::from_iter(world.watch.forgotten.iter().filter(|deletion| deletion.node == id(number)));
         for pair in mine.windows(2) {
-            let [(_, before, left), (_, after, _)] = pair else { unreachable!("pairs") };
-            assert!(before == after || !left, "node {number} went on from {before} to {after}: {mine:?}");
+            let (before, after) = (pair[0].partition, pair[1].partition);
+            assert!(
+                before == after || !pair[0].are_records_left,
+                "node {number} went on from {before} to {after}: {mine:?}"
+            );
         }
     }
     world.check_nothing_lost();

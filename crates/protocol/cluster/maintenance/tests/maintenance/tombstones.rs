@@ -183,15 +183,15 @@ fn under_random_faults_tombstones_go_and_nothing_deleted_returns() {
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = opened(7000 + seed, 5, 60 + 20 * (seed % 5));
-        world.faults = Weather { lost_percent: world.chance.below(4), slow_us: 1000 + world.chance.below(20_000) };
-        world.deletes.stuck_percent = world.chance.below(6);
+        world.faults = Weather { lost_percent: world.rng.below(4), slow_us: 1000 + world.rng.below(20_000) };
+        world.deletes.stuck_percent = world.rng.below(6);
         world.run_for(3 * S);
         world.add(6);
         for request in 10..22 {
-            let us = world.chance.below(6 * S);
+            let us = world.rng.below(6 * S);
             world.run_for(us);
-            let number = 1 + u128::from(world.chance.below(6));
-            match world.chance.below(8) {
+            let number = 1 + u128::from(world.rng.below(6));
+            match world.rng.below(8) {
                 0 | 1 => {
                     let mut members: Vec<_> = world.newest().ring().members().to_vec();
                     if !members.iter().any(|member| member.id == id(number)) {
@@ -208,17 +208,17 @@ fn under_random_faults_tombstones_go_and_nothing_deleted_returns() {
                 }
                 3 => world.change(number, request, |ring_config, _| ring_config.cancel().ok()),
                 4 | 5 => {
-                    let down = world.chance.below(3 * S);
+                    let down = world.rng.below(3 * S);
                     world.crash(number, down);
                 }
                 _ => {
                     for other in (1..=6).filter(|other| *other != number) {
-                        if world.chance.percent(60) {
+                        if world.rng.percent(60) {
                             world.cut.insert((id(number), id(other)));
                             world.cut.insert((id(other), id(number)));
                         }
                     }
-                    let us = world.chance.below(5 * S);
+                    let us = world.rng.below(5 * S);
                     world.run_for(us);
                     world.cut.clear();
                 }

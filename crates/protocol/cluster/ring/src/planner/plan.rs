@@ -50,7 +50,7 @@ pub struct NodeChange {
 /// How a plan changes a zone.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ZoneChange {
-    /// Its name.
+    /// The name of the zone.
     pub zone: String,
     /// Before.
     pub before: Load,

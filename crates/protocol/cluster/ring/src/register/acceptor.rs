@@ -33,7 +33,7 @@ pub enum AcceptorEffect {
     Reply {
         /// The driver's number of the request.
         call: u64,
-        /// The response.
+        /// What to send back to the proposer.
         reply: RegisterResponse,
     },
     /// A ballot that was never used before and will never be used again.

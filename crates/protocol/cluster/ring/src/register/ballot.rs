@@ -7,7 +7,7 @@ use crate::id::NodeId;
 /// change names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Voter {
-    /// The node.
+    /// The node that votes.
     pub id: NodeId,
     /// The incarnation of its disk.
     pub incarnation: u64,

@@ -10,7 +10,7 @@ use super::{
 pub struct Accepted {
     /// The attempt in which the voter accepted it.
     pub ballot: Ballot,
-    /// The value.
+    /// The value that the voter has accepted.
     pub value: Value,
 }
 
@@ -19,9 +19,9 @@ pub struct Accepted {
 pub struct RegisterRequest {
     /// The voter for which it is meant. Another incarnation of the same disk does not answer in its place.
     pub to: Voter,
-    /// The attempt.
+    /// The ballot of the proposer's attempt.
     pub ballot: Ballot,
-    /// The request.
+    /// What the voter is asked.
     pub body: PaxosRequest,
 }
 
@@ -47,7 +47,7 @@ pub struct RegisterResponse {
     pub from: Voter,
     /// The attempt. Its proposer is the receiver.
     pub ballot: Ballot,
-    /// The response.
+    /// What the voter says.
     pub body: PaxosResponse,
 }
 

@@ -65,7 +65,8 @@
 //! the voters that are needed to finish it do not exist.
 //!
 //! A read is steps 1 to 4 without a change. If it finds only K it proposes nothing: a change of K chosen before the
-//! read began would have been reported, as in (m). A [`Reading`] needs no ballot, and is for callers that read often.
+//! read began would have been reported, as in (m). A [`QuorumRead`] needs no ballot, and is for callers that read
+//! often.
 //!
 //! # After the majority is lost
 //! If a majority of K's voters are gone for good, no value can follow K. [`Proposer::recover`] then begins a new chain,
@@ -92,7 +93,7 @@ mod message;
 mod message_encoding;
 mod outcome;
 mod proposer;
-mod reading;
+mod quorum_read;
 mod state;
 mod value;
 mod votes;
@@ -104,6 +105,6 @@ pub use error::RegisterError;
 pub use message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse};
 pub use outcome::AttemptOutcome;
 pub use proposer::{Change, Proposer, ProposerEffect};
-pub use reading::{ReadOutcome, Reading};
+pub use quorum_read::{QuorumRead, ReadOutcome};
 pub use state::State;
 pub use value::{PAYLOAD_BYTES_MAX, Value};

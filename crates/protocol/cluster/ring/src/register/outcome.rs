@@ -39,7 +39,7 @@ pub enum AttemptOutcome {
     /// change is made if that attempt says so. If the register has another value of that version, it was not made and
     /// never will be.
     Unknown {
-        /// The value.
+        /// The value that may or may not have been chosen.
         value: Value,
         /// The attempt that came in between, if there was one.
         by: Option<Ballot>,

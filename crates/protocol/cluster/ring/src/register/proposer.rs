@@ -132,7 +132,7 @@ impl Proposer {
         if ballot != self.ballot || self.is_finished() {
             return;
         }
-        let is_news = match (response, &self.phase) {
+        let is_new = match (response, &self.phase) {
             (PaxosResponse::Promised { accepted }, Phase::Prepare) => self.on_promise(from, accepted),
             (PaxosResponse::Accepted, Phase::Accept(_)) => self.votes.set(from, Vote::Yes),
             (PaxosResponse::Refused { promised }, _) if promised > ballot => {
@@ -141,7 +141,7 @@ impl Proposer {
             (PaxosResponse::Elsewhere { me }, _) if me != from => self.votes.set(from, Vote::Gone),
             _ => false,
         };
-        if is_news {
+        if is_new {
             self.advance(effects);
         }
     }

@@ -11,7 +11,7 @@ pub enum RingConfigError {
     UnderWay {
         /// The id of that change.
         id: u64,
-        /// Its description.
+        /// The change that is under way, in words for the administrator.
         what: String,
     },
     /// No change is under way.

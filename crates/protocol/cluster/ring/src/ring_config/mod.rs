@@ -44,7 +44,7 @@ pub type Moves = Vec<Move>;
 /// A node that will not return in this incarnation: it left, was removed, or lost its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Gone {
-    /// Its id.
+    /// The node that is no member any more.
     pub id: NodeId,
     /// The incarnation of its disk.
     pub incarnation: u64,

@@ -97,7 +97,7 @@ impl<H: Host> Session<'_, H> {
         let restores =
             Vec::from_iter(restores.filter(|(_, restore)| restore.failure.is_none() && restore.import().is_none()));
         if !restores.is_empty() {
-            // By chance, so that one that keeps failing does not hold up the others.
+            // At random, so that one that keeps failing does not hold up the others.
             let (table, restore) = restores[self.host.random() as usize % restores.len()];
             self.restore_lane.start(Job::Restore(table, restore));
         }

@@ -37,7 +37,7 @@ pub struct Resolve {
 pub struct WindowRequest {
     /// The log's table.
     pub table: TableId,
-    /// The window.
+    /// The id of the recovery window.
     pub window: TableId,
     /// What happens to its cursor.
     pub step: CursorStep,

@@ -67,7 +67,7 @@ pub struct Cursors {
 /// How far a consumer is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor {
-    /// The consumer.
+    /// The id of the log's consumer to which this cursor belongs.
     pub consumer: TableId,
     /// It has all entries up to here.
     pub position: u64,
@@ -87,7 +87,7 @@ pub enum Copying {
 /// What a write has done to an item.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// The item.
+    /// The key of the item that has changed.
     pub key: Key,
     /// Its value before.
     pub old: Option<Bytes>,
@@ -109,11 +109,11 @@ pub enum Entry {
     Changed(Change),
     /// An item as it is at this position, for one consumer.
     Copied {
-        /// The consumer.
+        /// The only consumer that this entry is for.
         consumer: TableId,
-        /// The item.
+        /// The key of the copied item.
         key: Key,
-        /// Its value.
+        /// `None` if the item does not exist.
         value: Option<Bytes>,
         /// A key under which the consumer may have the item wrongly.
         suspect: Option<Key>,
@@ -121,9 +121,9 @@ pub enum Entry {
     /// A copy entry for several items, without their values. The sender reads these when it delivers the entry. A
     /// newer value does no harm, because the entries of its write and of all later ones follow.
     Listed {
-        /// The consumer.
+        /// The only consumer that this entry is for.
         consumer: TableId,
-        /// The items.
+        /// The keys of the listed items.
         keys: Vec<Key>,
     },
 }
@@ -133,7 +133,7 @@ pub enum Entry {
 pub struct LogState {
     /// Its head.
     pub head: Head,
-    /// Its consumers.
+    /// How far each consumer has read.
     pub cursors: Cursors,
 }
 
@@ -149,7 +149,7 @@ pub enum LogAction {
     Advance(Vec<(TableId, u64)>),
     /// Appends copy entries for these items.
     Copy {
-        /// The consumer.
+        /// The consumer that gets the copy.
         consumer: TableId,
         /// Nothing happens unless its copy has reached exactly this key.
         after: Option<Key>,
@@ -160,9 +160,9 @@ pub enum LogAction {
     },
     /// Appends a copy entry for one item, also if it does not exist.
     Repair {
-        /// The consumer.
+        /// The consumer that gets the repair.
         consumer: TableId,
-        /// The item.
+        /// The key of the item to repair.
         key: Key,
         /// See [`Entry::Copied`].
         suspect: Key,
@@ -185,14 +185,14 @@ pub struct Shipment {
     pub put: Option<(Key, Bytes)>,
 }
 
-/// The news that a log has grown.
+/// The event that a log has grown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Logged {
-    /// The partition.
+    /// The partition in which the log has grown.
     pub partition: u16,
     /// The ballot under which this node leads it.
     pub ballot: Ballot,
-    /// The log.
+    /// The id under which the log's entries are stored.
     pub log: TableId,
     /// Its entries up to this position are chosen.
     pub last: u64,

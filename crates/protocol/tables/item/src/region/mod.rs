@@ -133,7 +133,7 @@ enum_codec!(RegionStep { 1 => Round(round), 2 => Receive { generation, versions 
 impl Round {
     /// Whether it changes a partition with this fence. The low watermark of links lies below the closed timestamps of
     /// all partitions. So a lower closed timestamp shows older disks, and a higher low watermark would hide how old
-    /// they are (rule 9).
+    /// they are (REGIONS.md, "The rules", rule 9).
     pub fn applies_to(&self, found: &Fence) -> bool {
         found.generation == self.generation && (self.links.is_empty() || self.low_watermark_us <= found.closed_us)
     }

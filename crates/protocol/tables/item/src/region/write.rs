@@ -1,5 +1,5 @@
 //! How a leader gives writes their write timestamps, and carries out [`RegionStep`]s. The numbers of rules are those of
-//! docs/internals/REGIONS.md.
+//! docs/internals/REGIONS.md, "The rules".
 
 use super::{FENCE, Fence, Generation, RegionStep, Round, RoundResponse, Version, WriteTimestamp};
 use crate::{

@@ -63,7 +63,7 @@ pub struct Record {
     pub event: Event,
     /// When. In a shard it never falls, so it is later if the record has arrived behind a later one.
     pub time_us: u64,
-    /// The item.
+    /// The key of the item that has changed.
     pub key: Key,
     /// Its value before, if it had one and the stream shows it.
     pub old: Option<Bytes>,

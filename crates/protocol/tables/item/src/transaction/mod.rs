@@ -30,7 +30,7 @@ pub struct Attempt {
 pub struct Lock {
     /// The table of the locked item.
     pub table: TableId,
-    /// The holder.
+    /// The attempt of the transaction that holds the lock.
     pub attempt: Attempt,
     /// What a commit does to the item.
     pub pending: Pending,
@@ -47,7 +47,7 @@ pub enum Pending {
     Delete,
     /// It stores this.
     Put {
-        /// The value.
+        /// The item's value if the transaction commits.
         value: Bytes,
         /// Its keys in local indexes.
         index_keys: Vec<IndexKey>,
@@ -59,20 +59,20 @@ pub enum Pending {
 pub struct Locked {
     /// The table of the locked item.
     pub table: TableId,
-    /// The item.
+    /// The key of the locked item.
     pub key: Key,
     /// The lock's number.
     pub number: LogPosition,
-    /// Its holder.
+    /// The attempt of the transaction that holds the lock.
     pub attempt: Attempt,
 }
 
 /// One item of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Intent {
-    /// Its table.
+    /// The table of the item to lock.
     pub table: TableId,
-    /// Its key.
+    /// The key of the item to lock.
     pub key: Key,
     /// Its condition and its change. `None` only keeps the item as it is.
     pub mutation: Option<Mutation>,
@@ -114,7 +114,7 @@ pub enum Reason {
 pub struct Decided {
     /// The attempt that has decided. Its time is that of the last attempt that has asked.
     pub attempt: Attempt,
-    /// The outcome.
+    /// Whether the transaction takes effect.
     pub verdict: Verdict,
     /// The time of all changes of a commit: the highest one of its locks.
     pub time_us: u64,
@@ -156,7 +156,7 @@ pub enum Step {
     /// a lock, and with a number the items have changed. It is that to a decision if the attempt comes too late. After
     /// [`Error::Invalid`] the changes may only be too large for one write.
     AtOnce {
-        /// The attempt.
+        /// The attempt that locks, decides and unlocks in one write.
         attempt: Attempt,
         /// All its items.
         intents: Vec<Intent>,

@@ -1,4 +1,5 @@
-//! Makes a follower's items equal to the leader's, while the leader's new writes keep coming (TABLES.md, rule 2).
+//! Makes a follower's items equal to the leader's, while the leader's new writes keep coming (TABLES.md, "Replication",
+//! rule 2).
 //!
 //! The follower compares hash trees. It [traces](crate::trace) the leaves that differ, and fetches the items that have
 //! changed. It compares the leaves that are left, chunk by chunk. In both ways it takes the leader's record, also an

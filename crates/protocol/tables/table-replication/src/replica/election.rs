@@ -1,4 +1,4 @@
-//! Elects a partition's leader (TABLES.md, rules 1 and 8).
+//! Elects a partition's leader (TABLES.md, "Replication", rules 1 and 8).
 //!
 //! A candidate polls the replicas, promises a new ballot itself, and asks the others to promise it. It counts only
 //! replicas that have no more writes than it has. A quorum of these shows that it has every chosen write, so it leads

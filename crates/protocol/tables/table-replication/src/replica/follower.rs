@@ -1,5 +1,5 @@
-//! A follower applies the leader's writes in their order (TABLES.md, rule 4). After a gap it stops, and the leader
-//! opens a new stream. Each stream begins with [catching up](super::catch_up).
+//! A follower applies the leader's writes in their order (TABLES.md, "Replication", rule 4). After a gap it stops, and
+//! the leader opens a new stream. Each stream begins with [catching up](super::catch_up).
 
 use dynamo_item::{Ballot, LogPosition};
 use dynamo_ring::NodeId;

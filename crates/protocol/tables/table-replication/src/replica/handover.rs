@@ -1,5 +1,5 @@
-//! Ends a leadership: by a transfer to another replica (TABLES.md, rule 10), by a ring change (rule 9), or because no
-//! quorum supports it any more.
+//! Ends a leadership: by a transfer to another replica (TABLES.md, "Replication", rule 10), by a ring change (rule 9),
+//! or because no quorum supports it any more.
 //!
 //! A planned end first lets the writes under way be chosen. New requests wait at their coordinators meanwhile, so no
 //! client gets an error.

@@ -1,4 +1,5 @@
-//! A leader sends its writes to the other replicas, and finds out which are chosen (TABLES.md, rules 3 to 5).
+//! A leader sends its writes to the other replicas, and finds out which are chosen (TABLES.md, "Replication",
+//! rules 3 to 5).
 //!
 //! A write is *chosen* when a majority of the replicas has it durably, with all writes before it. The leader does not
 //! keep what it has sent. If a stream breaks, the replica gets the missing writes by catching up.
@@ -173,7 +174,17 @@ impl Leader {
             }
             (PendingRequest::Seal { .. }, Some(status)) => other.seal = Seal::Done(Vote::of(&status)),
             (PendingRequest::Seal { .. }, None) => other.seal = Seal::NotAsked,
-            _ => {}
+            // `Replica::on_response` passes none of these to the leader.
+            (
+                PendingRequest::Ping
+                | PendingRequest::Forward { .. }
+                | PendingRequest::Emptiness { .. }
+                | PendingRequest::Vote { .. }
+                | PendingRequest::CatchUp { .. }
+                | PendingRequest::Recall { .. }
+                | PendingRequest::Nothing,
+                _,
+            ) => {}
         }
     }
 

@@ -125,7 +125,8 @@ impl Replica {
         }
     }
 
-    /// Adopts another ring configuration. A leader stays if the partition's replicas do (rule 9).
+    /// Adopts another ring configuration. A leader stays if the partition's replicas do
+    /// (TABLES.md, "Replication", rule 9).
     pub fn adopt(&mut self, group: ReplicaGroup, node: &mut Node) {
         let switched = group.epoch != self.group.epoch;
         let ends_leadership = !same_nodes(&group.all, &self.group.all) || (switched && self.is_sealed());

@@ -44,7 +44,7 @@ pub(super) enum Stream {
     /// The replica is a voter, and can follow.
     Wanted,
     /// The replica can follow once a quorum has confirmed this round. Its disk is blank, and may have forgotten that it
-    /// promised a higher ballot (TABLES.md, rule 8).
+    /// promised a higher ballot (TABLES.md, "Replication", rule 8).
     WantedByBlank { nonce: u64, round: u64 },
     /// The replica gets all writes.
     Open { id: u64 },

@@ -1,4 +1,4 @@
-//! Serves clients' requests at a replica (TABLES.md, rules 4 to 6).
+//! Serves clients' requests at a replica (TABLES.md, "Replication", rules 4 to 6).
 //!
 //! The leader evaluates a write against its newest items, chosen or not. It holds each response back until everything
 //! that the response shows is chosen. A consistent read also waits for a round that began after the request came, and

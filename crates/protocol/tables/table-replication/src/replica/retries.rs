@@ -1,4 +1,5 @@
-//! Gives each further attempt of a write the response of the one that has written (docs/internals/TABLES.md, rule 13).
+//! Gives each further attempt of a write the response of the one that has written (docs/internals/TABLES.md,
+//! "Replication", rule 13).
 //!
 //! A new leader may lack the idempotency record, or may not know whether its write has survived. It then *recalls*: it
 //! asks the other replicas for their idempotency records and lineages. The retry waits at its coordinator meanwhile,
@@ -46,7 +47,8 @@ impl Leader {
 
         let own = node.idempotency_records.get(id).map(|kept| &kept.idempotency_record);
         let recall = self.recalls.get(&id);
-        let mut known = own.into_iter().chain(recall.into_iter().flat_map(|recall| &recall.found));
+        let recalled = recall.into_iter().flat_map(|recall| &recall.found);
+        let mut known = own.into_iter().chain(recalled);
         if let Some(record) = known.find(|record| lineage.includes(record.position, self.ballot.at(self.last))) {
             return OtherAttempt::Wrote(record.clone());
         }
@@ -114,6 +116,8 @@ impl Replica {
         let Some(leader) = self.leading(ballot) else { return };
         let recall = leader.recalls.get_mut(&id).expect("a recall stays until each of its calls has ended");
         recall.unanswered -= 1;
+        // Only a lost response makes the next attempt search again. A replica that refuses counts like one that is
+        // down: it adds no record.
         recall.has_failed |= response.is_none();
         if let Some(ReplicationResponse::Recalled { idempotency_record: record, lineage }) = response {
             recall.found.extend(record);

@@ -1,5 +1,5 @@
-//! The leader's side of catching up (TABLES.md, rule 2): it answers a follower's requests from its store, within its
-//! background rate.
+//! The leader's side of catching up (TABLES.md, "Replication", rule 2): it answers a follower's requests from its
+//! store, within its background rate.
 
 use dynamo_item::Ballot;
 use dynamo_store::{

@@ -30,8 +30,8 @@ impl Tables {
             }
             ReplicationRequest::Forward { request, at_least, before, promised } => {
                 let witness = promised.map(|promised| Witness { replica: from, promised });
-                // Rule 7: a write must not begin after its time. The time of an earlier start of this node says
-                // nothing.
+                // A write must not begin after its time (TABLES.md, "Replication", rule 7).
+                // The time of an earlier start of this node says nothing.
                 let in_time = before.is_some_and(|before| before.nonce == node.settings.nonce && node.now < before.us);
                 ReplicationResponse::Served(match self.replicas.get_mut(&request.partition) {
                     None => Served::retry(None),

@@ -125,7 +125,7 @@ fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
     assert!(cluster.nodes[2].items() == cluster.nodes[0].items());
     let maintenance = &cluster.nodes[2].maintenance;
     assert_eq!(maintenance.scrubbing().0, 1);
-    assert!(maintenance.slices(0).classes.iter().any(|class| class.taken_bytes > 4 << 20));
+    assert!(maintenance.budget(0).classes.iter().any(|class| class.taken_bytes > 4 << 20));
 }
 
 #[long]

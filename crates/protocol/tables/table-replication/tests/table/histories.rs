@@ -131,7 +131,7 @@ fn a_leader_answers_within_its_own_background_rate() {
     assert!((5..9).contains(&cluster.nodes[2].items().len()), "a burst of 4 MiB, and 1 MiB a second");
     // With a terabyte, the least rate fills a disk in twelve hours.
     cluster.nodes[0].maintenance.on_stored_bytes(0, 1_000_000_000_000, cluster.now);
-    assert_eq!(cluster.nodes[0].maintenance.slices(cluster.now).rate_bytes_per_s, 23_148_148);
+    assert_eq!(cluster.nodes[0].maintenance.budget(cluster.now).rate_bytes_per_s, 23_148_148);
     cluster.run(300);
     assert_eq!(cluster.nodes[2].items().len(), 9);
 }

@@ -1,4 +1,4 @@
-//! Rule 13: a retry gets the response of the attempt that has written.
+//! A retry gets the response of the attempt that has written (TABLES.md, "Replication", rule 13).
 
 use dynamo_item::{Action, Error, Invocation, Mutation, Response};
 use dynamo_table_replication::{Event, message::PartitionRequest};

@@ -40,7 +40,7 @@ const DELETIONS_MAX: usize = 4;
 pub struct Transition {
     /// The item's key in the engine.
     pub storage_key: Bytes,
-    /// Its leaf.
+    /// The leaf of the hash tree that has the item.
     pub leaf: u32,
     /// The leaf's sum before the change.
     pub before: u64,
@@ -51,7 +51,7 @@ pub struct Transition {
 /// A position in one partition's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryCursor {
-    /// The segment.
+    /// The number of the history's segment.
     pub segment: u64,
     /// How many of the partition's frames in it are older.
     pub frames: u32,

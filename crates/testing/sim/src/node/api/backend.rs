@@ -28,15 +28,29 @@ pub(super) struct Mailbox {
     pub awaits_acceptance: bool,
     pub full: Vec<u16>,
     pub is_strained: bool,
-    /// The requests of the last poll, each with its number.
-    pub sent: Vec<(u64, Request, Option<Ballot>)>,
-    /// The timers of the last poll, each with its number and its milliseconds.
-    pub timers: Vec<(u64, u64)>,
+    /// The requests of the last poll.
+    pub sent: Vec<SentRequest>,
+    /// The timers of the last poll.
+    pub timers: Vec<Timer>,
     pub rng: Rng,
     pub has_long_shards: bool,
     partitions: PartitionCount,
     open: BTreeMap<u64, Open>,
     requests: u64,
+}
+
+/// A request to a partition. A future waits for its response under `number`.
+pub(super) struct SentRequest {
+    pub number: u64,
+    pub request: Request,
+    /// Set if a task makes the request as the partition's leader under this ballot.
+    pub leader: Option<Ballot>,
+}
+
+/// A pause. A future waits for its end under `number`.
+pub(super) struct Timer {
+    pub number: u64,
+    pub ms: u64,
 }
 
 enum Open {
@@ -80,7 +94,7 @@ impl SimBackend {
 
     /// As in a real node, the request begins at the first poll.
     async fn send(&self, request: Request, leader: Option<Ballot>) -> Result<Response, Error> {
-        self.wait(|mailbox, number| mailbox.sent.push((number, request, leader))).await
+        self.wait(|mailbox, number| mailbox.sent.push(SentRequest { number, request, leader })).await
     }
 
     async fn wait(&self, leave_note: impl FnOnce(&mut Mailbox, u64)) -> Result<Response, Error> {
@@ -134,7 +148,7 @@ impl Backend for SimBackend {
     }
 
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
-        Box::pin(async move { drop(self.wait(|mailbox, number| mailbox.timers.push((number, ms))).await) })
+        Box::pin(async move { drop(self.wait(|mailbox, number| mailbox.timers.push(Timer { number, ms })).await) })
     }
 
     fn now_ms(&self) -> u64 {

@@ -27,7 +27,10 @@ use dynamo_table_layer::{
 };
 use parking_lot::Mutex;
 
-use self::{backend::SimBackend, tamper::Tamper};
+use self::{
+    backend::{SentRequest, SimBackend, Timer},
+    tamper::Tamper,
+};
 use super::{CallId, IncomingCall, Node, TableCaller};
 use crate::{
     api_plan::{ApiCall, CallKind},
@@ -202,7 +205,8 @@ impl Node {
 
     pub(super) fn api_replied(&mut self, number: u64, mut result: Result<Response, Error>, kernel: &mut Kernel) {
         self.api.tamper.result(kernel.known_bad, number, &mut result);
-        let extra = self.api.tamper.extra.drain(..).map(|(number, request)| (number, request, None));
+        let extra =
+            self.api.tamper.extra.drain(..).map(|(number, request)| SentRequest { number, request, leader: None });
         self.api.backend.0.lock().sent.extend(extra);
         self.api.backend.answer(number, result);
         self.poll_woken_later(kernel);
@@ -236,11 +240,11 @@ impl Node {
         let waker = Waker::from(Arc::new(OwnerWaker(owner, self.api.woken.clone())));
         let polled = future.as_mut().poll(&mut Context::from_waker(&waker));
 
-        for (number, ms) in std::mem::take(&mut self.api.backend.0.lock().timers) {
+        for Timer { number, ms } in std::mem::take(&mut self.api.backend.0.lock().timers) {
             kernel.node_after(ms * 1000, self.me, self.boot, NodeEvent::ApiTimer(number));
         }
         let sent = std::mem::take(&mut self.api.backend.0.lock().sent);
-        for (number, mut request, leader) in sent {
+        for SentRequest { number, mut request, leader } in sent {
             if let Owner::Call(call) = owner {
                 kernel.api_goes_on(call);
             }
@@ -272,9 +276,7 @@ impl Node {
                 kernel.api_response(number, &outcome.result);
             }
             Output::Archiver(number, response) => kernel.api_clients.archiver.on_response(number, response, kernel.now),
-            Output::Region(number, response) => {
-                kernel.region_responses.push((number, response.map_err(|error| error.to_string())))
-            }
+            Output::Region(number, response) => kernel.region_responses.push((number, response)),
             Output::Tasks(worked) => {
                 self.observe_tasks(&worked, kernel);
                 kernel.node_after(worked.pause_ms * 1000, self.me, self.boot, NodeEvent::ApiWork);

@@ -233,7 +233,7 @@ impl Host for SimHost<'_> {
     /// As in the real store, only a replica's existing records are ever in memory.
     fn read_cached(&mut self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
         let of_replica = matches!(read, Read::State { hints, .. } if hints.is_empty());
-        if !of_replica || !self.node.disk_chance.permille(CACHED_PERMILLE) {
+        if !of_replica || !self.node.disk_rng.permille(CACHED_PERMILLE) {
             return None;
         }
         let result = self.node.read_now(read);

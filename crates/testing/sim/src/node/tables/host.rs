@@ -78,7 +78,7 @@ impl Host<TableCaller, ReplyStream> for TablesHost<'_> {
     fn read(&mut self, io_id: u64, partition: u16, read: TableRead) -> Option<Result<OpOutcome, StoreError>> {
         let is_get = matches!(&read, TableRead::Serve(request) if matches!(request.action, Action::Get(_)));
         let read = Box::new(Read::Table(partition, Box::new(read)));
-        if is_get && self.node.disk_chance.permille(CACHED_PERMILLE) {
+        if is_get && self.node.disk_rng.permille(CACHED_PERMILLE) {
             return Some(self.node.read_table(&read));
         }
         let queued_us = self.node.read_time(self.kernel);

@@ -17,7 +17,7 @@ mod tamper;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_scan::{Reading, TableScan};
+use dynamo_scan::{PendingPage, TableScan};
 use dynamo_store::{OpOutcome, Read, StoreError};
 
 use self::{
@@ -51,10 +51,10 @@ pub enum BackupEvent {
     /// A request reaches a node.
     Request(Bytes),
     /// The node's store begins to read.
-    Reads(Box<Read>, Reading),
+    Reads(Box<Read>, PendingPage),
     /// The node's store has read.
-    HasRead(Result<OpOutcome, StoreError>, Reading),
-    /// A node's response reaches the coordinator, or the news that no process listens there.
+    HasRead(Result<OpOutcome, StoreError>, PendingPage),
+    /// A node's response reaches the coordinator, or the event that no process listens there.
     Response(u8, Option<Bytes>),
     /// The table has answered.
     Items(Result<dynamo_item::Response, dynamo_item::Error>),

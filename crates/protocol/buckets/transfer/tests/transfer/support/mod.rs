@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Call, Entry, Key, LeafRead, Shape, Tree};
 use dynamo_ring::NodeId;
-pub use dynamo_test_support::chance::hash;
+pub use dynamo_test_support::random::hash;
 use dynamo_transfer::{
     Comparison, ComparisonEffect, ComparisonEffects, ComparisonOutcome, ComparisonSettings, Ended, MergeRefusal, Page,
     PartitionView, Purpose, Record, ResponderEffect, ResponderEffects, ResponderSettings, Stored, SyncRequest,
@@ -122,7 +122,7 @@ impl Store {
 enum Event {
     Request(Bytes),
     Response(Bytes),
-    Asking(ComparisonEffect),
+    Requester(ComparisonEffect),
     Responder(ResponderEffect),
 }
 
@@ -155,7 +155,7 @@ pub struct World {
     pub travelled_bytes: u64,
     pub all_responses_sealed: bool,
     pub responses: usize,
-    pub hungry: bool,
+    pub needs_budget: bool,
     waited_for: BTreeSet<(bool, u32)>,
     events: Vec<Event>,
 }
@@ -191,7 +191,7 @@ impl World {
             travelled_bytes: 0,
             all_responses_sealed: true,
             responses: 0,
-            hungry: false,
+            needs_budget: false,
             waited_for: BTreeSet::new(),
             events: Vec::new(),
         }
@@ -202,7 +202,7 @@ impl World {
     pub fn begin(&mut self, id: u32, purpose: Purpose, resume: Option<Key>, merges_survive: bool) {
         for event in std::mem::take(&mut self.events) {
             match event {
-                Event::Asking(ComparisonEffect::Merge { records, .. }) if merges_survive => {
+                Event::Requester(ComparisonEffect::Merge { records, .. }) if merges_survive => {
                     let _ = self.mine.take(&records);
                 }
                 Event::Responder(ResponderEffect::Merge { records, .. }) if merges_survive => {
@@ -218,7 +218,7 @@ impl World {
             self.comparison.resume_bulk(after);
         }
         self.outcome = None;
-        self.hungry = false;
+        self.needs_budget = false;
         self.granted_bytes = 0;
         self.travelled_bytes = 0;
         self.all_responses_sealed = true;
@@ -232,7 +232,7 @@ impl World {
         if self.outcome.is_some() {
             return false;
         }
-        if self.hungry && (self.events.is_empty() || choice % 5 == 4) {
+        if self.needs_budget && (self.events.is_empty() || choice % 5 == 4) {
             self.grant();
             return true;
         }
@@ -285,7 +285,7 @@ impl World {
     fn grant(&mut self) {
         let bytes = self.grant_bytes;
         self.granted_bytes += bytes;
-        self.hungry = false;
+        self.needs_budget = false;
         self.ask(|comparison, _, now, effects| comparison.grant(bytes, now, effects));
     }
 
@@ -300,7 +300,7 @@ impl World {
                 self.answer(effects);
             }
             Event::Response(bytes) => self.on_response(SyncResponse::decode(&bytes).expect("was one")),
-            Event::Asking(effect) => self.asking(effect, few),
+            Event::Requester(effect) => self.requester(effect, few),
             Event::Responder(effect) => self.responder(effect, few),
         }
     }
@@ -317,7 +317,7 @@ impl World {
         self.ask(|comparison, tree, now, effects| comparison.on_reply(response, tree, now, effects));
     }
 
-    fn asking(&mut self, effect: ComparisonEffect, few: bool) {
+    fn requester(&mut self, effect: ComparisonEffect, few: bool) {
         match effect {
             ComparisonEffect::ReadLeaf(read) => {
                 let page = self.mine.leaf(&read);
@@ -370,11 +370,11 @@ impl World {
                     self.events.push(Event::Request(request.encode().into()));
                 }
                 ComparisonEffect::NeedsBudget => {
-                    assert!(!self.hungry, "said once, until it is granted something");
-                    self.hungry = true;
+                    assert!(!self.needs_budget, "said once, until it is granted something");
+                    self.needs_budget = true;
                 }
                 ComparisonEffect::Finished(outcome) => self.outcome = Some(outcome),
-                effect => self.events.push(Event::Asking(effect)),
+                effect => self.events.push(Event::Requester(effect)),
             }
         }
         self.check_bounds();
@@ -426,7 +426,7 @@ impl World {
     fn check_bounds(&self) {
         assert!(self.waited_for.len() <= self.settings.in_flight, "more requests than are allowed at once");
         let held = self.events.iter().map(|event| match event {
-            Event::Asking(ComparisonEffect::Merge { records, .. }) => records.iter().map(Record::bytes).sum(),
+            Event::Requester(ComparisonEffect::Merge { records, .. }) => records.iter().map(Record::bytes).sum(),
             _ => 0,
         });
         let bytes_max = u64::from(self.settings.fetch_bytes) + RECORD_BYTES_MAX;

@@ -24,32 +24,32 @@ const TOKENS_AT_ONCE_MIN: usize = 8;
 pub enum Edit {
     /// The node joins the ring and gets its share of the tokens.
     Join {
-        /// The node.
+        /// The name of the node that joins.
         node: String,
         /// Its weight. 0 means the weight that the node itself announces.
         weight: u32,
     },
     /// The node leaves the ring, and hands its tokens and its data to others.
     Leave {
-        /// The node.
+        /// The name of the member that leaves.
         node: String,
     },
     /// The node is down for good, and its place is filled from the others. If the node has already left, the cluster
     /// stops waiting for it.
     Remove {
-        /// The node.
+        /// The name of the member that is down for good.
         node: String,
     },
     /// The node is down for good, and another one gets its tokens.
     Replace {
-        /// The node.
+        /// The name of the member that is replaced.
         node: String,
         /// The node that replaces it.
         with: String,
     },
     /// The node gets another weight or zone.
     Update {
-        /// The node.
+        /// The name of the member that changes.
         node: String,
         /// The new weight. 0 means as before.
         weight: u32,
@@ -99,12 +99,14 @@ pub struct KnownNode {
 
 /// The change that edits lead to.
 pub struct PlannedChange {
-    /// The change.
+    /// What is proposed to the register.
     pub proposed: Proposed,
     /// The ring after it.
     pub after: Ring,
-    /// How many copies of partitions are made, and how many the balance needs at least.
-    pub replicas: (usize, usize),
+    /// How many copies of partitions are made.
+    pub replicas_moved: usize,
+    /// How many copies the balance needs at least.
+    pub replicas_least: usize,
     /// How many tokens change owners.
     pub tokens: usize,
     /// By id: what happens to each node that does not merely stay.

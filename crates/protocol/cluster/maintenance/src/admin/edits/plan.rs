@@ -94,7 +94,8 @@ impl Edits<'_> {
         Ok(Some(PlannedChange {
             proposed,
             after: ring.clone(),
-            replicas: (0, 0),
+            replicas_moved: 0,
+            replicas_least: 0,
             tokens: 0,
             roles: BTreeMap::new(),
             blocked_by: self.under_way(),
@@ -244,7 +245,8 @@ impl Edits<'_> {
         Ok(PlannedChange {
             proposed,
             after,
-            replicas: (moved.replicas, moved.replicas_least),
+            replicas_moved: moved.replicas,
+            replicas_least: moved.replicas_least,
             tokens: moved.tokens,
             roles,
             blocked_by: self.under_way(),

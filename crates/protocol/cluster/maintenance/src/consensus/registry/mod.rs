@@ -48,7 +48,7 @@ pub enum RegistryEffect {
     Voted {
         /// The driver's number of the request.
         call: u64,
-        /// The response.
+        /// This voter's response to a proposer.
         reply: RegisterResponse,
     },
     /// Ask a first member of which incarnation of this node it heard first.
@@ -62,27 +62,27 @@ pub enum RegistryEffect {
     },
     /// Store this, then call [`Registry::on_stored`] with the write.
     Put {
-        /// The write.
+        /// Identifies this write when the store reports its end.
         write: Write,
-        /// The key.
+        /// The name under which the store keeps the value.
         key: &'static str,
-        /// The value.
+        /// The encoded state.
         value: Bytes,
     },
     /// A newer value is chosen. Fence, store the value, then call [`Registry::on_known`].
     Learnt(Value),
     /// A quorum read has ended: the version that was known to be the newest, or why that is not known.
     QuorumRead {
-        /// The request.
+        /// The number that the caller has given to the read.
         request: u64,
-        /// The result.
+        /// The version that was confirmed, or why none was.
         result: Result<u64, String>,
     },
     /// A change has ended.
     Done {
-        /// The request.
+        /// The number that the caller has given to the change.
         request: u64,
-        /// The result.
+        /// The register's version with the change, or why the change has failed.
         result: Result<u64, ChangeError>,
     },
 }

@@ -127,7 +127,7 @@ cluster.allow_fewer = true;
         prop_assert_eq!(wanted.tokens, heirs.keys().map(owned).sum::<usize>());
         let held = |of: &NodeId| ring.partitions().iter().filter(|at| ring.is_replica(*at, *of)).count();
         let copies = heirs.keys().map(held).sum::<usize>();
-        prop_assert_eq!(wanted.replicas, (copies, copies));
+        prop_assert_eq!((wanted.replicas_moved, wanted.replicas_least), (copies, copies));
         prop_assert_eq!(&wanted.proposed.lost, &heirs.keys().copied().collect::<Vec<_>>());
         prop_assert!(wanted.proposed.steps.iter().all(|step| step.len() <= at_once));
         for (old, new) in &heirs {
@@ -182,7 +182,8 @@ fn a_node_that_left_and_will_not_return_is_given_up_by_name_or_by_id_and_nothing
     let nameless = Edit::Remove { node: id(4).to_string() };
     let edits = [nameless, remove(5)];
     let wanted = cluster.wanted(&edits).unwrap();
-    assert_eq!((wanted.tokens, wanted.replicas, wanted.after == *cluster.ring_config.ring()), (0, (0, 0), true));
+    assert_eq!((wanted.tokens, wanted.replicas_moved, wanted.replicas_least), (0, 0, 0));
+    assert!(wanted.after == *cluster.ring_config.ring());
     assert_eq!(wanted.warnings.len(), 2, "{:?}", wanted.warnings);
     let Ok(Next::Released(ring_config)) = cluster.next(9, &edits) else { panic!("they are given up") };
     assert!(ring_config.leavers().is_empty());

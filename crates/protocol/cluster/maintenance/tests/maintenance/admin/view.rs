@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_gossip::PeerState;
-use dynamo_maintenance::admin::view::{Moves, View};
+use dynamo_maintenance::admin::view::{Moves, Replaced, View};
 use dynamo_ring::NodeId;
 use proptest::prelude::*;
 
@@ -69,7 +69,12 @@ fn joining_and_leaving_nodes_are_shown_in_every_step() {
 fn a_removed_node_and_its_successor_are_shown_in_every_step() {
     let replaced = (
         vec![replace(1, 10)],
-        Moves { joins: vec![id(10)], leaves: vec![id(1)], removes: vec![], replaces: vec![(id(1), id(10))] },
+        Moves {
+            joins: vec![id(10)],
+            leaves: vec![id(1)],
+            removes: vec![],
+            replaces: vec![Replaced { node: id(1), with: id(10) }],
+        },
     );
     // The tokens move one after the other. The second node still has all its tokens when the first one has none left.
     let both = (
@@ -78,7 +83,7 @@ fn a_removed_node_and_its_successor_are_shown_in_every_step() {
             joins: vec![id(10), id(11)],
             leaves: vec![id(1), id(2)],
             removes: vec![],
-            replaces: vec![(id(1), id(10)), (id(2), id(11))],
+            replaces: vec![Replaced { node: id(1), with: id(10) }, Replaced { node: id(2), with: id(11) }],
         },
     );
     let removed =

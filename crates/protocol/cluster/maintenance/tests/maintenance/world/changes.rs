@@ -9,7 +9,7 @@ use dynamo_node_drivers::maintenance::{AdminRequest, Event};
 use dynamo_ring::ring_config::{Move, Proposed, RingConfig};
 use dynamo_ring::{Member, NodeId};
 
-use super::{Chance, Node, World, id};
+use super::{Node, SeededRng, World, id};
 
 impl World {
     pub fn ring_config(&self, number: u128) -> Arc<RingConfig> {
@@ -52,7 +52,7 @@ impl World {
     }
 
     /// Moves tokens to a new node, or from a node to the others, in steps.
-    pub fn moves(ring_config: &RingConfig, members: &[Member], steps: usize, chance: &mut Chance) -> Vec<Vec<Move>> {
+    pub fn moves(ring_config: &RingConfig, members: &[Member], steps: usize, rng: &mut SeededRng) -> Vec<Vec<Move>> {
         let ring = ring_config.ring();
         let mut moves = Vec::new();
         for partition in ring.partitions().iter() {
@@ -60,10 +60,10 @@ impl World {
             let stays = members.iter().any(|member| member.id == owner);
             let newcomers: Vec<_> = members.iter().filter(|member| ring.member(member.id).is_none()).collect();
             if !stays {
-                let to = members[chance.below(members.len() as u64) as usize].id;
+                let to = members[rng.below(members.len() as u64) as usize].id;
                 moves.push(Move { partition, to });
-            } else if !newcomers.is_empty() && chance.percent(30) {
-                moves.push(Move { partition, to: newcomers[chance.below(newcomers.len() as u64) as usize].id });
+            } else if !newcomers.is_empty() && rng.percent(30) {
+                moves.push(Move { partition, to: newcomers[rng.below(newcomers.len() as u64) as usize].id });
             }
         }
         // Each new node owns a token in the end.
@@ -80,7 +80,7 @@ impl World {
     /// Returns the number of steps. It is lower than `steps` if few tokens move.
     pub fn propose(&mut self, by: u128, request: u64, members: Vec<Member>, lost: Vec<NodeId>, steps: usize) -> u64 {
         let ring_config = self.ring_config(by);
-        let moves = World::moves(&ring_config, &members, steps, &mut self.chance);
+        let moves = World::moves(&ring_config, &members, steps, &mut self.rng);
         let incarnations: BTreeMap<NodeId, u64> =
             self.nodes.iter().map(|(id, node)| (*id, node.disk.incarnation)).collect();
         let what = "a change".into();

@@ -38,21 +38,21 @@ impl World {
         if running.is_empty() {
             return;
         }
-        let coordinator = running[self.chance.below(running.len() as u64) as usize];
+        let coordinator = running[self.rng.below(running.len() as u64) as usize];
         let ring_config = self.nodes[&coordinator].ring_config.clone();
-        let key = self.chance.below(self.keys);
+        let key = self.rng.below(self.keys);
         let partition = (key % u64::from(Q)) as u16;
         let key = format!("{partition:02}/{key}").into_bytes();
         let mut replicas = ring_config.ring().preference_list(Partition(partition));
         // Often no more nodes than necessary take part. If only W nodes have a write and only R are read, it shows if
         // something is missing.
-        if self.chance.percent(50) {
-            replicas.remove(self.chance.below(replicas.len() as u64) as usize);
+        if self.rng.percent(50) {
+            replicas.remove(self.rng.below(replicas.len() as u64) as usize);
         }
         let epoch = ring_config.ring().epoch();
-        if self.chance.percent(60) {
+        if self.rng.percent(60) {
             self.mint(coordinator);
-            let bit = 1 << self.chance.below(64);
+            let bit = 1 << self.rng.below(64);
             let write = self.writes.len();
             self.writes.push(Write { epoch, partition, key, bit, acked_by: BTreeSet::new(), acked: false });
             for to in replicas {
@@ -87,7 +87,7 @@ impl World {
         if done {
             self.nodes.get_mut(&to).unwrap().disk.apply(partition, &key, State { seen: bit, live: bit });
         }
-        let delay = 100 + self.chance.below(self.faults.slow_us);
+        let delay = 100 + self.rng.below(self.faults.slow_us);
         self.at(delay, Event::WriteAnswer { from: to, write, done });
     }
 
@@ -105,7 +105,7 @@ impl World {
         let node = &self.nodes[&to];
         let complete = node.maintenance().is_some_and(|maintenance| maintenance.complete()[usize::from(partition)]);
         let bits = (complete && self.serves(to, epoch, partition)).then(|| node.disk.of(partition, key).seen);
-        let delay = 100 + self.chance.below(self.faults.slow_us);
+        let delay = 100 + self.rng.below(self.faults.slow_us);
         self.at(delay, Event::ReadAnswer { from: to, read, bits });
     }
 

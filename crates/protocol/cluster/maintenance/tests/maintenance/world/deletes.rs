@@ -167,17 +167,17 @@ impl World {
 
     fn delay(&mut self) -> u64 {
         let Deletes { stuck_percent, stuck_us, .. } = self.deletes;
-        if self.chance.percent(stuck_percent) {
-            self.chance.below(stuck_us)
+        if self.rng.percent(stuck_percent) {
+            self.rng.below(stuck_us)
         } else {
-            100 + self.chance.below(self.faults.slow_us)
+            100 + self.rng.below(self.faults.slow_us)
         }
     }
 
     /// Whether a message arrives at all. A link that is cut delivers nothing.
     fn send(&mut self, sent: Sent) -> bool {
         let open = !self.cut.contains(&(sent.from, sent.to)) && self.nodes[&sent.to].driver.is_some();
-        if !open || self.chance.percent(self.faults.lost_percent) {
+        if !open || self.rng.percent(self.faults.lost_percent) {
             return false;
         }
         let delay = self.delay();
@@ -200,8 +200,8 @@ impl World {
         if running.is_empty() {
             return;
         }
-        let asked = running[self.chance.below(running.len() as u64) as usize];
-        let number = self.chance.below(self.deletes.keys);
+        let asked = running[self.rng.below(running.len() as u64) as usize];
+        let number = self.rng.below(self.deletes.keys);
         let partition = (number % u64::from(Q)) as u16;
         let key = format!("{partition:02}/{number}").into_bytes();
         let ring_config = self.nodes[&asked].ring_config.clone();
@@ -212,7 +212,7 @@ impl World {
         } else {
             replicas.iter().copied().find(|replica| reachable.contains(replica)).unwrap_or(asked)
         };
-        if self.chance.percent(15) {
+        if self.rng.percent(15) {
             return self.read(by, partition, key);
         }
         self.write_by(by, partition, key);
@@ -234,7 +234,7 @@ impl World {
         if state == State::default() {
             return;
         }
-        let to = replicas[self.chance.below(replicas.len() as u64) as usize];
+        let to = replicas[self.rng.below(replicas.len() as u64) as usize];
         let delay = self.delay();
         let repair = Repair { by, process, epoch: ring_config.ring().epoch(), to, partition, key, state };
         self.at(delay, Event::Repair(repair));
@@ -264,13 +264,13 @@ impl World {
             || disk.of(partition, &key),
             |replica| disk.hints.get(&(replica, partition, key.clone())).copied().unwrap_or_default(),
         );
-        let deletes = self.chance.percent(self.deletes.delete_percent);
+        let deletes = self.rng.percent(self.deletes.delete_percent);
         if epoch < disk.watermark || (hint_for.is_none() && epoch < disk.fence(partition)) || (deletes && old.live == 0)
         {
             return;
         }
         *next += 1;
-        let over = if deletes || self.chance.percent(60) { old.seen } else { 0 };
+        let over = if deletes || self.rng.percent(60) { old.seen } else { 0 };
         let live = (old.live & !over) | if deletes { 0 } else { dot };
         let state = State { seen: old.seen | dot, live };
         self.deletes.minted.insert((key.clone(), dot), (by, disk.incarnation));
@@ -293,7 +293,7 @@ impl World {
         let replicas = ring.preference_list(Partition(own.partition));
         let mut others: Vec<NodeId> = ring.members().iter().map(|member| member.id).collect();
         others.retain(|id| reachable.contains(id) && !replicas.contains(id));
-        let to = if others.is_empty() { own.from } else { others[self.chance.below(others.len() as u64) as usize] };
+        let to = if others.is_empty() { own.from } else { others[self.rng.below(others.len() as u64) as usize] };
         let hint = Sent { to, key: own.key.clone(), hint_for: Some(replica), hint: None, ..*own };
         if to == own.from {
             self.sent(hint);
@@ -331,7 +331,7 @@ impl World {
             self.deletes.made[write].by.insert(to);
         }
         if let Some((process, target)) = hint {
-            let delay = 100 + self.chance.below(self.faults.slow_us);
+            let delay = 100 + self.rng.below(self.faults.slow_us);
             self.at(delay, Event::Delivered { node: from, process, hint: (target, partition, key), state });
         }
     }

@@ -8,7 +8,7 @@ use dynamo_merkle::{Entry, Tree};
 use dynamo_ring::NodeId;
 use dynamo_transfer::{MergeRefusal, Page, Record, Stored};
 
-use super::{SHAPE, World, hash};
+use super::{SHAPE, World, hash, watch::Deletion};
 
 /// A record: the writes that were seen, and those that no other supersedes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -171,7 +171,7 @@ impl World {
                     disk.put(partition, key, None);
                 }
                 let left = !disk.records[&partition].is_empty();
-                self.watch.forgotten.push((node, partition, left));
+                self.watch.forgotten.push(Deletion { node, partition, are_records_left: left });
                 StoreDone::Forgot { left }
             }
             request @ (StoreRequest::Spent { .. }

@@ -44,7 +44,7 @@ impl Host for WorldHost<'_> {
     }
 
     fn random(&mut self) -> u64 {
-        self.world.chance.draw()
+        self.world.rng.draw()
     }
 
     fn trees(&self) -> impl Trees {
@@ -110,7 +110,7 @@ impl Host for WorldHost<'_> {
 
     fn store(&mut self, io_id: u64, request: StoreRequest) {
         let done = self.world.store(self.node, request);
-        let delay = 50 + self.world.chance.below(2 * MS);
+        let delay = 50 + self.world.rng.below(2 * MS);
         let process = self.world.nodes[&self.node].process;
         self.world.at(delay, Event::Stored { node: self.node, process, io_id, done });
     }

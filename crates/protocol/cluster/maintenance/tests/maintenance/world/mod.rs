@@ -30,8 +30,8 @@ use dynamo_maintenance::{
 use dynamo_merkle::Shape;
 use dynamo_node_drivers::maintenance::{Driver, Event as DriverEvent, PeerRequest};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring, ring_config::RingConfig};
-use dynamo_test_support::chance::Chance;
-use dynamo_transfer::{ComparisonSettings, ResponderSettings, ScheduleSettings, SliceSettings};
+use dynamo_test_support::random::SeededRng;
+use dynamo_transfer::{BudgetSettings, ComparisonSettings, ResponderSettings, ScheduleSettings};
 use dynamo_wire::v1::replica_reply::Reply;
 use host::{Asker, WorldHost};
 
@@ -42,7 +42,7 @@ pub const Q: u16 = 16;
 const MS: u64 = 1000;
 /// As few leaves as possible, so that there are pages and leaves with many keys.
 const SHAPE: Shape = Shape::new(1).unwrap();
-const SLICES: SliceSettings = SliceSettings {
+const BUDGET: BudgetSettings = BudgetSettings {
     p99_target_us: 50 * MS,
     bearable_percent: 125,
     window_us: 1000 * MS,
@@ -130,7 +130,7 @@ pub struct World {
     sequence: u64,
     events: BTreeMap<(u64, u64), Event>,
     nodes: BTreeMap<NodeId, Node>,
-    pub chance: Chance,
+    pub rng: SeededRng,
     pub faults: Weather,
     pub cut: BTreeSet<(NodeId, NodeId)>,
     /// What the drivers read of gossip: it knows no peer.
@@ -162,7 +162,7 @@ pub struct World {
     pub accept_loss: bool,
     /// What background work may do, and the percentile of the requests of these nodes. The other nodes have no
     /// requests.
-    pub slices: SliceSettings,
+    pub budget: BudgetSettings,
     pub foreground_us: BTreeMap<NodeId, u64>,
     pub watch: Watch,
 }
@@ -181,7 +181,7 @@ impl World {
             sequence: 0,
             events: BTreeMap::new(),
             nodes: BTreeMap::new(),
-            chance: Chance(seed),
+            rng: SeededRng(seed),
             faults: Weather { lost_percent: 0, slow_us: 2 * MS },
             cut: BTreeSet::new(),
             lone_gossip: Gossip::new(
@@ -212,7 +212,7 @@ impl World {
             full: BTreeSet::new(),
             fences_refused: 0,
             accept_loss: false,
-            slices: SLICES,
+            budget: BUDGET,
             foreground_us: BTreeMap::new(),
             watch: Watch::default(),
         };
@@ -264,7 +264,7 @@ impl World {
                 backoff_min_us: 50 * MS,
                 backoff_max_us: 1000 * MS,
             },
-            slices: self.slices,
+            budget: self.budget,
             forget_max: 2,
             request_interval_us: 100 * MS,
             sealed_request_interval_us: 20 * MS,
@@ -273,7 +273,7 @@ impl World {
     }
 
     fn start(&mut self, node: NodeId) {
-        let random = self.chance.draw();
+        let random = self.rng.draw();
         let settings = self.settings();
         let first = self.first.clone();
         let entry = self.nodes.get_mut(&node).unwrap();
@@ -350,10 +350,10 @@ impl World {
     }
 
     fn link(&mut self, from: NodeId, to: NodeId) -> Option<u64> {
-        if self.cut.contains(&(from, to)) || self.chance.percent(self.faults.lost_percent) {
+        if self.cut.contains(&(from, to)) || self.rng.percent(self.faults.lost_percent) {
             return None;
         }
-        Some(100 + self.chance.below(self.faults.slow_us))
+        Some(100 + self.rng.below(self.faults.slow_us))
     }
 
     fn tell(&mut self, node: NodeId, event: DriverEvent<Asker>) {
@@ -416,7 +416,7 @@ impl World {
                 for (id, version) in versions {
                     let others: Vec<NodeId> = self.nodes.keys().copied().filter(|other| *other != id).collect();
                     for other in others {
-                        if self.chance.percent(40) && !self.cut.contains(&(id, other)) {
+                        if self.rng.percent(40) && !self.cut.contains(&(id, other)) {
                             self.tell(other, DriverEvent::Version(id, version));
                         }
                     }

@@ -9,12 +9,26 @@ use dynamo_transfer::{Record, Stored, SyncResponseBody};
 /// Observations of background work.
 #[derive(Default)]
 pub struct Watch {
-    /// When a node gave another one records, how many bytes, and whether it had sealed them.
-    pub given: Vec<(u64, NodeId, u64, bool)>,
-    /// Which node deleted records of which partition, and whether any were left there.
-    pub forgotten: Vec<(NodeId, u16, bool)>,
+    pub given: Vec<Transfer>,
+    pub forgotten: Vec<Deletion>,
     /// The most comparisons that a node began in one step.
     pub begun_at_once: BTreeMap<NodeId, usize>,
+}
+
+/// A node has given records to another one.
+pub struct Transfer {
+    pub at_us: u64,
+    pub from: NodeId,
+    pub bytes: u64,
+    pub was_sealed: bool,
+}
+
+/// A node has deleted records of a partition.
+#[derive(Debug)]
+pub struct Deletion {
+    pub node: NodeId,
+    pub partition: u16,
+    pub are_records_left: bool,
 }
 
 impl Watch {
@@ -25,6 +39,6 @@ impl Watch {
             SyncResponseBody::Page(page) => page.records.iter().map(Record::bytes).sum(),
             SyncResponseBody::Tree(_) | SyncResponseBody::Pushed { .. } | SyncResponseBody::Refused(_) => return,
         };
-        self.given.push((now, node, bytes, compared.sealed));
+        self.given.push(Transfer { at_us: now, from: node, bytes, was_sealed: compared.sealed });
     }
 }

@@ -10,7 +10,7 @@ use dynamo_merkle::{
     ResponderEffect, ResponderEffects, Roots, Settings, Shape, Tree, TreeRequest, TreeRequestBody, TreeResponse,
     TreeResponseBody,
 };
-pub use dynamo_test_support::chance::hash;
+pub use dynamo_test_support::random::hash;
 
 /// A state is a set of bits, and their union is the join.
 pub fn digest(state: u32) -> u64 {

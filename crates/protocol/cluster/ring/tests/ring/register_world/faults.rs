@@ -7,18 +7,18 @@ use super::{Broken, World, index};
 impl World {
     /// A node crashes, comes back, or loses its disk.
     pub(super) fn fault(&mut self) {
-        let some = if self.chance.percent(50) { self.proposers } else { self.nodes.len() };
-        let node = self.chance.index(some);
-        if self.chance.percent(15) {
+        let some = if self.rng.percent(50) { self.proposers } else { self.nodes.len() };
+        let node = self.rng.index(some);
+        if self.rng.percent(15) {
             self.blackout();
-        } else if self.chance.percent(self.wipes) && self.may_lose(node) {
+        } else if self.rng.percent(self.wipes) && self.may_lose(node) {
             self.wipe(node);
         } else if !self.nodes[node].up {
             self.restart(node);
-        } else if self.chance.percent(60) {
+        } else if self.rng.percent(60) {
             let was_at_work = self.nodes[node].job.is_some();
             self.crash(node);
-            if self.chance.percent(75) {
+            if self.rng.percent(75) {
                 self.restart(node);
                 if was_at_work {
                     self.begin(node);
@@ -30,7 +30,7 @@ impl World {
     /// Several nodes crash at once and come back.
     fn blackout(&mut self) {
         for node in 0..self.nodes.len() {
-            if self.chance.percent(60) {
+            if self.rng.percent(60) {
                 self.crash(node);
                 self.restart(node);
             }
@@ -39,14 +39,14 @@ impl World {
 
     /// What is not on disk is lost. Some writes may be on disk although no node was told.
     pub fn crash(&mut self, node: usize) {
-        let done = self.chance.index(self.nodes[node].writes.len() + 1);
+        let done = self.rng.index(self.nodes[node].writes.len() + 1);
         self.put_on_disk(node, done);
         let known = self.something_older(&self.nodes[node].known.clone());
         let node = &mut self.nodes[node];
         node.writes.clear();
         node.up = false;
         node.job = None;
-        node.quorum_read = None;
+        node.pending_read = None;
         node.known = known;
         node.counter = node.counter.saturating_sub(1);
     }
@@ -73,7 +73,7 @@ impl World {
     /// This value, or one that was reported before it.
     fn something_older(&mut self, value: &Value) -> Value {
         let older: Vec<Value> = self.judge.reported.range(..value.version()).map(|(_, value)| value.clone()).collect();
-        if self.chance.percent(50) { self.chance.pick(&older).unwrap_or(value.clone()) } else { value.clone() }
+        if self.rng.percent(50) { self.rng.pick(&older).unwrap_or(value.clone()) } else { value.clone() }
     }
 
     /// Whether the register keeps its majorities without this node's disk. A register without them is lost, and that is
@@ -113,7 +113,7 @@ impl World {
             }
             let node = &mut self.nodes[node];
             node.job = None;
-            node.quorum_read = None;
+            node.pending_read = None;
             node.apart = false;
             node.known = newest.clone();
         }
@@ -126,7 +126,7 @@ impl World {
                 let node = &self.nodes[index(*voter)];
                 node.up && node.voter == *voter && !self.dead.contains(voter)
             };
-            if self.keeps_majorities(self.nodes[node].voter, there) && self.chance.percent(80) {
+            if self.keeps_majorities(self.nodes[node].voter, there) && self.rng.percent(80) {
                 self.crash(node);
             }
         }
@@ -138,11 +138,11 @@ impl World {
         let mut up: Vec<usize> = newest.voters().iter().map(|voter| index(*voter)).collect();
         up.retain(|node| self.nodes[*node].up && newest.voters().contains(&self.nodes[*node].voter));
         while up.len() * 2 > newest.voters().len() {
-            let node = up.swap_remove(self.chance.index(up.len()));
+            let node = up.swap_remove(self.rng.index(up.len()));
             self.crash(node);
         }
         let up: Vec<usize> = (0..self.nodes.len()).filter(|node| self.nodes[*node].up).collect();
-        self.chance.pick(&up).expect("a cluster has nodes without a vote")
+        self.rng.pick(&up).expect("a cluster has nodes without a vote")
     }
 
     /// Lets messages and disks continue until nothing is under way.
@@ -151,8 +151,8 @@ impl World {
             let busy: Vec<usize> = (0..self.nodes.len())
                 .filter(|node| self.nodes[*node].up && !self.nodes[*node].writes.is_empty())
                 .collect();
-            match self.chance.pick(&busy) {
-                Some(node) if self.network.is_empty() || self.chance.percent(50) => self.write(node),
+            match self.rng.pick(&busy) {
+                Some(node) if self.network.is_empty() || self.rng.percent(50) => self.write(node),
                 None if self.network.is_empty() => return,
                 _ => self.deliver(),
             }
@@ -166,7 +166,7 @@ impl World {
         self.drain();
         let reported: Vec<Value> = self.judge.reported.values().rev().take(8).cloned().collect();
         for known in reported {
-            let node = self.chance.index(self.proposers);
+            let node = self.rng.index(self.proposers);
             self.nodes[node].known = known;
             self.nodes[node].job = None;
             self.begin_read(node);

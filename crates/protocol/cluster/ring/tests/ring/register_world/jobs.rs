@@ -44,7 +44,7 @@ impl World {
                     self.mint(node, beyond);
                 }
             }
-            _ if self.chance.percent(20) => self.begin_read(node),
+            _ if self.rng.percent(20) => self.begin_read(node),
             _ => {
                 let voters = self.some_voters(node);
                 self.begin_change(node, voters);
@@ -84,23 +84,23 @@ impl World {
         let mut voters = self.nodes[node].known.voters().to_vec();
         let mut others: Vec<Voter> =
             self.nodes.iter().map(|node| node.voter).filter(|voter| !voters.contains(voter)).collect();
-        if self.chance.percent(30) && !others.is_empty() {
-            let count = 1 + self.chance.index(4);
+        if self.rng.percent(30) && !others.is_empty() {
+            let count = 1 + self.rng.index(4);
             while others.len() > count {
-                others.swap_remove(self.chance.index(others.len()));
+                others.swap_remove(self.rng.index(others.len()));
             }
             return others;
         }
-        if self.chance.percent(50) {
+        if self.rng.percent(50) {
             for voter in voters.iter_mut() {
                 *voter = self.nodes[index(*voter)].voter;
             }
         }
-        for _ in 0..self.chance.index(4) {
-            if voters.len() > 1 && self.chance.percent(80) {
-                voters.swap_remove(self.chance.index(voters.len()));
+        for _ in 0..self.rng.index(4) {
+            if voters.len() > 1 && self.rng.percent(80) {
+                voters.swap_remove(self.rng.index(voters.len()));
             }
-            let new = self.chance.index(self.nodes.len());
+            let new = self.rng.index(self.nodes.len());
             let new = self.nodes[new].voter;
             voters.retain(|voter| voter.id != new.id);
             voters.push(new);

@@ -19,7 +19,7 @@ use dynamo_ring::{
         State, Value, Voter,
     },
 };
-use dynamo_test_support::chance::Chance;
+use dynamo_test_support::random::SeededRng;
 pub use jobs::Job;
 pub use judge::Judge;
 
@@ -28,7 +28,7 @@ pub use judge::Judge;
 enum Packet {
     Request { from: usize, request: RegisterRequest },
     Reply { to: usize, reply: RegisterResponse },
-    News { from: usize, to: usize, value: Value },
+    Gossip { from: usize, to: usize, value: Value },
 }
 
 impl Packet {
@@ -36,7 +36,7 @@ impl Packet {
         match self {
             Packet::Request { from, request } => (*from, index(request.to)),
             Packet::Reply { to, reply } => (index(reply.from), *to),
-            Packet::News { from, to, .. } => (*from, *to),
+            Packet::Gossip { from, to, .. } => (*from, *to),
         }
     }
 }
@@ -54,13 +54,13 @@ pub struct Node {
     /// A chosen value, perhaps an old one.
     pub known: Value,
     pub job: Option<Job>,
-    quorum_read: Option<quorum_reads::QuorumRead>,
+    pending_read: Option<quorum_reads::PendingRead>,
     /// The counter of its ballots, if that rule is broken.
     counter: u64,
 }
 
 pub struct World {
-    pub chance: Chance,
+    pub rng: SeededRng,
     pub nodes: Vec<Node>,
     pub judge: Judge,
     pub broken: Broken,
@@ -103,10 +103,10 @@ fn index(voter: Voter) -> usize {
 impl World {
     /// 3 to 7 voters and some more nodes, 2 to 4 of which propose.
     pub fn new(seed: u64, broken: Broken) -> World {
-        let mut chance = Chance(seed);
-        let voters = [3, 3, 3, 4, 5, 6, 7][chance.index(7)];
-        let count = voters + 1 + chance.index(4);
-        let proposers = 2 + chance.index(3);
+        let mut rng = SeededRng(seed);
+        let voters = [3, 3, 3, 4, 5, 6, 7][rng.index(7)];
+        let count = voters + 1 + rng.index(4);
+        let proposers = 2 + rng.index(3);
         let incarnations: Vec<Voter> = (0..count).map(|index| Voter { id: id(index), incarnation: 1 }).collect();
         let first = Value::first(incarnations[..voters].to_vec(), b"first".to_vec()).expect("a value");
         let node = |voter: &Voter| Node {
@@ -118,18 +118,18 @@ impl World {
             writes: VecDeque::new(),
             known: first.clone(),
             job: None,
-            quorum_read: None,
+            pending_read: None,
             counter: 0,
         };
         World {
-            loss: chance.below(15),
-            disks: 10 + chance.below(90),
-            faults: 1 + [10, 40, 99][chance.index(3)] * chance.below(100) / 100,
-            tension: chance.below(15),
-            wipes: chance.below(60),
-            gossip: 10 + chance.below(90),
-            haste: 5 + chance.below(70),
-            chance,
+            loss: rng.below(15),
+            disks: 10 + rng.below(90),
+            faults: 1 + [10, 40, 99][rng.index(3)] * rng.below(100) / 100,
+            tension: rng.below(15),
+            wipes: rng.below(60),
+            gossip: 10 + rng.below(90),
+            haste: 5 + rng.below(70),
+            rng,
             nodes: incarnations.iter().map(node).collect(),
             judge: Judge::new(first.clone()),
             broken,
@@ -146,38 +146,38 @@ impl World {
 
     /// One thing happens.
     pub fn step(&mut self) {
-        let proposer = self.chance.index(self.proposers);
-        let node = self.chance.index(self.nodes.len());
+        let proposer = self.rng.index(self.proposers);
+        let node = self.rng.index(self.nodes.len());
         self.delicate = self.delicate.saturating_sub(1);
-        if self.delicate > 0 && self.faults > 0 && self.chance.percent(self.tension) {
-            return match self.chance.index(4) {
+        if self.delicate > 0 && self.faults > 0 && self.rng.percent(self.tension) {
+            return match self.rng.index(4) {
                 0 => self.cut(),
                 1 => self.fault(),
                 _ => self.begin(proposer),
             };
         }
-        match self.chance.index(1000) {
+        match self.rng.index(1000) {
             0..650 => self.deliver(),
-            650..850 if self.chance.percent(self.disks) => self.some_write(),
-            850..890 if self.chance.percent(self.haste) => self.begin(proposer),
+            650..850 if self.rng.percent(self.disks) => self.some_write(),
+            850..890 if self.rng.percent(self.haste) => self.begin(proposer),
             890..920 => self.resend(proposer),
             920..926 => self.give_up(proposer),
-            926..940 if self.chance.percent(self.gossip) => {
+            926..940 if self.rng.percent(self.gossip) => {
                 let value = self.nodes[proposer].known.clone();
-                self.network.push(Packet::News { from: proposer, to: node, value });
+                self.network.push(Packet::Gossip { from: proposer, to: node, value });
             }
-            940..950 => self.quorum_read(node),
+            940..950 => self.pending_read(node),
             950..956 if self.faults > 0 => self.cut(),
-            956.. if self.chance.percent(self.faults) => self.fault(),
+            956.. if self.rng.percent(self.faults) => self.fault(),
             _ => {}
         }
     }
 
     /// The network is cut in two, or heals. Messages between the parts wait.
     fn cut(&mut self) {
-        let whole = self.chance.percent(70);
+        let whole = self.rng.percent(70);
         for node in 0..self.nodes.len() {
-            self.nodes[node].apart = !whole && self.chance.percent(40);
+            self.nodes[node].apart = !whole && self.rng.percent(40);
         }
     }
 
@@ -189,13 +189,13 @@ impl World {
             let (from, to) = packet.ends();
             self.nodes[from].apart == self.nodes[to].apart
         };
-        let tries: [usize; 4] = std::array::from_fn(|_| self.chance.index(self.network.len()));
+        let tries: [usize; 4] = std::array::from_fn(|_| self.rng.index(self.network.len()));
         let Some(at) = tries.into_iter().find(|at| reachable(&self.network[*at])) else { return };
-        if self.loss > 0 && self.chance.percent(self.loss) {
+        if self.loss > 0 && self.rng.percent(self.loss) {
             self.network.swap_remove(at);
             return;
         }
-        let doubled = self.loss > 0 && self.chance.percent(10);
+        let doubled = self.loss > 0 && self.rng.percent(10);
         let packet = if doubled { self.network[at].clone() } else { self.network.swap_remove(at) };
         match packet {
             Packet::Request { from, request } => self.deliver_request(from, request),
@@ -204,7 +204,7 @@ impl World {
                 self.hear(to, reply.clone());
                 self.hear_what_nobody_said(to, reply);
             }
-            Packet::News { to, value, .. } => {
+            Packet::Gossip { to, value, .. } => {
                 let node = &mut self.nodes[to];
                 if node.up && value.is_newer(&node.known) {
                     node.known = value;
@@ -245,7 +245,7 @@ impl World {
         let busy = |node: &&usize| self.nodes[**node].up && !self.nodes[**node].writes.is_empty();
         let nodes: Vec<usize> = (0..self.nodes.len()).collect();
         let busy: Vec<usize> = nodes.iter().filter(busy).copied().collect();
-        if let Some(node) = self.chance.pick(&busy) {
+        if let Some(node) = self.rng.pick(&busy) {
             self.write(node);
         }
     }
@@ -256,7 +256,7 @@ impl World {
         if !self.nodes[node].up || count == 0 {
             return;
         }
-        let done = 1 + self.chance.index(count);
+        let done = 1 + self.rng.index(count);
         let io_id = self.put_on_disk(node, done);
         let mut effects = Vec::new();
         self.nodes[node].acceptor.on_persisted(io_id, &mut effects);

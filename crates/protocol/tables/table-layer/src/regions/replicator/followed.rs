@@ -14,6 +14,7 @@ use dynamo_item::{
 use super::{
     disk_age::DiskAge,
     flow::{CopyState, Flow, LogEnd, PendingReport, Since},
+    reasons,
 };
 use crate::regions::{
     Event, Member, Stage, StoredLowWatermarks,
@@ -244,7 +245,7 @@ impl Followed {
             return;
         }
         if found.closed_us < state.closed_us {
-            self.restart = Some("a partition has gone back to older disks");
+            self.restart = Some(reasons::OLDER_DISKS);
             return;
         }
 
@@ -298,7 +299,7 @@ impl Followed {
     pub fn on_clock(&mut self, closed_timestamp_us: u64) {
         let is_ahead = |state: &PartitionState| state.closed_us > closed_timestamp_us + CORRECTION_US;
         if closed_timestamp_us > 0 && self.partitions.iter().any(is_ahead) {
-            self.restart = Some("this region's clock has gone back");
+            self.restart = Some(reasons::CLOCK_WENT_BACK);
         }
     }
 
@@ -369,7 +370,7 @@ impl Followed {
         // A link without news is drained at once, also if its region is gone.
         let is_drained =
             self.is_leaving() && has_heir && self.flows.values().all(|flow| flow.is_drained && flow.confirms_leaving);
-        is_drained.then_some((Event::Drained(self.generation.hash), "the other regions have all writes of this one"))
+        is_drained.then_some((Event::Drained(self.generation.hash), reasons::DRAINED))
     }
 
     /// Why all regions have to copy again, if they have to (rule 6).
@@ -379,10 +380,10 @@ impl Followed {
         }
         let held_us = self.flows.values().filter_map(|flow| flow.held_us).max().unwrap_or(0);
         if self.partitions.iter().any(|state| state.found_us.is_some_and(|us| us < held_us)) {
-            return Some("another region holds a report that this one has forgotten");
+            return Some(reasons::REPORT_FORGOTTEN);
         }
         if self.flows.values().any(|flow| flow.is_broken && flow.is_agreed) {
-            return Some("a log has dropped writes that another region lacks");
+            return Some(reasons::WRITES_DROPPED);
         }
         None
     }

@@ -18,6 +18,7 @@ mod checking;
 mod disk_age;
 mod flow;
 mod followed;
+pub mod reasons;
 mod reports;
 mod rounds;
 mod schema_sync;

@@ -1,6 +1,6 @@
 //! What the replicator tells the other regions and its own cluster about one table, and what it makes of the replies.
 
-use super::followed::Followed;
+use super::{followed::Followed, reasons};
 use crate::regions::{
     Event, Membership, Stage, Watermark,
     calls::{Found, Shared, Surveyed},
@@ -79,7 +79,7 @@ impl Followed {
             let held = if held.generation == self.generation.hash { held } else { Progress::default() };
             flow.held_us.get_or_insert(held.closed_us);
             if held.heartbeats < flow.heartbeats {
-                self.restart = Some("another region has forgotten what this one has sent");
+                self.restart = Some(reasons::WRITES_FORGOTTEN);
             }
             flow.heartbeats = flow.heartbeats.max(held.heartbeats);
         }

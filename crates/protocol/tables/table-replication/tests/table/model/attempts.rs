@@ -1,4 +1,5 @@
-//! The part of rule 13 that decides whether an attempt writes, in every order in which attempts can arrive.
+//! The decision whether an attempt writes (TABLES.md, "Replication", rule 13), in every order in which attempts can
+//! arrive.
 //!
 //! A process and its clone each make one call with the same body. Each call has a first attempt, a proxy's copy of
 //! that, and a retry. Any of them may be lost or throttled before it reaches the leader, which forgets nothing here.

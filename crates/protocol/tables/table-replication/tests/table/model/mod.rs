@@ -1,4 +1,4 @@
-//! A model checker for the rules of docs/internals/TABLES.md. It visits every state of a small cluster.
+//! A model checker for the rules of docs/internals/TABLES.md, "Replication". It visits every state of a small cluster.
 //!
 //! It checks the rules, and the simulator checks the code. Change a rule in both places. The model has no clocks and no
 //! reads at followers (rules 6 and 7), no cancelled ring changes, and at most three replicas. Scripted tests cover

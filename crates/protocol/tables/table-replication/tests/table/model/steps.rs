@@ -1,4 +1,5 @@
-//! What can happen next in the model. A step returns `None` if the rules do not allow it.
+//! What can happen next in the model. A step returns `None` if the rules do not allow it. Their numbers are
+//! those of docs/internals/TABLES.md, "Replication".
 
 use super::state::{Bounds, Disk, KnownBad, LogPosition, Owner, Read, SEAL, State, Term, Votes};
 
@@ -213,14 +214,14 @@ impl Place<'_> {
     // Rules 2 and 12.
 
     fn follow(&mut self, from: u8) -> Option<()> {
-        let stamp = (self.ballot, from);
-        require(self.accepts() && from <= self.term().last? && stamp > self.disk().applied)?;
+        let position = (self.ballot, from);
+        require(self.accepts() && from <= self.term().last? && position > self.disk().applied)?;
         require(self.ballot < SEAL || self.is_replica())?;
         let vouched = self.term().vouched >> self.node & 1 == 1 && from >= self.term().vouched_from;
         // A learner has promised nothing that it could have forgotten, so the model saves the steps of vouching.
         require(self.disk().voter || vouched || !self.is_replica())?;
         self.promise(self.ballot);
-        self.disk().applied = stamp;
+        self.disk().applied = position;
         self.disk().to_compare = self.bounds.items;
         let earlier = self.disk().undo.filter(|_| !self.bounds.has(KnownBad::DiscardsUndoOfEarlierCatchUp));
         self.disk().undo = earlier.or(self.disk().voter.then_some(self.disk().values));
@@ -269,9 +270,9 @@ impl Place<'_> {
 
     /// The leader's disk has its writes up to this one.
     fn hold(&mut self, write: u8) {
-        let stamp = (self.ballot, write);
+        let position = (self.ballot, write);
         let values = self.values(write);
-        *self.disk() = Disk { complete: stamp, applied: stamp, voter: true, values, undo: None, ..*self.disk() };
+        *self.disk() = Disk { complete: position, applied: position, voter: true, values, undo: None, ..*self.disk() };
     }
 
     fn write(&mut self, last: u8) -> Option<()> {

@@ -43,15 +43,15 @@ pub fn secret(who: &str) -> String {
     format!("{who}-secret-0123456789")
 }
 
-/// Knocks at node-1.
-pub struct Knocker {
+/// Calls the listeners of node-1.
+pub struct RawClient {
     connector: Connector,
     http: reqwest::Client,
     clients: String,
     dynamodb: String,
 }
 
-impl Knocker {
+impl RawClient {
     pub fn new(nodes: &Nodes, pki: &Pki) -> Self {
         let trust = reqwest::Certificate::from_pem(&std::fs::read(pki.path("trust")).unwrap()).unwrap();
         let http = reqwest::Client::builder().no_proxy().tls_certs_only([trust]).danger_accept_invalid_hostnames(true);

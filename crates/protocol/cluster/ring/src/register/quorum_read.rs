@@ -42,7 +42,7 @@ pub enum ReadOutcome {
 
 /// One read. It has no clock, and keeps its responses until it is told to forget them.
 #[derive(Debug, Clone)]
-pub struct Reading {
+pub struct QuorumRead {
     /// Tells responses to this read from those to other requests. It is not used as a ballot, because no voter promises
     /// anything.
     name: Ballot,
@@ -51,10 +51,10 @@ pub struct Reading {
     responses: BTreeMap<Voter, Option<Accepted>>,
 }
 
-impl Reading {
+impl QuorumRead {
     /// A read whose responses carry this name.
-    pub fn new(name: Ballot) -> Reading {
-        Reading { name, requested: BTreeSet::new(), responses: BTreeMap::new() }
+    pub fn new(name: Ballot) -> QuorumRead {
+        QuorumRead { name, requested: BTreeSet::new(), responses: BTreeMap::new() }
     }
 
     /// Requests to the voters that were not asked yet.

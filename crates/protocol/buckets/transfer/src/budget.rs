@@ -39,14 +39,14 @@ pub enum Class {
 }
 
 impl Class {
-    /// All of them, in the order of [`SliceSettings::weights`].
+    /// All of them, in the order of [`BudgetSettings::weights`].
     pub const ALL: [Class; CLASSES] =
         [Class::Hints, Class::Transfers, Class::AntiEntropy, Class::Scrub, Class::Forget, Class::Scans];
 }
 
 /// Settings for background work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SliceSettings {
+pub struct BudgetSettings {
     /// The highest 99th percentile of the foreground to which background work may lead, in microseconds, whatever the
     /// percentile is without it.
     pub p99_target_us: u64,
@@ -73,7 +73,7 @@ pub struct SliceSettings {
 
 /// What the controller does and sees, for metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SliceState {
+pub struct BudgetState {
     /// The present rate, in bytes per second.
     pub rate_bytes_per_s: u64,
     /// The last sample. None without foreground traffic, or before the first sample.
@@ -137,7 +137,7 @@ impl Share {
 /// Shares what background work may move among its classes.
 #[derive(Debug)]
 pub struct BackgroundBudget {
-    settings: SliceSettings,
+    settings: BudgetSettings,
     shares: [Share; CLASSES],
     controller: Controller,
     are_merges_late: bool,
@@ -150,9 +150,9 @@ pub struct BackgroundBudget {
 
 impl BackgroundBudget {
     /// Begins with the least rate, as if there were foreground traffic, and with full reserves.
-    pub fn new(settings: SliceSettings, now: u64) -> BackgroundBudget {
+    pub fn new(settings: BudgetSettings, now: u64) -> BackgroundBudget {
         let rate_min_bytes_per_s = settings.rate_min_bytes_per_s.max(1);
-        let settings = SliceSettings {
+        let settings = BudgetSettings {
             rate_min_bytes_per_s,
             rate_max_bytes_per_s: settings.rate_max_bytes_per_s.max(rate_min_bytes_per_s),
             decrease_to_percent: settings.decrease_to_percent.min(99),
@@ -199,7 +199,7 @@ impl BackgroundBudget {
     /// Sets a least rate that the data requires. It counts only between the configured least and greatest one.
     pub fn require(&mut self, bytes_per_s: u64, now: u64) {
         self.refill(now);
-        let SliceSettings { rate_min_bytes_per_s: min, rate_max_bytes_per_s: max, .. } = self.settings;
+        let BudgetSettings { rate_min_bytes_per_s: min, rate_max_bytes_per_s: max, .. } = self.settings;
         self.controller.set_least_rate(bytes_per_s.clamp(min, max));
     }
 
@@ -284,7 +284,7 @@ impl BackgroundBudget {
     }
 
     /// What the controller does and sees.
-    pub fn state(&self, now: u64) -> SliceState {
+    pub fn state(&self, now: u64) -> BudgetState {
         let total_weight = self.active_weight(now);
         let state_of = |share: Share| {
             let active = share.is_active(now, self.settings.window_us);
@@ -292,7 +292,7 @@ impl BackgroundBudget {
             let rate_bytes_per_s = u64::try_from(rate).expect("a part is no more than the whole rate");
             ClassState { taken_bytes: share.taken_bytes, active, rate_bytes_per_s }
         };
-        SliceState {
+        BudgetState {
             rate_bytes_per_s: self.rate(),
             p99_us: self.controller.p99_us(),
             target_us: self.controller.target_us(),

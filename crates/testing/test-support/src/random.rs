@@ -7,9 +7,9 @@ pub fn seed() -> u64 {
 
 /// The generator SplitMix64.
 #[derive(Debug, Clone)]
-pub struct Chance(pub u64);
+pub struct SeededRng(pub u64);
 
-impl Chance {
+impl SeededRng {
     /// The next random number.
     pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);

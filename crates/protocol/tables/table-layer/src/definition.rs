@@ -30,9 +30,9 @@
 //!
 //! **4. Apply it,** in the tools.
 //! - `table-admin/src/changes.rs`: make its call for `dynamo table apply` in `between` (*).
-//! - `import-export/src/definitions/`: say in `unstated` (*) of `table.rs` how a file states it. Add it to the list of
-//!   `Setting`s of each format that can't state it, or applying such a file switches it off. If CloudFormation has
-//!   it in each replica of a global table, add it to `OF_REPLICA` in `global_table.rs`.
+//! - `import-export/src/definitions/`: say in `format.rs` (*) how a file states it, and which formats can't. Add it
+//!   to `ALL_SETTINGS` there, or applying such a file switches it off. If CloudFormation has it in each replica of a
+//!   global table, add it to `OF_REPLICA` in `global_table.rs`.
 //! - `copy-and-trigger/src/copy/definition.rs`: add it to `conflicts` if both tables of a copy must agree in it.
 //! - `cli/src/commands/table/` and `console/pages/settings.js`, if people should see it and set it there.
 //!

@@ -1,5 +1,5 @@
 scenario: trigger
-seed: 500602
+seed: 493
 cluster:
   nodes: 2
   spares: 0

@@ -204,7 +204,7 @@ fn a_cut_by_silence_loses_writes_at_aws_and_in_a_cluster_without_a_majority() {
 
 #[test]
 fn no_variant_is_forgotten() {
-    let tested: Vec<&str> = CAUGHT.iter().map(|row| row.0).chain(CAUGHT_FROM_SEED.iter().map(|its| its.0)).collect();
+    let tested: Vec<&str> = CAUGHT.iter().map(|row| row.0).chain(CAUGHT_FROM_SEED.iter().map(|row| row.0)).collect();
     let missing: Vec<_> = Variant::all().filter(|(name, _)| !tested.contains(name)).collect();
     assert!(missing.is_empty(), "{:?} have no test", missing.iter().map(|(name, _)| name).collect::<Vec<_>>());
 }

@@ -54,7 +54,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
     ("loss-after-join", &[136], &["loss.sealed_partition_moved"]),
     ("loss-most-disks", &[1, 248], &["loss.votes_recovered", "loss.write_lost"]),
     ("loss-most-disks", &[790, 1478, 1650, 4906], &["loss.only_replica_emptied", "loss.write_lost"]),
-    ("loss-most-disks", &[3880], &["loss.found_after_acceptance"]),
+    ("loss-most-disks", &[74], &["loss.found_after_acceptance"]),
     ("loss-old-copy", &[10, 110, 260, 312, 416, 524, 926, 1185, 1225, 1278], &["loss.old_copy", "loss.set_aside"]),
     ("operator-scale", &[1_033_347_001_502_568], &["loss.rejoins_excuse_nothing"]),
     ("overload-transactions", &[397_042_242_220_188], &["transaction.too_old_after_turn"]),

@@ -114,8 +114,17 @@ impl Losses {
         self.votes_lost
     }
 
-    pub fn votes_recovered<'a>(&mut self, recovered: &Rc<View>, forgotten: impl Iterator<Item = &'a Rc<View>>) {
+    pub fn votes_recovered(&mut self) {
         self.votes_lost = false;
+    }
+
+    /// Whether half of the members of any of these rings had lost their disks at the same time.
+    pub fn has_lost_half_of_any<'a>(&self, mut views: impl Iterator<Item = &'a Rc<View>>) -> bool {
+        let has_lost_half = |members: &[u8]| self.lost_at_least(members, members.len().div_ceil(2));
+        views.any(|view| has_lost_half(view.walk(Partition(0))))
+    }
+
+    pub fn rings_forgotten<'a>(&mut self, recovered: &Rc<View>, forgotten: impl Iterator<Item = &'a Rc<View>>) {
         self.forgotten.extend(forgotten.map(|view| ForgottenRing { view: view.clone(), recovered: recovered.clone() }));
     }
 
@@ -162,8 +171,7 @@ pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
     let survived =
         loss.partitions.iter().find(|partition| !is_lost(partition) && !losses.forgot_most_of(Partition(**partition)));
 
-    let has_lost_half = |members: &[u8]| losses.lost_at_least(members, members.len().div_ceil(2));
-    let has_votes = loss.ring && !kernel.views().any(|view| has_lost_half(view.walk(Partition(0))));
+    let has_votes = loss.ring && !losses.has_lost_half_of_any(kernel.views());
 
     match survived {
         Some(_) if losses.old_copy_served => cover!("loss.old_copy"),

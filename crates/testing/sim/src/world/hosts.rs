@@ -313,6 +313,10 @@ impl World {
             }
             Outlived::Forgotten => {
                 cover!("loss.join_forgotten");
+                if !self.kernel.losses.has_lost_half_of_any(self.kernel.views()) {
+                    let what = format!("node-{node} takes itself for forgotten, and the register has lost no majority");
+                    self.kernel.report_violation("ring", what);
+                }
                 say!(self.kernel, "node-{node}: a recovery has forgotten this disk, and it is emptied");
             }
         }

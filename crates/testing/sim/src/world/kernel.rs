@@ -164,18 +164,25 @@ impl Kernel {
     /// Checks and records a version that no node has used before.
     fn add_view(&mut self, version: u64, ring_config: &Arc<RingConfig>) -> Rc<View> {
         let view = Rc::new(View::new(version, ring_config.clone()));
-        // A recovery may go on from an older ring. The rings that it has forgotten no longer count.
+        // A recovery may go on from an older ring.
         if version > self.newest().version + RECOVERY_VERSION_GAP {
             cover!("loss.votes_recovered");
-            let is_kept = |other: &View| other.epoch() < view.epoch() || other.ring() == view.ring();
-            self.losses.votes_recovered(&view, self.views.values().filter(|other| !is_kept(other)));
-            self.views.retain(|_, other| is_kept(other));
+            self.losses.votes_recovered();
+            self.forget_rings_beside(&view);
         }
 
         let other = self.views.values().find(|other| other.epoch() == view.epoch() && other.ring() != view.ring());
-        if let Some(other) = other {
-            let what = format!("versions {} and {version} have two rings of epoch {}", other.version, view.epoch());
-            self.report_violation("ring", what);
+        match other {
+            // So may emptied founders that have attested each other.
+            Some(other) if self.losses.lost_majority_of(other.walk(dynamo_ring::Partition(0))) => {
+                cover!("loss.epoch_forgotten");
+                self.forget_rings_beside(&view);
+            }
+            Some(other) => {
+                let what = format!("versions {} and {version} have two rings of epoch {}", other.version, view.epoch());
+                self.report_violation("ring", what);
+            }
+            None => {}
         }
         if let Err(error) = view.ring().check() {
             self.report_violation("ring", format!("the ring of epoch {} is none: {error}", view.epoch()));
@@ -190,6 +197,13 @@ impl Kernel {
         self.views.insert(version, view.clone());
         self.changed();
         view
+    }
+
+    /// The register has gone on from an older ring to `view`. The rings that it has forgotten no longer count.
+    fn forget_rings_beside(&mut self, view: &Rc<View>) {
+        let is_kept = |other: &View| other.epoch() < view.epoch() || other.ring() == view.ring();
+        self.losses.rings_forgotten(view, self.views.values().filter(|other| !is_kept(other)));
+        self.views.retain(|_, other| is_kept(other));
     }
 
     /// Counts the rare branches that show in the difference from the version before.

@@ -51,6 +51,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
     ("loss-after-join", &[32, 263, 275], &["loss.join_forgotten", "loss.write_lost"]),
     ("loss-after-join", &[84, 442], &["loss.partition_moved", "loss.write_lost"]),
     ("loss-after-join", &[48], &["loss.join_missed"]),
+    ("loss-after-join", &[240], &["loss.epoch_forgotten", "loss.join_forgotten"]),
     ("loss-after-join", &[136], &["loss.sealed_partition_moved"]),
     ("loss-most-disks", &[1, 248], &["loss.votes_recovered", "loss.write_lost"]),
     ("loss-most-disks", &[790, 1478, 1650, 4906], &["loss.only_replica_emptied", "loss.write_lost"]),

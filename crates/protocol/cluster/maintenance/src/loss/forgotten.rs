@@ -2,6 +2,9 @@
 //!
 //! A recovery goes on from the members' ring, so it forgets a join that none of them knows. The new node's disk then
 //! has fences and ballots of epochs that will come again, and records that no collection waits for. It can't be used.
+//!
+//! Emptied founders that still attest each other forget such a join too. They need no recovery for that, so only the
+//! absence of the new node shows it.
 
 use std::collections::BTreeSet;
 
@@ -31,6 +34,12 @@ impl Forgotten {
             members: recovered.ring().members().iter().map(|member| member.id).collect(),
         })
     }
+}
+
+/// Whether a `later` configuration can't follow from this node's. Along one chain, a member stays a member, or is
+/// listed as gone. A founder may go unlisted, because no node has to know its incarnation.
+pub(crate) fn is_on_other_chain(node: &NodeView, later: &RingConfig) -> bool {
+    node.ring_config.voter(node.me).is_some_and(|disk| disk.incarnation != 0 && !later.remembers(disk))
 }
 
 /// Whether this node's disk may hold something of a ring that the `recovered` one does not follow from.

@@ -20,6 +20,7 @@ mod ledger;
 mod watch;
 
 pub use census::{DiskReport, Provenance};
+pub(crate) use forgotten::is_on_other_chain;
 pub use ledger::{Ledger, PossibleLoss};
 pub use watch::LOSSES_KEY;
 pub(crate) use watch::{DiskFacts, LossWatch};

@@ -217,8 +217,9 @@ impl LossWatch {
         }
     }
 
-    /// This node has heard of a ring from after a recovery. If that has forgotten its disk, it takes no more writes,
-    /// and records the loss of those that it took. After a crash it finds the same again, because it adopts nothing.
+    /// This node has heard of a ring from after a recovery, or from another chain. If that has forgotten its disk, it
+    /// takes no more writes, and records the loss of those that it took. After a crash it finds the same again, because
+    /// it adopts nothing.
     pub(crate) fn on_recovered_ring(&mut self, node: &NodeView, recovered: &RingConfig, out: &mut Outbox) {
         if self.forgotten.is_none()
             && let Some(forgotten) = Forgotten::by(recovered, node)

@@ -8,6 +8,7 @@ use crate::{
     consensus::{adoption::Learning, registry::RegistryEffect, spread},
     effect::{ChangeError, Effect, StoreRequest},
     input::DriverContext,
+    loss::is_on_other_chain,
     message::{MaintenanceRequest, MaintenanceResponse},
     outbox::{PendingIo, PendingRequest},
     repair::{
@@ -164,7 +165,7 @@ impl Maintenance {
     /// A value is chosen. Its adoption begins if the quarantine allows it.
     pub(super) fn learn(&mut self, value: Value, context: &DriverContext<'_>) {
         let Some((value, ring_config)) = self.adoption.offer(value, self.registry.known(), context.now) else { return };
-        if value.is_recovered_since(self.version()) {
+        if value.is_recovered_since(self.version()) || is_on_other_chain(&self.view(), &ring_config) {
             self.losses.on_recovered_ring(&self.view(), &ring_config, &mut self.outbox);
         }
         if !self.losses.is_forgotten() && self.quarantine.may_adopt(&self.view(), &value, &ring_config) {

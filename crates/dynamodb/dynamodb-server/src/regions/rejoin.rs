@@ -212,6 +212,7 @@ fn empty_replica(
     } = old;
     let Extensions {
         encryption,
+        has_ignored_policy,
         replica,
         // The offer gives these.
         provisioned: _,
@@ -219,9 +220,8 @@ fn empty_replica(
         warm: _,
         class: _,
         setting_times: _,
-        // These describe the former copy.
+        // This describes the former copy.
         on_demand_since_ms: _,
-        has_ignored_policy: _,
     } = extensions;
     let mut new = Definition {
         global: Some(global),
@@ -234,6 +234,7 @@ fn empty_replica(
     };
     offer.settings.store_times(&mut new);
     new.extensions.encryption.clone_from(encryption);
+    new.extensions.has_ignored_policy = *has_ignored_policy;
     new.extensions.replica.former.clone_from(&replica.former);
     new.extensions.replica.former.push(FormerCopy { id: old.id, cause: split.cause, since_ms: split.since_ms });
     Ok(new)

@@ -199,10 +199,10 @@ fn adopt(table: &mut Definition, wanted: &Definition, backend: &dyn Backend) {
         on_demand: extensions.on_demand,
         warm: extensions.warm,
         class: extensions.class.clone(),
-        // No template has these two, so they are reset. The caller then stores the merged times.
-        has_ignored_policy: extensions.has_ignored_policy,
+        // No template has these, so they are reset. The caller then stores the merged times.
         setting_times: extensions.setting_times.clone(),
-        // These three belong to each region.
+        // These four belong to each region.
+        has_ignored_policy: table.extensions.has_ignored_policy,
         encryption: table.extensions.encryption.take(),
         on_demand_since_ms: table.extensions.on_demand_since_ms,
         replica: std::mem::take(&mut table.extensions.replica),

@@ -1,6 +1,7 @@
 //! Regions change their shared settings at the same time.
 
-use dynamo_table_layer::regions::SettingTimes;
+use dynamo_table_layer::{DatabaseError, Definition, regions::SettingTimes};
+use futures_util::FutureExt;
 
 use super::{cut, in_regions, switch_ttl};
 use crate::support::{Json, Node, json, key, with};
@@ -51,6 +52,22 @@ fn a_changed_limit_undoes_no_other_setting_and_deletes_no_item() {
             assert_eq!(described(node)["OnDemandThroughput"]["MaxReadRequestUnits"], 50);
             assert_eq!(node.get(key("overdue", 0)), overdue);
         }
+    });
+}
+
+#[test]
+fn the_settings_of_another_region_do_not_hide_an_ignored_policy() {
+    fn ignore_policy(table: &mut Definition) -> Result<(), DatabaseError> {
+        table.extensions.has_ignored_policy = true;
+        Ok(())
+    }
+    in_regions(|[eu, us], _, pass| {
+        eu.run(|database, backend| database.catalog.change(backend, "things", &ignore_policy).boxed()).unwrap();
+        add_index(us, "by_g", "S");
+        pass(20);
+        assert_eq!(indexes(eu), json!(["by_g"]));
+        assert_eq!(described(eu)["ResourcePolicyIsIgnored"], true);
+        assert_eq!(described(us)["ResourcePolicyIsIgnored"], Json::Null);
     });
 }
 

@@ -107,7 +107,7 @@ fn each_field_of_the_newest_sdk_is_obeyed_or_refused_or_listed_as_harmless() {
                     // Only an operation that reads a value can notice its type.
                     Some(_) => expect("read", name, of_wrong_type, "SerializationException"),
                 }
-                // The calls for items check their other parameters first. The tests of `dynamo-dynamodb-server` have them.
+                // The calls for items check their other parameters first. The server's own tests have them.
                 let is_obeyed = matches!(leaf.field(operation.fields()), Some((_, Rule::Obeyed)));
                 if is_obeyed && leaf.shape.ends_with("Arn") && *operation > Operation::ExecuteTransaction {
                     expect("checked for its account", name, leaf.request(json!(FOREIGN_ARN)), "AccessDeniedException");

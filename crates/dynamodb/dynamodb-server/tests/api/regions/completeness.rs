@@ -37,7 +37,10 @@ fn an_outage_shows_on_both_sides_through_restarts_and_until_the_copy_has_arrived
             node.state().now_ms += 3 * DAY_MS;
         }
         pass(75);
-        let receives = |request: &Request| matches!(&request.action, Action::Region(step) if matches!(**step, RegionStep::Receive { .. }));
+        let receives = |request: &Request| match &request.action {
+            Action::Region(step) => matches!(**step, RegionStep::Receive { .. }),
+            _ => false,
+        };
         us.state().sabotage = Some((receives, Error::NoMajority, false));
         faults.lock().cuts.clear();
         pass(15);
@@ -56,7 +59,10 @@ fn an_outage_shows_on_both_sides_through_restarts_and_until_the_copy_has_arrived
 fn neither_the_senders_clock_nor_a_lock_makes_a_region_look_complete() {
     in_regions(|[eu, us], _, pass| {
         eu.state().clock_error_ms = 3000;
-        let unlocks = |request: &Request| matches!(&request.action, Action::Transact(step) if matches!(**step, Step::Unlock { .. }));
+        let unlocks = |request: &Request| match &request.action {
+            Action::Transact(step) => matches!(**step, Step::Unlock { .. }),
+            _ => false,
+        };
         eu.state().sabotage = Some((unlocks, Error::NoMajority, false));
         let puts = ["old", "new"].map(|name| json!({"Put": {"TableName": "things", "Item": item(name, 0, 2)}}));
         eu.ok("TransactWriteItems", json!({"TransactItems": puts}));

@@ -452,7 +452,9 @@ fn reply() -> impl Strategy<Value = SyncResponseBody> {
         3 => vec(diff, 1..3).prop_map(|diffs| SyncResponseBody::Tree(merkle::TreeResponseBody::Pages(diffs))),
         4 => vec(stored, 0..4).prop_map(SyncResponseBody::Fetched),
         2 => (0u32..3).prop_map(|refused| SyncResponseBody::Pushed { refused }),
-        4 => page.prop_map(|(records, damaged, go_on)| SyncResponseBody::Page(Page { records, damaged, resume_after: go_on })),
+        4 => page.prop_map(|(records, damaged, resume_after)| {
+            SyncResponseBody::Page(Page { records, damaged, resume_after })
+        }),
     ]
 }
 

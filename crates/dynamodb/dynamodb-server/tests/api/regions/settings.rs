@@ -1,6 +1,6 @@
 //! Regions change their shared settings at the same time.
 
-use dynamo_table_layer::{DatabaseError, Definition, regions::SettingTimes};
+use dynamo_table_layer::{DatabaseError, definition::Definition, regions::SettingTimes};
 use futures_util::FutureExt;
 
 use super::{cut, in_regions, switch_ttl};

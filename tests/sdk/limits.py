@@ -1,4 +1,4 @@
-"""The limits of keys and tables, as boto3 sees them. `crates/protocol/cluster/admission` tests how exactly they hold."""
+"""The limits of keys and tables, as boto3 sees them. The crate `admission` tests how exactly they hold."""
 
 import itertools
 import time

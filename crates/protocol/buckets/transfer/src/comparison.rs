@@ -223,7 +223,7 @@ enum Phase {
 /// let bounds = ResponderSettings { exchange, jobs_max: 64, jobs_per_peer_max: 8, bytes_max: 1 << 20 };
 /// let mut responder = SyncResponder::new(bounds);
 /// let mut replies = ResponderEffects::new();
-/// let view = PartitionView { epoch: 3, sealed: true, whole: true, tree: Some(&theirs) };
+/// let view = PartitionView { epoch: 3, sealed: true, is_complete: true, tree: Some(&theirs) };
 /// responder.on_request(NodeId(2), 0, request, view, &mut replies)?;
 /// let Some(ResponderEffect::Reply { response, .. }) = replies.pop() else { panic!("its response") };
 ///

@@ -267,6 +267,8 @@ pub const FAULT_BRANCHES: &[(&str, &str)] = &[
     ("loss.found_after_acceptance", "more partitions of a lost disk are found than were accepted"),
     ("loss.only_replica_emptied", "with one replica, a disk is emptied because of its age"),
     ("loss.version_forgotten", "a register that has lost most voters gives a version a second value"),
+    ("node.start_after_slow_stop", "a restart has ended before the node has stopped"),
+    ("overload.calm_while_starting", "a node still starts when no call should wait any more"),
     ("loss.epoch_forgotten", "emptied founders give an epoch a second ring"),
     ("loss.join_missed", "a new node finds during a loss that a surviving member has missed its join"),
     ("loss.partition_moved", "a lost home finds that its partitions have moved"),

@@ -207,6 +207,7 @@ impl World {
         let host = &mut self.hosts[usize::from(node)];
         host.held_down -= 1;
         if host.held_down == 0 {
+            host.is_start_due = host.node.is_some();
             self.power_on(node);
         }
     }

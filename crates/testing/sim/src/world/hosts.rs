@@ -59,6 +59,8 @@ pub struct Host {
     pub slow_disk: u32,
     /// How many faults keep it down.
     pub held_down: u8,
+    /// The last of those faults has ended while the node was still stopping. It starts as soon as it has stopped.
+    pub is_start_due: bool,
     /// The disk's node has left the cluster, and does not start any more.
     pub retired: bool,
     /// It has no pod, so no process starts on it.
@@ -78,6 +80,7 @@ impl Host {
             own: None,
             slow_disk: 1,
             held_down: 0,
+            is_start_due: false,
             retired: false,
             absent: false,
             rng: Rng::new(seed, Purpose::Node, u64::from(node)),
@@ -155,6 +158,7 @@ impl World {
         if host.node.is_some() || host.held_down > 0 || host.absent {
             return;
         }
+        host.is_start_due = false;
         let Some(mut identity) = host.next_identity(node, &mut self.kernel) else { return };
         host.metadata.identity = Some(identity);
         host.last_incarnation = identity.incarnation;
@@ -285,6 +289,9 @@ impl World {
         self.on_process_end(node, Power::Down);
         if let Some(outlived) = outlived {
             self.begin_incarnation(node, outlived);
+            self.start(node);
+        } else if self.hosts[usize::from(node)].is_start_due {
+            cover!("node.start_after_slow_stop");
             self.start(node);
         }
     }

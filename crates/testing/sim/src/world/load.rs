@@ -1,7 +1,11 @@
 //! Floods the cluster with calls, keeps the queues of its processors, and is the checker `overload`.
 
 use super::{Event, Kernel, World};
-use crate::{fault::Fault, node::IncomingCall};
+use crate::{
+    coverage::cover,
+    fault::Fault,
+    node::{IncomingCall, Node},
+};
 
 /// A flood's call takes this time on each of so many nodes.
 const WORK_US: u64 = 2_000;
@@ -104,6 +108,11 @@ impl World {
     /// Checks that no call and no work waits any more, unless the next flood has begun.
     pub(super) fn check_calm(&mut self) {
         if self.kernel.load.is_flooded() {
+            return;
+        }
+        // Calls also wait for a majority, which nodes that still start do not give.
+        if self.hosts.iter().filter_map(|host| host.node.as_deref()).any(Node::is_starting) {
+            cover!("overload.calm_while_starting");
             return;
         }
         for (node, host) in (0..).zip(&self.hosts) {

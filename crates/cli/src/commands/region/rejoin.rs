@@ -131,7 +131,7 @@ impl Rejoin {
         }
         saving::check_folder(&self.save)?;
 
-        // The user has confirmed a rejoin that is under way already, unless this run names its source anew.
+        // A rejoin that is under way was confirmed when it began. The command asks again only if `--from` is given.
         let is_new = |name: &&str| self.from.is_some() || !status.table(name).is_some_and(is_under_way);
         let new = Vec::from_iter(names.iter().copied().filter(is_new));
         if !new.is_empty() {

@@ -1,8 +1,8 @@
 //! `dynamo-bench neighbours`: what a busy table does to the latency of a quiet one.
 //!
 //! The quiet table gets 100 consistent gets and 100 puts a second, from a thread of its own. The busy one gets as much
-//! as its clients can send, first alone and then beside the quiet one. Last, the quiet one begins anew beside it. Both
-//! have the same access key.
+//! as its clients can send, first alone and then beside the quiet one. Last, the quiet table's client pauses, and
+//! starts again under that load. Both tables have the same access key.
 
 use std::{iter, sync::Arc, thread};
 
@@ -126,7 +126,7 @@ async fn measure_round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tabl
         run_quiet(tables.quiet(), 1).await?;
         let (beside, quiet) = tokio::join!(closed_loop(&busy, flags.seconds), run_quiet(tables.quiet(), flags.seconds));
 
-        // Then the quiet table begins anew, while the busy one is in use.
+        // The quiet table's client pauses, and then sends again while the busy table is under load.
         let quiet_after_pause = async {
             pause(FORGET_S as f64).await;
             run_quiet(tables.quiet(), FIRST_S).await

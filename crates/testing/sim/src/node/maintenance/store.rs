@@ -50,7 +50,10 @@ impl Node {
             StoreRequest::Fence { partitions, epoch, .. } => {
                 say!(kernel, "node-{} seals {partitions:?} for requests before epoch {epoch}", self.me);
                 cover!("ring.fenced");
-                kernel.seals.sealed(*epoch, kernel.now);
+                // Without partitions this is an epoch floor, for which no request waits.
+                if !partitions.is_empty() {
+                    kernel.seals.sealed(*epoch, kernel.now);
+                }
                 // The first fence of an epoch is the seal. Later ones are raised after the epoch switch.
                 if kernel.known_bad == Some(KnownBad::TurnWithoutSeals) && *epoch > self.maintenance.fenced {
                     partitions.clear();

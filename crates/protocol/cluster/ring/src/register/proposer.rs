@@ -238,9 +238,7 @@ impl Proposer {
             return;
         }
 
-        // The proof needs the value with the highest ballot. If `note_accepted` left that out, more promises must come.
-        let has_highest_value = self.newest.as_ref().map(|newest| newest.ballot) == self.highest_reported;
-        if counts.iter().all(|count| count.has_majority()) && has_highest_value {
+        if counts.iter().all(|count| count.has_majority()) && !self.awaits_higher_ballot() {
             self.on_majorities(effects);
         } else if counts.iter().any(|count| count.too_many_refused()) {
             self.fail(effects);
@@ -248,6 +246,16 @@ impl Proposer {
             // The attempt has waited for the last voter, because any voter may know newer voters.
             self.fail(effects);
         }
+    }
+
+    /// Whether more promises must come, because the proof needs the value with the highest ballot, and `note_accepted`
+    /// has left that out.
+    ///
+    /// By (m) that can't be so once a majority of the known value's voters has promised. If it is so anyway, emptied
+    /// founders have chosen the known value under a ballot that another voter had passed. No promise would end that wait.
+    fn awaits_higher_ballot(&self) -> bool {
+        let has_highest = self.newest.as_ref().map(|newest| newest.ballot) == self.highest_reported;
+        !has_highest && !self.votes.count(self.known.voters()).has_majority()
     }
 
     /// All majorities of this phase have answered.

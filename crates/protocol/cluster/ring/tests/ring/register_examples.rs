@@ -1,7 +1,7 @@
 //! Single attempts at the register, by hand: what they do with what they find.
 
 use crate::register_cluster::{Cluster, ballot, change, chosen, first, voters};
-use dynamo_ring::register::{AttemptOutcome, Change, Proposer, RegisterError};
+use dynamo_ring::register::{Acceptor, AttemptOutcome, Change, Proposer, RegisterError};
 
 #[test]
 fn a_change_is_one_version_more() {
@@ -166,4 +166,17 @@ fn a_recovery_needs_all_its_voters_and_overtakes_what_the_lost_ones_have_left() 
     assert_eq!((recovered.version(), recovered.payload()), (1_000_000, &b"recovered"[..]));
     assert_eq!(run(&[], recover(ballot(7, 5), "another")).0, AttemptOutcome::Outdated { current: recovered.clone() });
     assert_eq!(chosen(run(&[1], Ok(change(ballot(8, 5), &recovered, [1, 4, 5], "next"))).0).version(), 1_000_001);
+}
+
+/// Voters 2 to 5 lose their disks, and go on under their old names. Their ballots begin again.
+#[test]
+fn an_older_value_under_a_higher_ballot_stops_no_change() {
+    let mut cluster = Cluster::new();
+    let first = first(1..=5);
+    let second = chosen(cluster.run(change(ballot(9, 1), &first, 1..=5, "second")));
+    cluster.nodes.extend(voters(2..=5).into_iter().map(|voter| (voter, Acceptor::new(voter, None))));
+    cluster.silence([1]);
+    let third = chosen(cluster.run(change(ballot(1, 2), &second, 1..=5, "third")));
+    cluster.silence([]);
+    assert_eq!(chosen(cluster.run(change(ballot(10, 2), &third, 1..=5, "fourth"))).version(), 4);
 }

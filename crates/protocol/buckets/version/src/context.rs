@@ -100,7 +100,7 @@ pub struct Context {
 /// ```
 #[derive(Clone)]
 pub struct ContextCodec {
-    secret: [u8; 16],
+    keyed: SipHasher24,
     cluster_tag: [u8; 4],
 }
 
@@ -109,7 +109,7 @@ impl ContextCodec {
     pub fn new(secret: &[u8; 16], cluster: &str) -> Self {
         // The tag does not depend on the secret, so it also tells clusters with different secrets apart.
         let name_hash = hash(SipHasher24::new_with_keys(0, 0), &[cluster.as_bytes()]);
-        Self { secret: *secret, cluster_tag: (name_hash as u32).to_be_bytes() }
+        Self { keyed: SipHasher24::new_with_key(secret), cluster_tag: (name_hash as u32).to_be_bytes() }
     }
 
     /// Makes the context of a client that has seen `causality` of a key, whose latest version has the timestamp
@@ -192,11 +192,11 @@ impl ContextCodec {
     fn key_tag(&self, bucket: &str, key: &[u8]) -> [u8; 8] {
         // The length keeps the bucket's name from running into the key.
         let length = (bucket.len() as u64).to_be_bytes();
-        (hash(SipHasher24::new_with_key(&self.secret), &[&length, bucket.as_bytes(), key]) as u64).to_be_bytes()
+        (hash(self.keyed, &[&length, bucket.as_bytes(), key]) as u64).to_be_bytes()
     }
 
     fn mac(&self, sealed: &[u8]) -> u128 {
-        hash(SipHasher24::new_with_key(&self.secret), &[sealed])
+        hash(self.keyed, &[sealed])
     }
 }
 
@@ -220,6 +220,7 @@ fn decode_body(format: u8, body: &[u8]) -> Result<Context, DecodeError> {
     Ok(Context { seen, latest, baselines })
 }
 
+#[inline]
 fn hash(mut hasher: SipHasher24, parts: &[&[u8]]) -> u128 {
     for part in parts {
         hasher.write(part);

@@ -56,11 +56,11 @@ impl Shape {
     pub(crate) const fn nodes_at(self, level: u8) -> u32 {
         1 << (BITS_PER_LEVEL * level)
     }
+}
 
-    /// Which of the sixteen children of a node at this level leads to the leaf.
-    pub(crate) const fn child_towards(self, level: u8, leaf: u32) -> usize {
-        (leaf >> (BITS_PER_LEVEL * (self.depth - 1 - level))) as usize % FANOUT
-    }
+/// Which of a node's sixteen children leads to the node `index`, which is `levels_left` levels below that child.
+pub(crate) const fn child_towards(index: u32, levels_left: u8) -> usize {
+    (index >> (BITS_PER_LEVEL * levels_left)) as usize % FANOUT
 }
 
 /// What a key adds to its leaf: a mix of the key's hash and its state's digest. So it is noticed if two keys swap their

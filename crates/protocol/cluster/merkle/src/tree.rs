@@ -18,7 +18,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use crate::shape::{BITS_PER_LEVEL, FANOUT, Shape, entry_sum};
+use crate::shape::{FANOUT, Shape, child_towards, entry_sum};
 
 /// What a change of a key did to its leaf. The engine has to write this in the same batch as the key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -171,8 +171,7 @@ impl Tree {
         let mut block = 0;
         for levels_left in (0..level).rev() {
             let Some(inner) = self.inner.get(block) else { return [0; FANOUT] };
-            let child = (index >> (BITS_PER_LEVEL * levels_left)) as usize % FANOUT;
-            match inner.child_blocks[child] {
+            match inner.child_blocks[child_towards(index, levels_left)] {
                 0 => return [0; FANOUT],
                 position => block = position as usize - 1,
             }
@@ -187,26 +186,25 @@ impl Tree {
         if difference == 0 {
             return self.leaf(leaf);
         }
-        let parent_level = self.shape.depth() - 1;
         self.root = self.root.wrapping_add(difference);
         if self.inner.is_empty() && self.leaves.is_empty() {
-            self.add_block(parent_level == 0);
+            self.add_block(self.shape.depth() == 1);
         }
 
         // Descends to the leaf's block, and allocates the blocks that are missing on the way.
         let mut block = 0;
-        for level in 0..parent_level {
-            let child = self.shape.child_towards(level, leaf);
+        for levels_left in (1..self.shape.depth()).rev() {
+            let child = child_towards(leaf, levels_left);
             let inner = &mut self.inner[block];
             inner.sums[child] = inner.sums[child].wrapping_add(difference);
             if inner.child_blocks[child] == 0 {
-                let position = self.add_block(level + 1 == parent_level);
+                let position = self.add_block(levels_left == 1);
                 self.inner[block].child_blocks[child] = position;
             }
             block = self.inner[block].child_blocks[child] as usize - 1;
         }
 
-        let sum = &mut self.leaves[block][self.shape.child_towards(parent_level, leaf)];
+        let sum = &mut self.leaves[block][child_towards(leaf, 0)];
         *sum = sum.wrapping_add(difference);
         *sum
     }

@@ -153,7 +153,7 @@ pub enum Ended {
         /// complete pull has brought everything that the peer will ever apply in this epoch.
         sealed: bool,
         /// Whether every response said that the peer is complete: it has everything that it ever acknowledged.
-        whole: bool,
+        peer_is_complete: bool,
         /// Whether there was no difference at all.
         equal: bool,
     },
@@ -229,7 +229,7 @@ enum Phase {
 ///
 /// comparison.on_reply(response, &mine, 10, &mut effects);
 /// let Some(ComparisonEffect::Finished(outcome)) = effects.pop() else { panic!("the end") };
-/// assert_eq!(outcome.ended, Ended::Complete { sealed: true, whole: true, equal: true });
+/// assert_eq!(outcome.ended, Ended::Complete { sealed: true, peer_is_complete: true, equal: true });
 /// # Ok::<(), dynamo_merkle::PeerError>(())
 /// ```
 #[derive(Debug)]
@@ -250,7 +250,7 @@ pub struct Comparison {
     interrupted_at: Option<Key>,
     // The fields of `Ended::Complete`. Each stays true until a response shows otherwise.
     sealed: bool,
-    whole: bool,
+    peer_is_complete: bool,
     equal: bool,
 }
 
@@ -272,7 +272,7 @@ impl Comparison {
             bulk_failed_keys: 0,
             interrupted_at: None,
             sealed: true,
-            whole: true,
+            peer_is_complete: true,
             equal: true,
         }
     }
@@ -329,12 +329,12 @@ impl Comparison {
 
     /// The peer's response. A response to another comparison, or one that is no longer awaited, is ignored.
     pub fn on_reply(&mut self, response: SyncResponse, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
-        let SyncResponse { call, epoch, sealed, is_complete: whole, body } = response;
+        let SyncResponse { call, epoch, sealed, is_complete, body } = response;
         if self.is_finished() || !self.requester.is_own(call) {
             return;
         }
         self.sealed &= sealed;
-        self.whole &= whole;
+        self.peer_is_complete &= is_complete;
 
         let result = match body {
             SyncResponseBody::Refused(reason) => return self.finish(Ended::Refused { epoch, reason }, effects),
@@ -522,7 +522,7 @@ impl Comparison {
             Ending::Complete if failed_keys > 0 => Ended::Partial { keys: failed_keys },
             Ending::Complete => {
                 assert!(self.transfers.is_idle(), "a comparison is complete only when all its transfers are durable");
-                Ended::Complete { sealed: self.sealed, whole: self.whole, equal: self.equal }
+                Ended::Complete { sealed: self.sealed, peer_is_complete: self.peer_is_complete, equal: self.equal }
             }
             Ending::Paused => Ended::TooLong,
             Ending::Outdated => Ended::Outdated,

@@ -148,7 +148,7 @@ fn who_has_nothing_takes_pages_first_and_the_exchange_closes_the_gap() {
         requester.merged(Ok(()));
         assert!(matches!(requester.requests[0].body, SyncRequestBody::Tree { .. }));
         requester.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0])));
-        assert_eq!(requester.ended(), Some(Ended::Complete { sealed: false, whole: true, equal: false }));
+        assert_eq!(requester.ended(), Some(Ended::Complete { sealed: false, peer_is_complete: true, equal: false }));
         assert_eq!(requester.comparison.moved().fetched, 3);
     }
     let requester = Requester::new(0, Purpose::Push, 10_000);
@@ -252,7 +252,7 @@ fn what_did_not_fit_is_asked_for_again_and_nothing_else() {
     assert_eq!(requester.merges[0].1[0].key, keys[0]);
     requester.reply(SyncResponseBody::Fetched(vec![Stored::Absent, Stored::Absent]));
     requester.merged(Ok(()));
-    assert_eq!(requester.ended(), Some(Ended::Complete { sealed: false, whole: true, equal: false }));
+    assert_eq!(requester.ended(), Some(Ended::Complete { sealed: false, peer_is_complete: true, equal: false }));
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn a_state_that_the_peer_was_seen_to_have_is_not_sent_back() {
     requester.merged(Ok(()));
     assert_eq!(requester.reads[0].1, [key(0)]);
     requester.read(Ok(vec![state(b"newest")]));
-    assert_eq!(requester.ended(), Some(Ended::Complete { sealed: false, whole: true, equal: false }));
+    assert_eq!(requester.ended(), Some(Ended::Complete { sealed: false, peer_is_complete: true, equal: false }));
     assert_eq!(requester.comparison.moved().pushed, 0);
 }
 
@@ -388,7 +388,7 @@ fn answers_to_another_comparison_and_answers_that_come_twice_are_ignored() {
     requester.reply(SyncResponseBody::Fetched(vec![Stored::Damaged]));
     assert_eq!((requester.ended(), requester.merges.len()), (None, 1));
     requester.merged(Ok(()));
-    assert_eq!(requester.ended(), Some(Ended::Complete { sealed: false, whole: true, equal: false }));
+    assert_eq!(requester.ended(), Some(Ended::Complete { sealed: false, peer_is_complete: true, equal: false }));
 }
 
 #[test]

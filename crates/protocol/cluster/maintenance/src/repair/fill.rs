@@ -94,9 +94,9 @@ impl Fill {
         let again_us = if self.sealing { SEALING_US } else { REFRESH_US };
         let Some(source) = self.source(node) else { return };
         source.busy = false;
-        if let Ended::Complete { sealed, whole: complete, .. } = ended {
+        if let Ended::Complete { sealed, peer_is_complete, .. } = ended {
             source.caught_up = true;
-            source.complete |= complete;
+            source.complete |= peer_is_complete;
             source.drained |= sealed;
             source.not_before = if sealed { 0 } else { now.saturating_add(again_us) };
             self.error = None;

@@ -225,7 +225,7 @@ fn a_source_that_has_not_sealed_yet_is_compared_again_soon() {
     let compared = |fill: &mut Fill, sealed, now| {
         assert_eq!(fill.next(true, &both, now), [source]);
         fill.begun(source);
-        fill.ended(source, Ended::Complete { sealed, whole: true, equal: true }, now);
+        fill.ended(source, Ended::Complete { sealed, peer_is_complete: true, equal: true }, now);
     };
     fill.sealing();
     compared(&mut fill, false, S);
@@ -263,13 +263,13 @@ fn only_repeated_copy_failures_are_reported() {
     }
     assert_eq!(fill.error(), Some((NodeId(2), Ended::Silent)));
     fill.begun(NodeId(1));
-    fill.ended(NodeId(1), Ended::Complete { sealed: false, whole: true, equal: true }, S);
+    fill.ended(NodeId(1), Ended::Complete { sealed: false, peer_is_complete: true, equal: true }, S);
     assert_eq!(fill.error(), None);
 }
 
 #[test]
 fn an_emptied_home_refills_from_enough_complete_replicas_or_from_all() {
-    let ended = |complete| Ended::Complete { sealed: false, whole: complete, equal: true };
+    let ended = |complete| Ended::Complete { sealed: false, peer_is_complete: complete, equal: true };
     let others = || [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
     // Of N = 5, three are needed: a write with W = 3 reached one of any three.
     let mut fill = Fill::new(7, others());

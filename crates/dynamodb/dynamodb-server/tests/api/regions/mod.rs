@@ -23,6 +23,7 @@ use dynamo_table_layer::regions::{
     receiving::AdmitAll,
     replicator::{ReplicatorHost, Route, Settings, replicate},
 };
+use dynamo_table_layer::{DatabaseError, definition::Definition};
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 
@@ -109,6 +110,15 @@ fn status(node: &Node) -> regions::RegionStatus {
 
 fn switch_ttl(node: &Node, is_on: bool) {
     node.ok("UpdateTimeToLive", json!({"TimeToLiveSpecification": {"Enabled": is_on, "AttributeName": "until"}}));
+}
+
+/// Notes that the table was given a policy, and ignores it.
+fn ignore_policy(node: &Node) {
+    fn note(table: &mut Definition) -> Result<(), DatabaseError> {
+        table.extensions.has_ignored_policy = true;
+        Ok(())
+    }
+    node.run(|database, backend| database.catalog.change(backend, "things", &note).boxed()).unwrap();
 }
 
 /// An item that expires so many seconds after the start of the test. Two regions take 16 seconds to set up.

@@ -114,6 +114,19 @@ fn old_disks_bring_no_item_back_and_stay_closed_until_they_rejoin() {
 }
 
 #[test]
+fn a_rejoin_does_not_hide_an_ignored_policy() {
+    in_regions(|[eu, us], _, pass| {
+        ignore_policy(us);
+        pass(30);
+        go_back([eu, us], 3 * DAY_MS, pass);
+        pass(30);
+        rejoin(us, pass);
+        let is_ignored = |node: &Node| node.ok("DescribeTable", json!({}))["Table"]["ResourcePolicyIsIgnored"].take();
+        assert_eq!([is_ignored(eu), is_ignored(us)], [Json::Null, json!(true)]);
+    });
+}
+
+#[test]
 fn disks_that_are_only_hours_old_catch_up_by_themselves() {
     in_regions(|[eu, us], _, pass| {
         pass(30);

@@ -1,9 +1,8 @@
 //! Regions change their shared settings at the same time.
 
-use dynamo_table_layer::{DatabaseError, definition::Definition, regions::SettingTimes};
-use futures_util::FutureExt;
+use dynamo_table_layer::regions::SettingTimes;
 
-use super::{cut, in_regions, switch_ttl};
+use super::{cut, ignore_policy, in_regions, switch_ttl};
 use crate::support::{Json, Node, json, key, with};
 
 fn add_index(node: &Node, name: &str, kind: &str) {
@@ -57,12 +56,8 @@ fn a_changed_limit_undoes_no_other_setting_and_deletes_no_item() {
 
 #[test]
 fn the_settings_of_another_region_do_not_hide_an_ignored_policy() {
-    fn ignore_policy(table: &mut Definition) -> Result<(), DatabaseError> {
-        table.extensions.has_ignored_policy = true;
-        Ok(())
-    }
     in_regions(|[eu, us], _, pass| {
-        eu.run(|database, backend| database.catalog.change(backend, "things", &ignore_policy).boxed()).unwrap();
+        ignore_policy(eu);
         add_index(us, "by_g", "S");
         pass(20);
         assert_eq!(indexes(eu), json!(["by_g"]));

@@ -113,7 +113,7 @@ impl World {
         // Calls also wait for a majority, which nodes that still start do not give.
         if self.hosts.iter().filter_map(|host| host.node.as_deref()).any(Node::is_starting) {
             cover!("overload.calm_while_starting");
-            return;
+            return self.kernel.after(CALM_US, Event::FloodIsOver);
         }
         for (node, host) in (0..).zip(&self.hosts) {
             // A node that was paused needs time to catch up.

@@ -269,6 +269,7 @@ pub const FAULT_BRANCHES: &[(&str, &str)] = &[
     ("loss.version_forgotten", "a register that has lost most voters gives a version a second value"),
     ("node.start_after_slow_stop", "a restart has ended before the node has stopped"),
     ("overload.calm_while_starting", "a node still starts when no call should wait any more"),
+    ("loss.founder_gave_up_vote", "emptied founders have attested each other, and one hears of its first disk"),
     ("loss.epoch_forgotten", "emptied founders give an epoch a second ring"),
     ("loss.join_missed", "a new node finds during a loss that a surviving member has missed its join"),
     ("loss.partition_moved", "a lost home finds that its partitions have moved"),

@@ -75,16 +75,18 @@ pub fn after_join(seed: u64, shape: &mut Rng) -> Plan {
     let roles = rng.some_of(spare, spare.into());
     let (survivors, lost) = roles.split_at(1 + rng.below(u64::from(spare - 1) / 2) as usize);
     edit(&mut plan, joins, lost[0], Edit::Join { node: spare });
+    // If the survivors come late, the emptied founders have attested each other.
+    let back = at + if shape.permille(300) { shape.between(1_500, 3_500) } else { 100 };
     for node in survivors.iter().copied() {
         let from = joins - 500 + rng.below(2_000);
-        add(&mut plan, from, at + 100 - from, Fault::Crash { node, power: false });
+        add(&mut plan, from, back - from, Fault::Crash { node, power: false });
     }
     for node in lost.iter().copied() {
         add(&mut plan, at, rng.between(20, 2_000), Fault::Wipe { node });
     }
     let away = [Fault::Crash { node: spare, power: false }, cut(vec![spare], others(&plan, &[spare]), true)];
     add(&mut plan, at, rng.between(3_000, 12_000), rng.pick(&away).clone());
-    edit(&mut plan, at + rng.between(3_000, 6_000), survivors[0], Edit::AcceptLoss);
+    edit(&mut plan, back + rng.between(2_900, 5_900), survivors[0], Edit::AcceptLoss);
     if rng.permille(500) {
         edit(&mut plan, 25_000, survivors[0], Edit::Join { node: spare });
     }

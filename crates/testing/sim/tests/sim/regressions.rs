@@ -36,6 +36,10 @@ const FILES: &[(&str, &[&str])] = &[
     ),
     ("calls-waited-for-starting-nodes-after-a-flood", &["overload.calm_while_starting"]),
     ("each-side-of-a-cut-came-to-the-limit-of-siblings", &["put.siblings_of_two_sides"]),
+    (
+        "emptied-founders-changed-the-ring-without-a-node-that-had-joined",
+        &["loss.epoch_forgotten", "loss.join_forgotten", "loss.version_forgotten"],
+    ),
     ("emptied-homes-served-a-partition-that-had-moved", &["loss.partition_moved"]),
     ("items-were-handed-to-a-disk-that-was-then-lost", &["ring.handed_to_lost_disk", "ring.unsealed"]),
     ("the-bank-took-a-reported-loss-for-a-fault", &["loss.bank_excused"]),
@@ -45,16 +49,18 @@ const FILES: &[(&str, &[&str])] = &[
 const SEEDS: &[(&str, &[u64], &[&str])] = &[
     ("archive-faults", &[7_000_201], &["archive.commit_without_time", "archive.first_base_locked"]),
     ("archive-faults", &[7_000_534], &["archive.commit_without_time"]),
-    ("copy", &[222], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
+    ("copy", &[264], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
     ("index-faults", &[289_426_156_695_149], &["door.refused_after_pause"]),
     ("index-losses", &[15], &["door.refused_after_pause"]),
     ("long-life", &[1290], &["archive.span_after_loss"]),
     ("long-life", &[1583], &["ring.admitted_in_change"]),
     ("loss-after-join", &[32, 263, 275], &["loss.join_forgotten", "loss.write_lost"]),
-    ("loss-after-join", &[84, 442], &["loss.partition_moved", "loss.write_lost"]),
+    ("loss-after-join", &[87, 515], &["loss.partition_moved", "loss.write_lost"]),
     ("loss-after-join", &[48], &["loss.join_missed"]),
-    ("loss-after-join", &[240], &["loss.epoch_forgotten", "loss.join_forgotten"]),
-    ("loss-after-join", &[136], &["loss.sealed_partition_moved"]),
+    ("loss-after-join", &[87, 153], &["loss.founder_gave_up_vote", "loss.votes_recovered"]),
+    ("loss-after-join", &[596, 730], &["loss.votes_recovered"]),
+    ("loss-after-join", &[1160], &["loss.join_forgotten"]),
+    ("loss-after-join", &[522], &["loss.sealed_partition_moved"]),
     ("loss-most-disks", &[1, 248], &["loss.votes_recovered", "loss.write_lost"]),
     ("loss-most-disks", &[790, 1478, 1650, 4906], &["loss.only_replica_emptied", "loss.write_lost"]),
     ("loss-most-disks", &[74], &["loss.found_after_acceptance"]),
@@ -68,10 +74,8 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
 
 /// Runs that keep the plan of one seed, and draw their delays from another. After a drift, new delays for the same plan
 /// reach a rare branch far sooner than new plans do.
-const RETIMED: &[Retimed] = &[
-    Retimed { scenario: "loss-most-disks", plan_seed: 7971, seed: 1, branch: "loss.version_forgotten" },
-    Retimed { scenario: "one-fsync", plan_seed: 703_369_716_672_614, seed: 3, branch: "get.missed_lost_copy" },
-];
+const RETIMED: &[Retimed] =
+    &[Retimed { scenario: "one-fsync", plan_seed: 703_369_716_672_614, seed: 3, branch: "get.missed_lost_copy" }];
 
 struct Retimed {
     scenario: &'static str,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_item::{enum_codec, struct_codec};
-use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
+use dynamo_ring::{NodeId, Partition, register::Voter, ring_config::RingConfig};
 
 use super::ledger::{DiskId, Entry, Ledger};
 
@@ -98,6 +98,15 @@ impl Census<'_> {
         });
         let disks: Vec<DiskId> = lost.collect();
         (2 * disks.len() >= voters.len()).then_some(disks)
+    }
+
+    /// Whether most voters have answered from intact disks.
+    pub fn has_intact_majority(&self) -> bool {
+        let voters = self.config.voters();
+        let is_intact = |voter: &&Voter| {
+            self.reports.get(&voter.id).is_some_and(|report| report.is_intact() && report.voter == voter.incarnation)
+        };
+        2 * voters.iter().filter(is_intact).count() > voters.len()
     }
 
     /// What the ledger has to record. The replicas in the `earlier` ring configurations count, too.

@@ -109,6 +109,8 @@ pub(crate) struct LossWatch {
     forgotten: Option<Forgotten>,
     /// Whether the last round has found that the register has no majority.
     lacks_majority: bool,
+    /// Whether the last round has found a majority of voters on intact disks.
+    has_intact_majority: bool,
     /// One ring configuration of each epoch in which this disk may have served tables without being intact. It may have
     /// been outdated, and a partition's former replicas are a leader's majority if they have all lost their disks.
     served: BTreeMap<u64, Arc<RingConfig>>,
@@ -169,6 +171,11 @@ impl LossWatch {
     /// Whether the register is known to have no majority.
     pub(crate) fn lacks_majority(&self) -> bool {
         self.lacks_majority
+    }
+
+    /// Whether a majority of the voters is known to have intact disks. Only a replaced disk finds that out.
+    pub(crate) fn has_intact_majority(&self) -> bool {
+        self.has_intact_majority
     }
 
     /// Whether each peer that answers has this node's ledger.
@@ -468,6 +475,7 @@ impl LossWatch {
 
         reports.insert(node.me, self.report(node, facts));
         let census = Census { config: &node.ring_config, reports: &reports };
+        self.has_intact_majority = census.has_intact_majority();
         if census.is_current(version) {
             self.was_current = true;
             self.lacks_majority = census.lost_voters().is_some();

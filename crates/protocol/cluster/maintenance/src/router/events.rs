@@ -51,7 +51,9 @@ impl Maintenance {
 
         // The changes of the register that this node proposes for itself.
         let admissible = self.completeness.refilling() == 0 && !self.losses.lacks_majority();
-        let admission = self.admission.proposal(&self.view(), &self.registry, admissible, context.now);
+        let voters_are_intact = self.losses.has_intact_majority();
+        let admission =
+            self.admission.proposal(&self.view(), &self.registry, admissible, voters_are_intact, context.now);
         self.propose_own(admission, context);
         self.release.ask_to_be_released(&self.view(), &self.handed_off, context, &mut self.outbox);
         let renewal = self.adoption.recover_fenced_ring(&self.view(), context.now);
@@ -74,6 +76,11 @@ impl Maintenance {
         // The registry's effects.
         let mut out = Vec::new();
         match request {
+            // Even an old copy proves that a founder has had another disk. Emptied founders would attest each other
+            // while this node waits for its verdict.
+            MaintenanceRequest::Attest { incarnation } if self.registry.knows_other_disk(from, incarnation) => {
+                self.registry.on_attest(from, call, incarnation, &mut out)
+            }
             // An old copy must not answer these requests, and this disk may be one. It does answer requests that help
             // other nodes to learn about themselves.
             MaintenanceRequest::Vote(_) | MaintenanceRequest::Attest { .. } | MaintenanceRequest::Seal { .. }

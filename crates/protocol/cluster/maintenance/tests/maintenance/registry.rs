@@ -109,6 +109,19 @@ fn a_later_incarnation_never_votes_as_the_first_and_asks_to_be_admitted() {
 }
 
 #[test]
+fn an_objection_that_comes_after_the_majority_takes_the_vote_away() {
+    let mut registry = registry(5, &StoredRegister::default());
+    for id in [2, 3, 4] {
+        effects(|effects| registry.on_attested(NodeId(id), 70, effects));
+    }
+    assert!(registry.votes());
+    let emitted = effects(|effects| registry.on_attested(NodeId(5), 69, effects));
+    assert_eq!((registry.votes(), registry.to_admit()), (false, Some(70)));
+    let incarnations = put(&emitted, INCARNATIONS_KEY).map(|(_, value)| value);
+    assert!(!self::registry(5, &StoredRegister { incarnations, ..StoredRegister::default() }).votes());
+}
+
+#[test]
 fn a_node_notes_one_incarnation_of_another_and_says_so_once_its_disk_does() {
     let mut registry = registry(3, &StoredRegister::default());
     let emitted = effects(|effects| registry.on_attest(NodeId(2), 8, 41, effects));

@@ -51,6 +51,8 @@ pub struct MaintenanceTask {
     tasks: BTreeMap<u64, Task>,
     /// The newest epoch for which a fence was requested.
     fenced: u64,
+    /// Whether this process has last stored its disk as a founder's first.
+    is_attested: bool,
     /// The last version under which the node was seen to seal.
     pub(super) sealed_version: Option<u64>,
     pub(super) start: Start,
@@ -99,6 +101,7 @@ impl MaintenanceTask {
             forged_votes: ForgedVotes::new(known_bad),
             tasks: BTreeMap::new(),
             fenced: 0,
+            is_attested: false,
             sealed_version: None,
             start,
             reported_loss: None,

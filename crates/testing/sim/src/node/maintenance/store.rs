@@ -38,10 +38,14 @@ impl Node {
     fn note_store_request(&mut self, request: &mut StoreRequest, kernel: &mut Kernel) {
         match request {
             // The value begins with the attested incarnation, if there is one.
-            StoreRequest::Put { key: registry::INCARNATIONS_KEY, value }
-                if value.iter().take(8).any(|byte| *byte != 0) =>
-            {
-                cover!("ring.life_attested");
+            StoreRequest::Put { key: registry::INCARNATIONS_KEY, value } => {
+                let is_attested = value.iter().take(8).any(|byte| *byte != 0);
+                if is_attested {
+                    cover!("ring.life_attested");
+                } else if self.maintenance.is_attested {
+                    cover!("loss.founder_gave_up_vote");
+                }
+                self.maintenance.is_attested = is_attested;
             }
             StoreRequest::Put { key: dynamo_maintenance::CLEAR_KEY, .. } if !self.maintenance.start.empty => {
                 cover!("quarantine.over");

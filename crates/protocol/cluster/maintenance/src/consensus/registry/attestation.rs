@@ -37,6 +37,11 @@ pub(super) struct StoredIncarnations {
 }
 
 impl Registry {
+    /// Whether this node heard first of another incarnation of a founder.
+    pub fn knows_other_disk(&self, founder: NodeId, incarnation: u64) -> bool {
+        self.incarnations.get(&founder).is_some_and(|first| *first != incarnation)
+    }
+
     /// A node asks of which of its incarnations this one heard first.
     pub fn on_attest(&mut self, from: NodeId, call: u64, incarnation: u64, effects: &mut Vec<RegistryEffect>) {
         let known = self.incarnations.get(&from).copied();
@@ -57,8 +62,9 @@ impl Registry {
     /// A first member says of which incarnation of this node it heard first.
     pub fn on_attested(&mut self, from: NodeId, incarnation: u64, effects: &mut Vec<RegistryEffect>) {
         if incarnation != self.incarnation {
-            self.first_incarnation = Some(incarnation);
-        } else if self.ring_config.ring().member(from).is_some() {
+            return self.on_earlier_disk(incarnation, effects);
+        }
+        if self.ring_config.ring().member(from).is_some() {
             self.attestors.insert(from);
         }
         self.vote_if_attested(effects);

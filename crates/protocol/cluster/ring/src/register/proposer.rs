@@ -251,11 +251,13 @@ impl Proposer {
     /// Whether more promises must come, because the proof needs the value with the highest ballot, and `note_accepted`
     /// has left that out.
     ///
-    /// By (m) that can't be so once a majority of the known value's voters has promised. If it is so anyway, emptied
-    /// founders have chosen the known value under a ballot that another voter had passed. No promise would end that wait.
+    /// By (m) that can't be so once a majority of the known value's voters has promised. If it is so anyway, and some
+    /// voter has accepted the known value or a later one, emptied founders have chosen that under a ballot that another
+    /// voter had passed. No promise would end that wait.
     fn awaits_higher_ballot(&self) -> bool {
         let has_highest = self.newest.as_ref().map(|newest| newest.ballot) == self.highest_reported;
-        !has_highest && !self.votes.count(self.known.voters()).has_majority()
+        let is_confirmed = || self.newest.is_some() && self.votes.count(self.known.voters()).has_majority();
+        !has_highest && !is_confirmed()
     }
 
     /// All majorities of this phase have answered.

@@ -122,6 +122,8 @@ fn unclear_csv_is_refused(shell: &Shell) {
         (b"user,n,x\na,1,\"open\nb,2,x\n", "line 2: its quotes do not match"),
         (b"user,n,x\na,1,\"open\nb,2,\"x\"\n", "line 2: its quotes do not match"),
         (b"user,n\nZo\xeb,1\n", "CSV UTF-8"),
+        (b"user,n,x\na,1,cut\0\0\0", "line 2: it has a zero byte"),
+        (b"user,n\na,1\n\0b\0,\x002\0\n", "line 3: it has a zero byte"),
         (b"user;n\na;1,5\n", "a comma in a number"),
         (b"user;n\na;1.234\n", "may group thousands"),
         (b"user,n\na,1.23457E+11\n", "may have rounded"),
@@ -129,6 +131,8 @@ fn unclear_csv_is_refused(shell: &Shell) {
         shell.write("in.csv", file);
         shell.fails(&format!("dynamo import in.csv --table unclear {KEYS}"), 2, says);
     }
+    shell.write("in.json", b"{\"user\":\"Zo\xeb\",\"n\":1}\n");
+    shell.fails(&format!("dynamo import in.json --table unclear {KEYS}"), 2, "it is not valid UTF-8");
     shell.fails("dynamo export --table unclear", 2, "has no DynamoDB table");
 }
 

@@ -202,10 +202,18 @@ pub fn is_foreign(text: &[u8]) -> bool {
     })
 }
 
+/// Why a line in another encoding is refused.
+pub const NOT_UTF8: &str = "it is not valid UTF-8: save the file as UTF-8";
+
+/// Whether a line is in another encoding. One that is only cut short within a character is not.
+pub fn is_misencoded(text: &[u8]) -> bool {
+    str::from_utf8(text).is_err_and(|error| error.error_len().is_some())
+}
+
 /// Explains why a line is no record. It names the formats that users may take for this one.
 fn explain(text: &[u8], error: &serde_json::Error) -> String {
-    if str::from_utf8(text).is_err_and(|error| error.error_len().is_some()) {
-        return "it is not valid UTF-8: save the file as UTF-8".to_owned();
+    if is_misencoded(text) {
+        return NOT_UTF8.to_owned();
     }
     let names: BTreeMap<String, IgnoredAny> = match serde_json::from_slice(text) {
         Ok(names) => names,

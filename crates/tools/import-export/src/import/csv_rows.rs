@@ -296,6 +296,10 @@ impl Header {
     /// Turns a row into a line `{"Item": ...}`. An empty cell is a missing attribute.
     pub fn item(&self, row: &Row, declared: &Declared) -> Text {
         let cells = row.texts()?;
+        // Only our own CSV, which is exact, may mean such a character.
+        if self.style != Style::Typed && row.cells.as_slice().contains(&0) {
+            return Err("it has a zero byte, so it is damaged or no UTF-8: save the file as \"CSV UTF-8\"".to_owned());
+        }
         // A row may leave out the untitled columns at the end.
         let cells_min = self.titles.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
         if !(cells_min..=self.titles.len()).contains(&cells.len()) {

@@ -214,6 +214,7 @@ impl<'a> Decoder<'a> {
             Some(Ok((dynamo_item::Key { partition_key: key, sort_key }, item))) => {
                 Ok(line_of(Record { key, sort_key, values: vec![item], ..Record::default() }))
             }
+            Some(Err(_)) if line::is_misencoded(text) => Err(line::NOT_UTF8.to_owned()),
             Some(Err(_)) if line::is_foreign(text) => {
                 let key = self.target.format.as_ref().map(ItemFormat::show_schema).unwrap_or_default();
                 Err(format!("it is no item of this table, whose key is {key}"))

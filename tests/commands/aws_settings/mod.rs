@@ -2,4 +2,5 @@
 
 mod credentials;
 mod endpoints;
+mod gateway;
 mod mock;

@@ -19,8 +19,10 @@ pub fn parse(operation: Operation, response: &HttpResponse, server: &str) -> Res
         return Ok(response);
     }
     let is_cut_short = is_of_api || response.is_null() && matches!(body, [] | [b'{', ..]);
+    let message = format!("{server} answers with the status {status}");
     Err(match status {
-        429 | 500.. => Error::Unavailable(format!("{server} answers with the status {status}")),
+        429 => Error::Api { name: "ThrottlingException".to_owned(), message },
+        408 | 500.. => Error::Unavailable(message),
         _ if is_success && is_cut_short => Error::Unavailable(format!("{server} gives an incomplete answer")),
         _ => Error::Usage(format!("{server} is no DynamoDB API: check the endpoint")),
     })

@@ -64,6 +64,8 @@ impl NodeUrl {
     }
 }
 
+const MAY_BE_MADE: &str = "the change may or may not have been made; read it again";
+
 /// Whether a call changes nothing.
 pub fn only_reads(operation: Operation, parameters: &Value) -> bool {
     match operation {
@@ -186,7 +188,13 @@ impl Api {
         parameters: &Value,
     ) -> Result<Value, CallError> {
         let (url, response) = self.exchange(node, operation, parameters).await?;
-        Ok(response::parse(operation, &response, url.as_str())?)
+        match response::parse(operation, &response, url.as_str()) {
+            // A gateway may have passed the call on.
+            Err(Error::Unavailable(why)) if !only_reads(operation, parameters) => {
+                Err(Error::Unavailable(format!("{why}: {MAY_BE_MADE}")).into())
+            }
+            parsed => Ok(parsed?),
+        }
     }
 
     /// Makes a call, and repeats it as far as the mode allows.
@@ -263,8 +271,7 @@ impl Api {
                     failure = Error::Unavailable(format!("{given} does not answer ({}): {advice}", root_cause(&error)));
                 }
                 Err(error) => {
-                    let advice = "the change may or may not have been made; read it again";
-                    failure = Error::Unavailable(format!("{given} was lost ({}): {advice}", root_cause(&error)));
+                    failure = Error::Unavailable(format!("{given} was lost ({}): {MAY_BE_MADE}", root_cause(&error)));
                     self.preferred.store(at + 1, Ordering::Relaxed);
                     break;
                 }

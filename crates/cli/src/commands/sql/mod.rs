@@ -85,8 +85,11 @@ impl Command {
         let (mut all, unfinished) = statements::split(&script);
         all.extend(unfinished);
         for (done, statement) in all.iter().enumerate() {
-            let position =
-                format!("This was statement {} of {}, and only those before it have run", done + 1, all.len());
+            let position = format!(
+                "This was statement {} of {}. Those before it have run, and none after it",
+                done + 1,
+                all.len()
+            );
             self.execute(&api, statement, false)
                 .await
                 .map_err(|failure| if all.len() > 1 { failure.and(&position) } else { failure })?;

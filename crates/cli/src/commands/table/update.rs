@@ -64,9 +64,14 @@ impl Command {
             return Err(Failure::usage("nothing was changed: say what to change. --help lists the flags"));
         }
         for (done, Call { operation, parameters }) in calls.into_iter().enumerate() {
-            let fate =
-                if done == 0 { "Nothing was changed" } else { "Some changes were made: see `dynamo table describe`" };
-            api.call(operation, &parameters).await.map_err(|error| Failure::from(error).and(fate))?;
+            api.call(operation, &parameters).await.map_err(|error| {
+                let fate = match done {
+                    0 if error.0.is_unsure() => "See `dynamo table describe` for the table's state",
+                    0 => "Nothing was changed",
+                    _ => "Some changes were made: see `dynamo table describe`",
+                };
+                Failure::from(error).and(fate)
+            })?;
         }
         show::describe(&api, &self.name, self.output).await
     }

@@ -82,11 +82,13 @@ pub fn run_tool(command: &mut Command) -> io::Result<Output> {
     with_watchdog(4 * DEADLINE, child.id(), || child.wait_with_output())
 }
 
-/// A command that runs the calling test again in a child process. There, [`order`] returns `order`.
-pub fn this_test(order: impl AsRef<OsStr>) -> Command {
+/// A command that runs the calling test again in a child process. There, [`child_argument`] returns `argument`.
+pub fn this_test(argument: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     // With one thread, the harness would print the test's name at the start of the child's first line.
-    command.args(["--exact", thread::current().name().unwrap(), "--nocapture", "--test-threads=2"]).env(ORDER, order);
+    command
+        .args(["--exact", thread::current().name().unwrap(), "--nocapture", "--test-threads=2"])
+        .env(ORDER, argument);
     command
 }
 

@@ -55,6 +55,7 @@ let mut theirs = Store::new(shape, join);
         let built = Tree::build(shape, world.mine.states.iter().map(|(key, set)| (hash(key), hash(set))));
         prop_assert_eq!(&world.mine.tree, &built);
         world.begin(2, Purpose::Both, None, false);
-        prop_assert_eq!(world.run(&choices).ended, Ended::Complete { sealed: false, peer_is_complete: true, equal: true });
+        let complete = Ended::Complete { sealed: false, peer_is_complete: true, equal: true };
+        prop_assert_eq!(world.run(&choices).ended, complete);
     }
 }

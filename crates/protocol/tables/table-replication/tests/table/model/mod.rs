@@ -5,11 +5,13 @@
 //! these.
 //!
 //! A follower in the model copies each item. `traces` checks that the real one leaves out only items that are equal.
-//! The model checks which idempotency records have survived, and `attempts` which attempts may use them.
+//! The model checks which idempotency records have survived, and `attempts` which attempts may use them. `relays` has
+//! the clock of rule 7. Any replica may run for leader at any time here, so no demotion or timeout can do harm.
 
 #![expect(clippy::disallowed_types, reason = "nothing depends on the order of the set of states")]
 
 mod attempts;
+mod relays;
 mod state;
 mod steps;
 mod traces;

@@ -5425,7 +5425,7 @@ pub struct ReplicaRequest {
     /// The sender's ring epoch.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    #[prost(oneof = "replica_request::Request", tags = "3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "replica_request::Request", tags = "3, 4, 5, 6, 7, 8, 9")]
     pub request: ::core::option::Option<replica_request::Request>,
 }
 /// Nested message and enum types in `ReplicaRequest`.
@@ -5444,7 +5444,18 @@ pub mod replica_request {
         Table(super::TableMessage),
         #[prost(message, tag = "8")]
         Update(super::ForwardedUpdate),
+        #[prost(message, tag = "9")]
+        Health(super::HealthProbe),
     }
+}
+/// Measures how long the receiver takes to answer, from version 12 of the peer protocol on. A HealthReport answers it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HealthProbe {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HealthReport {
+    /// How long the node's disk takes at present, in microseconds. 0 if it is idle.
+    #[prost(uint64, tag = "1")]
+    pub disk_us: u64,
 }
 /// A maintenance message: a vote of the ring's register, a seal, or a comparison of partitions. The protocol crates
 /// define its encoding.
@@ -5533,7 +5544,7 @@ pub struct ForwardedUpdate {
 pub struct ReplicaReply {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "replica_reply::Reply", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "replica_reply::Reply", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub reply: ::core::option::Option<replica_reply::Reply>,
 }
 /// Nested message and enum types in `ReplicaReply`.
@@ -5555,6 +5566,8 @@ pub mod replica_reply {
         End(super::ReplicaEnd),
         #[prost(message, tag = "8")]
         Table(super::TableMessage),
+        #[prost(message, tag = "9")]
+        Health(super::HealthReport),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5722,7 +5735,7 @@ pub struct GossipVersion {
     #[prost(uint64, tag = "2")]
     pub number: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GossipNode {
     #[prost(bytes = "bytes", tag = "1")]
     pub id: ::prost::bytes::Bytes,
@@ -5792,6 +5805,42 @@ pub struct GossipNode {
     /// Whether its disk was created by a release whose clusters have ids.
     #[prost(bool, tag = "27")]
     pub has_new_disk: bool,
+    #[prost(message, repeated, tag = "30")]
+    pub complaints: ::prost::alloc::vec::Vec<GossipComplaint>,
+}
+/// What a node has found wrong with a peer, or with its link to that peer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GossipComplaint {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub peer: ::prost::bytes::Bytes,
+    /// Unset for a symptom of a later release.
+    #[prost(oneof = "gossip_complaint::Symptom", tags = "2, 3, 4, 5")]
+    pub symptom: ::core::option::Option<gossip_complaint::Symptom>,
+}
+/// Nested message and enum types in `GossipComplaint`.
+pub mod gossip_complaint {
+    /// Unset for a symptom of a later release.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Symptom {
+        #[prost(message, tag = "2")]
+        SlowAnswers(super::GossipSlowness),
+        #[prost(message, tag = "3")]
+        SlowDisk(super::GossipSlowness),
+        /// How often the peer has gone silent within two minutes.
+        #[prost(uint32, tag = "4")]
+        Outages(u32),
+        /// The peer does not answer, but another node reaches it.
+        #[prost(bool, tag = "5")]
+        Cut(bool),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GossipSlowness {
+    #[prost(uint32, tag = "1")]
+    pub took_ms: u32,
+    /// The median of the other nodes.
+    #[prost(uint32, tag = "2")]
+    pub usual_ms: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GossipDigest {

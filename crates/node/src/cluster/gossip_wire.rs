@@ -1,11 +1,15 @@
 //! Converts gossip's messages to and from protocol buffers. Invalid parts of received messages are dropped.
 
 use bytes::Bytes;
-use dynamo_gossip::{Bucket, BucketMode, BucketState, Digest, Disk, Load, Message, NodeInfo, Phase, Version};
+use dynamo_gossip::{
+    Bucket, BucketMode, BucketState, COMPLAINTS_MAX, Complaint, Digest, Disk, Load, Message, NodeInfo, Phase, Slowness,
+    Symptom, Version,
+};
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{
-    GossipAck, GossipBucket, GossipBuckets, GossipDelta, GossipDigest, GossipMessage, GossipNode, GossipPing,
-    GossipPingReply, GossipPingRequest, GossipVersion, gossip_digest::Entry, gossip_message::Message as Wire,
+    GossipAck, GossipBucket, GossipBuckets, GossipComplaint, GossipDelta, GossipDigest, GossipMessage, GossipNode,
+    GossipPing, GossipPingReply, GossipPingRequest, GossipSlowness, GossipVersion,
+    gossip_complaint::Symptom as WireSymptom, gossip_digest::Entry, gossip_message::Message as Wire,
 };
 
 /// A node id as 16 bytes.
@@ -110,6 +114,7 @@ fn node_to_wire((info, version): (NodeInfo, Version)) -> GossipNode {
         leftovers: info.handed_off,
         refilling: info.refilling,
         is_strained: info.is_strained,
+        complaints: info.complaints.into_iter().map(complaint_to_wire).collect(),
         has_new_disk: info.has_new_disk,
         protocol: info.protocol,
         protocol_lowest: info.protocol_lowest,
@@ -153,6 +158,7 @@ fn node_from_wire(node: GossipNode) -> Option<(NodeInfo, Version)> {
         handed_off: node.leftovers,
         refilling: node.refilling,
         is_strained: node.is_strained,
+        complaints: node.complaints.into_iter().filter_map(complaint_from_wire).take(COMPLAINTS_MAX).collect(),
         has_new_disk: node.has_new_disk,
         protocol: node.protocol,
         protocol_lowest: node.protocol_lowest,
@@ -163,6 +169,28 @@ fn node_from_wire(node: GossipNode) -> Option<(NodeInfo, Version)> {
         certificate_signed_by: node.certificate_signed_by,
     };
     Some((info, version_from_wire(node.version)))
+}
+
+fn complaint_to_wire(Complaint { peer, symptom }: Complaint) -> GossipComplaint {
+    let slowness = |Slowness { took_ms, usual_ms }| GossipSlowness { took_ms, usual_ms };
+    let symptom = match symptom {
+        Symptom::SlowAnswers(slow) => WireSymptom::SlowAnswers(slowness(slow)),
+        Symptom::SlowDisk(slow) => WireSymptom::SlowDisk(slowness(slow)),
+        Symptom::Outages { count } => WireSymptom::Outages(count),
+        Symptom::Cut => WireSymptom::Cut(true),
+    };
+    GossipComplaint { peer: id_to_wire(peer), symptom: Some(symptom) }
+}
+
+fn complaint_from_wire(complaint: GossipComplaint) -> Option<Complaint> {
+    let slowness = |GossipSlowness { took_ms, usual_ms }| Slowness { took_ms, usual_ms };
+    let symptom = match complaint.symptom? {
+        WireSymptom::SlowAnswers(slow) => Symptom::SlowAnswers(slowness(slow)),
+        WireSymptom::SlowDisk(slow) => Symptom::SlowDisk(slowness(slow)),
+        WireSymptom::Outages(count) => Symptom::Outages { count },
+        WireSymptom::Cut(_) => Symptom::Cut,
+    };
+    Some(Complaint { peer: id_from_wire(&complaint.peer)?, symptom })
 }
 
 /// Encodes a bucket for a peer, or for this node's disk.
@@ -233,6 +261,9 @@ mod tests {
 
     /// One message of each kind, with a value in every field.
     fn examples() -> Vec<Message> {
+        let slowness = Slowness { took_ms: 26, usual_ms: 27 };
+        let symptoms =
+            [Symptom::SlowAnswers(slowness), Symptom::SlowDisk(slowness), Symptom::Outages { count: 28 }, Symptom::Cut];
         let info = NodeInfo {
             id: NodeId(7),
             name: "node-1".into(),
@@ -249,6 +280,7 @@ mod tests {
             handed_off: 22,
             refilling: 23,
             is_strained: true,
+            complaints: symptoms.map(|symptom| Complaint { peer: NodeId(8), symptom }).into(),
             has_new_disk: true,
             protocol: 24,
             protocol_lowest: 22,

@@ -190,7 +190,7 @@ impl NodeApi {
 
     /// The name of a node for which bulk tasks slow down.
     pub fn strained_node(&self) -> Option<String> {
-        self.membership.with_gossip(|gossip| gossip.strained().map(|info| info.name.clone()))
+        self.membership.strained()
     }
 }
 

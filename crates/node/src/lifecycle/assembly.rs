@@ -192,6 +192,7 @@ fn build_membership(
     let intervals = MembershipSettings {
         round_us: config.gossip.interval_ms * 1000,
         silence_us: node.requests.settings.replica_us,
+        probation_max_us: dynamo_health::PROBATION_MAX_US,
     };
     let driver = MembershipDriver::new(gossip, membership::stored_buckets(&node.store), ring_config, intervals);
     let connect_timeout = Duration::from_millis(config.timeouts.connect_ms);

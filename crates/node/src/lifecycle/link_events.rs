@@ -12,7 +12,7 @@ use dynamo_node_drivers::{
 };
 use dynamo_peer_link::{Class, Lost};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::{ReplicaReply, TableMessage};
+use dynamo_wire::v1::{HealthReport, ReplicaReply, TableMessage};
 use tokio::sync::mpsc::OwnedPermit;
 
 use crate::{
@@ -72,8 +72,12 @@ impl ClientHost for &LinkRouter {
         self.membership.on_activity(peer);
     }
 
-    fn on_peer_failed(&mut self, peer: NodeId, lost: Lost) {
-        self.membership.on_failure(peer, lost);
+    fn on_peer_stream_end(&mut self, peer: NodeId, lost: Lost) {
+        self.membership.on_stream_end(peer, lost);
+    }
+
+    fn on_health_report(&mut self, peer: NodeId, report: HealthReport) {
+        self.membership.on_health_report(peer, report);
     }
 
     fn notify_handoff(&mut self, event: hinted_handoff::Event) {

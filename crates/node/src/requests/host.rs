@@ -138,6 +138,10 @@ impl ServerHost for NodeHost<'_> {
     fn maintenance_request(&mut self, request: PeerRequest<Self::ReplyPermit>) {
         self.node.maintenance.report(Event::Request(request));
     }
+
+    fn disk_us(&self) -> u64 {
+        self.node.store.disk_us()
+    }
 }
 
 impl Host for NodeHost<'_> {

@@ -18,6 +18,7 @@ use std::{
 };
 
 use dynamo_dynamodb_server::Database;
+use dynamo_health::Advice;
 use dynamo_item::{Ballot, Error, Request, Response, codec::Codec};
 use dynamo_maintenance::Maintenance;
 use dynamo_peer_link::{Class, Lost};
@@ -88,6 +89,11 @@ impl NodeTables {
     /// The node passes its partitions to other leaders from now on, as far as there are any.
     pub fn stop_leading(&self) {
         self.serving.store(false, Ordering::Relaxed);
+    }
+
+    /// Tells the machine which nodes to avoid.
+    pub fn set_advice(&self, advice: &Advice) {
+        self.driver.lock().set_advice(advice.clone());
     }
 
     /// The number of unfinished requests of clients.

@@ -13,6 +13,7 @@ pub(super) struct TableMetrics {
     read: Counter,
     history: Gauge,
     follower_reads: Counter,
+    relayed: Counter,
     deduplicated: Counter,
     retry_window: Gauge,
 }
@@ -30,7 +31,9 @@ impl TableMetrics {
         describe_gauge!("dynamo_table_history_bytes", "The size of the history of changes, by which homes catch up");
         describe_counter!("dynamo_table_retries_deduplicated_total", "Retries that got an earlier attempt's answer");
         describe_gauge!("dynamo_table_retry_window_seconds", "For how long this home has room to remember a write");
+        describe_counter!("dynamo_table_requests_relayed_total", "Requests that this node has passed on to a leader");
         Self {
+            relayed: counter!("dynamo_table_requests_relayed_total"),
             deduplicated: counter!("dynamo_table_retries_deduplicated_total"),
             retry_window: gauge!("dynamo_table_retry_window_seconds"),
             read: counter!("dynamo_table_catch_up_reads_total"),
@@ -61,6 +64,7 @@ impl TableMetrics {
             Event::Copied(items) => self.copied.increment(items as u64),
             Event::Read(items) => self.read.increment(items),
             Event::ReadAsFollower => self.follower_reads.increment(1),
+            Event::Relayed => self.relayed.increment(1),
             Event::Deduplicated => self.deduplicated.increment(1),
             Event::Damaged => tracing::warn!(
                 target: "dynamo_node::tables",

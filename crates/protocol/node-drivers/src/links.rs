@@ -1,12 +1,15 @@
 //! Passes what arrives on the links between nodes to the part of the node that it is for.
 //!
-//! Buckets, tables, hinted handoff and maintenance share the two streams to a peer. A new kind of message between nodes
-//! gets its route here. This module does not open streams, and does not look into the messages.
+//! Buckets, tables, hinted handoff, maintenance and health probes share the two streams to a peer. A new kind of message
+//! between nodes gets its route here. This module does not open streams, and does not look into the
+//! messages.
 
 use dynamo_bucket_requests::{Availability, Notice, hinted_handoff, replica};
 use dynamo_peer_link::{Class, Lost};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply::Reply, replica_request::Request};
+use dynamo_wire::v1::{
+    HealthReport, ReplicaReply, ReplicaRequest, TableMessage, replica_reply::Reply, replica_request::Request,
+};
 
 use crate::maintenance;
 
@@ -16,6 +19,8 @@ pub trait ServerHost: dynamo_bucket_requests::Host {
     fn table_request(&mut self, from: NodeId, request: TableMessage, permit: Self::ReplyPermit);
     /// Queues a request for the driver of maintenance.
     fn maintenance_request(&mut self, request: maintenance::PeerRequest<Self::ReplyPermit>);
+    /// How long the disk takes at present, by a [`Stopwatch`](dynamo_store::Stopwatch).
+    fn disk_us(&self) -> u64;
 }
 
 /// The node that has opened a stream to a peer. No method waits.
@@ -37,8 +42,10 @@ pub trait ClientHost {
 
     /// Calls [`membership::Driver::on_activity`](crate::membership::Driver::on_activity).
     fn on_peer_activity(&mut self, peer: NodeId);
-    /// Calls [`membership::Driver::on_failure`](crate::membership::Driver::on_failure).
-    fn on_peer_failed(&mut self, peer: NodeId, lost: Lost);
+    /// Calls [`membership::Driver::on_stream_end`](crate::membership::Driver::on_stream_end).
+    fn on_peer_stream_end(&mut self, peer: NodeId, lost: Lost);
+    /// Calls [`membership::Driver::on_health_report`](crate::membership::Driver::on_health_report).
+    fn on_health_report(&mut self, peer: NodeId, report: HealthReport);
     /// Queues an event for hinted handoff.
     fn notify_handoff(&mut self, event: hinted_handoff::Event);
     /// Queues an event for the driver of maintenance.
@@ -56,6 +63,10 @@ pub fn on_request<H: ServerHost>(from: NodeId, request: ReplicaRequest, permit: 
         Some(Request::Keep(message)) => {
             host.maintenance_request(maintenance::PeerRequest { from, id: request.id, body: message.question, permit });
         }
+        Some(Request::Health(_)) => {
+            let report = HealthReport { disk_us: host.disk_us() };
+            host.reply(permit, ReplicaReply { id: request.id, reply: Some(Reply::Health(report)) });
+        }
         _ => replica::serve(from, request, permit, host),
     }
 }
@@ -67,7 +78,7 @@ pub fn on_stream_open(peer: NodeId, class: Class, host: &mut impl ClientHost) {
         // If only the background stream was broken, the peer's state has not changed, and no other event would report
         // that it is reachable.
         Class::Background => {
-            if host.availability(peer) == Some(Availability::Up) {
+            if matches!(host.availability(peer), Some(Availability::Up | Availability::Suspect)) {
                 host.notify_handoff(hinted_handoff::Event::Reachable(peer, true));
             }
         }
@@ -76,9 +87,11 @@ pub fn on_stream_open(peer: NodeId, class: Class, host: &mut impl ClientHost) {
 
 /// A peer has replied.
 pub fn on_reply(peer: NodeId, class: Class, reply: ReplicaReply, host: &mut impl ClientHost) {
-    // Tables use both streams.
-    if let Some(Reply::Table(response)) = reply.reply {
-        return host.on_table_response(peer, response);
+    match reply.reply {
+        // Tables use both streams.
+        Some(Reply::Table(response)) => return host.on_table_response(peer, response),
+        Some(Reply::Health(report)) => return host.on_health_report(peer, report),
+        _ => {}
     }
     match class {
         Class::Foreground => host.on_bucket_reply(peer, reply),
@@ -95,7 +108,7 @@ pub fn on_stream_end(peer: NodeId, class: Class, lost: Lost, host: &mut impl Cli
     match class {
         Class::Foreground => {
             // Gossip comes first, so that the requests find the peer's new availability when they choose another node.
-            host.on_peer_failed(peer, lost);
+            host.on_peer_stream_end(peer, lost);
             host.on_bucket_stream_end(peer, lost);
         }
         Class::Background => {

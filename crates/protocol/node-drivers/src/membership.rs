@@ -1,5 +1,5 @@
-//! The driver of [`Gossip`] (§4.8). It runs the rounds, reports what the links observe, and updates what requests know
-//! about each peer and about the buckets.
+//! The driver of [`Gossip`] (§4.8) and of the health [`Monitor`]. It runs their rounds, reports what the links observe,
+//! and updates what requests know about each peer and about the buckets.
 //!
 //! The driver does not encode messages, and does not know how they travel.
 
@@ -7,9 +7,14 @@ use dynamo_bucket_requests::{Availability, hinted_handoff};
 use dynamo_gossip::{
     Bucket, BucketTable, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase, Target,
 };
-use dynamo_peer_link::Lost;
-use dynamo_ring::{NodeId, ring_config::RingConfig};
+use dynamo_health::{Advice, Monitor, Verdict};
+use dynamo_peer_link::{Lost, Unsent};
+use dynamo_ring::{NodeId, Ring, ring_config::RingConfig};
 use dynamo_store::DiskState;
+use dynamo_wire::{
+    PEER_PROTOCOL_HEALTH,
+    v1::{HealthProbe, HealthReport, ReplicaRequest, replica_request::Request},
+};
 
 /// How often the host calls [`Driver::on_time`].
 pub const POLL_US: u64 = 100_000;
@@ -28,6 +33,8 @@ pub trait Host {
     fn random(&mut self) -> u64;
     /// Whether the disk takes writes.
     fn disk_state(&self) -> DiskState;
+    /// How long the disk takes at present, by a [`Stopwatch`](dynamo_store::Stopwatch).
+    fn disk_us(&self) -> u64;
     /// What the node stores.
     fn load(&self) -> Load;
     /// Whether the node has links to this peer. It has none to itself.
@@ -39,6 +46,12 @@ pub trait Host {
     /// host may drop the message, because the next round repeats it. It later calls [`Driver::on_activity`] for the
     /// node that has taken the message, or [`Driver::on_failure`] for the one with the id.
     fn send(&mut self, address: String, id: Option<NodeId>, message: Message);
+    /// Queues a probe on the foreground stream to a peer. The host later calls [`Driver::on_health_report`] or
+    /// [`Driver::on_stream_end`].
+    ///
+    /// # Errors
+    /// The peer will never get the probe.
+    fn send_probe(&mut self, peer: NodeId, probe: ReplicaRequest) -> Result<(), Unsent>;
     /// Stores the list of buckets. A failure does no harm, because the node learns the list again from its peers.
     fn save_buckets(&mut self, buckets: &BucketTable);
 
@@ -46,6 +59,10 @@ pub trait Host {
     fn set_own_availability(&mut self, availability: Availability);
     /// Sets the state of a peer with links, and the address of those links.
     fn set_peer(&mut self, peer: &NodeInfo, availability: Availability);
+    /// Passes the advice to the driver of tables.
+    fn set_advice(&mut self, advice: &Advice);
+    /// The verdict on the cluster's health has changed. The host reports it to people and to load balancers.
+    fn set_verdict(&mut self, verdict: &Verdict, gossip: &Gossip);
     /// Replaces the list of buckets that requests use.
     fn set_buckets(&mut self, buckets: &BucketTable);
     /// Sets whether that list is complete: a bucket that is not in it does not exist.
@@ -93,11 +110,17 @@ pub struct Settings {
     pub round_us: u64,
     /// A peer counts as failed if requests have waited this long without any reply.
     pub silence_us: u64,
+    /// See [`dynamo_health::PROBATION_MAX_US`].
+    pub probation_max_us: u64,
 }
 
-/// A node's [`Gossip`], and the time of its next round.
+/// A node's [`Gossip`] with the time of its next round, and what the node knows of the cluster's health.
 pub struct Driver {
     machine: Gossip,
+    monitor: Monitor,
+    verdict: Verdict,
+    advice: Advice,
+    ring: Ring,
     settings: Settings,
     next_round_us: u64,
 }
@@ -109,7 +132,27 @@ impl Driver {
         machine.restore_buckets(stored_buckets);
         // The only effect is that the list has changed, and `start` publishes it anyway.
         machine.adopt_buckets(ring_config, &mut Effects::new());
-        Self { machine, settings, next_round_us: 0 }
+        let health =
+            dynamo_health::Settings { protocol_min: PEER_PROTOCOL_HEALTH, probation_max_us: settings.probation_max_us };
+        Self {
+            monitor: Monitor::new(machine.me(), health),
+            machine,
+            verdict: Verdict::default(),
+            advice: Advice::default(),
+            ring: ring_config.ring().clone(),
+            settings,
+            next_round_us: 0,
+        }
+    }
+
+    /// The sick nodes and the bad links.
+    pub fn verdict(&self) -> &Verdict {
+        &self.verdict
+    }
+
+    /// A node for whose strain the background tasks slow down. They wait for a demoted node as little as for a dead one.
+    pub fn strained(&self) -> Option<&NodeInfo> {
+        self.machine.strained().find(|info| !self.verdict.is_demoted(info.id))
     }
 
     /// The machine, to read its state.
@@ -134,6 +177,7 @@ impl Driver {
                 self.on_activity(peer, host);
             }
         }
+        self.watch_health(host);
 
         if now >= self.next_round_us {
             self.next_round_us = now + self.settings.round_us;
@@ -142,6 +186,43 @@ impl Driver {
             self.step(host, |machine, now, effects| machine.on_tick(now, random, effects));
             host.round_ended(&self.machine);
         }
+    }
+
+    /// Sends the probes that are due. After each round of the monitor, it publishes the complaints and judges again.
+    fn watch_health(&mut self, host: &mut impl Host) {
+        let now = host.now_us();
+        if let Some(complaints) = self.monitor.end_round(&self.ring, &self.machine, now) {
+            self.machine.set_self(|info| info.complaints = complaints);
+            let verdict = Verdict::of(self.machine.me(), &self.ring, &self.machine);
+            if verdict != self.verdict {
+                host.set_verdict(&verdict, &self.machine);
+                self.verdict = verdict;
+            }
+        }
+
+        // The id 0 belongs to no request of buckets, and the epoch 0 says nothing about the ring.
+        let probe = || ReplicaRequest { id: 0, epoch: 0, request: Some(Request::Health(HealthProbe {})) };
+        self.monitor.on_time(host.disk_us(), now, |peer| host.send_probe(peer, probe()).is_ok());
+
+        let advice = self.monitor.advice(&self.verdict);
+        if advice != self.advice {
+            host.set_advice(&advice);
+            let before = std::mem::replace(&mut self.advice, advice);
+            if before.avoided != self.advice.avoided {
+                self.publish_peers(host);
+            }
+        }
+    }
+
+    /// A peer has answered a probe.
+    pub fn on_health_report(&mut self, peer: NodeId, report: HealthReport, host: &mut impl Host) {
+        self.monitor.on_answer(peer, report.disk_us, host.now_us());
+    }
+
+    /// The foreground stream to a peer has ended, or could not be opened.
+    pub fn on_stream_end(&mut self, peer: NodeId, lost: Lost, host: &mut impl Host) {
+        self.monitor.on_stream_end(peer);
+        self.on_failure(peer, lost, host);
     }
 
     /// A message from a peer has arrived.
@@ -163,6 +244,7 @@ impl Driver {
 
     /// The node has adopted another ring configuration, and has links to its members.
     pub fn on_ring_changed(&mut self, version: u64, ring_config: &RingConfig, host: &mut impl Host) {
+        self.ring = ring_config.ring().clone();
         self.step(host, |machine, _, effects| machine.adopt_buckets(ring_config, effects));
         self.refresh_and_set_self(host, |info| {
             info.ring_epoch = ring_config.ring().epoch();
@@ -269,8 +351,11 @@ impl Driver {
             host.notify_maintenance(info.id, info.ring_version);
             if host.has_links(info.id) {
                 let availability = Availability::of(detector.state(), info);
-                host.set_peer(info, availability);
-                host.notify_handoff(hinted_handoff::Event::Reachable(info.id, availability == Availability::Up));
+                let is_up = availability == Availability::Up;
+                // Requests treat a peer that they avoid as a suspect. It still gets its hints.
+                let is_avoided = is_up && self.advice.avoided.contains(&info.id);
+                host.set_peer(info, if is_avoided { Availability::Suspect } else { availability });
+                host.notify_handoff(hinted_handoff::Event::Reachable(info.id, is_up));
             }
         }
     }

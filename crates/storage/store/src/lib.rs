@@ -36,6 +36,7 @@ mod plan;
 mod reads;
 pub mod record;
 mod space;
+mod stopwatch;
 mod store;
 pub mod tables;
 mod trees;
@@ -48,6 +49,7 @@ pub use highwater::HighWater;
 pub use key::{KeyError, KeyParts, RecordKey, tree_hash};
 pub use reads::RangeRead;
 pub use space::{Room, SpaceProbe, disk_probe};
+pub use stopwatch::Stopwatch;
 pub use store::{
     Applied, Busy, CompactionPhase, CompactionStatus, Completion, Durability, HintEntry, Hinted, Identity, Op,
     OpOutcome, Read, RecordFound, ScanEntry, Settings, Store,

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use dynamo_bucket_requests::{Availability, buckets::BucketSettings, hinted_handoff};
 use dynamo_gossip::{BucketTable, Gossip, Load, Message, NodeInfo, PeerState};
+use dynamo_health::{Advice, Verdict};
 use dynamo_node_drivers::{
     maintenance,
     membership::{Host, StreamActivity},
 };
-use dynamo_peer_link::Class;
+use dynamo_peer_link::{Class, Unsent};
 use dynamo_ring::NodeId;
 use dynamo_store::{DiskState, StoreError};
+use dynamo_wire::v1::ReplicaRequest;
 use tokio::task::JoinHandle;
 
 use super::Membership;
@@ -40,6 +42,10 @@ impl Host for MembershipHost<'_> {
 
     fn disk_state(&self) -> DiskState {
         self.node().store.counters().disk()
+    }
+
+    fn disk_us(&self) -> u64 {
+        self.node().store.disk_us()
     }
 
     fn load(&self) -> Load {
@@ -76,6 +82,10 @@ impl Host for MembershipHost<'_> {
         self.deliveries.push(delivery);
     }
 
+    fn send_probe(&mut self, peer: NodeId, probe: ReplicaRequest) -> Result<(), Unsent> {
+        self.node().cluster.view().link(peer, Class::Foreground).ok_or(Unsent)?.send(probe)
+    }
+
     fn save_buckets(&mut self, table: &BucketTable) {
         let stored = self.membership.store_buckets(table);
         self.node().runtime.spawn(async move {
@@ -109,6 +119,14 @@ impl Host for MembershipHost<'_> {
             links.foreground.reconnect_now();
             links.background.reconnect_now();
         }
+    }
+
+    fn set_advice(&mut self, advice: &Advice) {
+        self.node().tables.set_advice(advice);
+    }
+
+    fn set_verdict(&mut self, verdict: &Verdict, _: &Gossip) {
+        self.membership.verdict.send_replace(verdict.clone());
     }
 
     fn set_buckets(&mut self, table: &BucketTable) {

@@ -9,12 +9,15 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_gossip::{Bucket, BucketTable, Founding, Gossip, Load, Message, Phase};
+use dynamo_health::Verdict;
 use dynamo_maintenance::admin::{edits::KnownNode, unheard::Unheard};
 use dynamo_node_drivers::membership::{Driver, POLL_US, Upkeep};
 use dynamo_peer_link::Lost;
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_store::{Op, StoreError};
-use dynamo_wire::v1::{GossipBuckets, GossipEnvelope, GossipReceipt, gossip_client::GossipClient, gossip_message};
+use dynamo_wire::v1::{
+    GossipBuckets, GossipEnvelope, GossipReceipt, HealthReport, gossip_client::GossipClient, gossip_message,
+};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::{
@@ -47,6 +50,7 @@ pub struct Membership {
     driver: Mutex<Driver>,
     /// Locked only while `driver` is.
     unheard: Mutex<Unheard>,
+    verdict: watch::Sender<Verdict>,
     pub(super) node: Arc<LocalNode>,
     my_address: String,
     connect_timeout: Duration,
@@ -69,6 +73,7 @@ impl Membership {
         let membership = Arc::new(Self {
             driver: Mutex::new(driver),
             unheard: Mutex::new(unheard),
+            verdict: watch::Sender::default(),
             node,
             my_address,
             connect_timeout,
@@ -107,8 +112,28 @@ impl Membership {
     }
 
     /// A peer could not be reached.
-    pub fn on_failure(self: &Arc<Self>, id: NodeId, lost: Lost) {
+    fn on_failure(self: &Arc<Self>, id: NodeId, lost: Lost) {
         self.drive(|driver, host| driver.on_failure(id, lost, host));
+    }
+
+    /// The foreground stream to a peer has ended, or could not be opened.
+    pub fn on_stream_end(self: &Arc<Self>, id: NodeId, lost: Lost) {
+        self.drive(|driver, host| driver.on_stream_end(id, lost, host));
+    }
+
+    /// A peer has answered a probe.
+    pub fn on_health_report(self: &Arc<Self>, id: NodeId, report: HealthReport) {
+        self.drive(|driver, host| driver.on_health_report(id, report, host));
+    }
+
+    /// The sick nodes and the bad links, as this node sees them.
+    pub fn verdict(&self) -> watch::Receiver<Verdict> {
+        self.verdict.subscribe()
+    }
+
+    /// The name of the node for whose strain the background tasks slow down.
+    pub fn strained(&self) -> Option<String> {
+        self.driver.lock().strained().map(|info| info.name.clone())
     }
 
     /// Changes this node's phase, and tells all peers at once.

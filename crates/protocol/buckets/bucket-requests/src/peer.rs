@@ -11,7 +11,7 @@ pub enum Availability {
     Down = 1,
     /// Its disk takes only deletions, or nothing.
     ReadOnly = 2,
-    /// Answered slowly of late. It gets requests only if too few other nodes are left.
+    /// Answered slowly of late, or is sick. It gets requests only if too few other nodes are left.
     Suspect = 3,
 }
 

@@ -22,5 +22,5 @@ mod probes;
 pub use detector::{Detector, Failure, PeerState};
 pub use dynamo_ring::buckets::{BUCKETS_MAX, Bucket, BucketMode, BucketState, BucketTable, Creation, DELETIONS_MAX};
 pub use machine::{Effect, Effects, Founding, Gossip, Settings, Target};
-pub use member::{Disk, Load, NodeInfo, Phase, Version};
+pub use member::{COMPLAINTS_MAX, Complaint, Disk, Load, NodeInfo, Phase, Slowness, Symptom, Version};
 pub use message::{Digest, Message};

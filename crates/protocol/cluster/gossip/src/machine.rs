@@ -369,6 +369,11 @@ impl Gossip {
         }
     }
 
+    /// This node.
+    pub fn me(&self) -> NodeId {
+        self.nodes.my_id()
+    }
+
     /// What this node thinks of a peer (§4.8.3). It thinks of itself that it is up.
     pub fn state(&self, id: NodeId) -> PeerState {
         match self.nodes.get(id) {
@@ -392,10 +397,10 @@ impl Gossip {
             .map(|(info, _)| info.id)
     }
 
-    /// A strained node: this one, or a peer that is up. A peer that is down does not count, because it can't publish
+    /// The strained nodes: this one, or peers that are up. A peer that is down does not count, because it can't publish
     /// that its strain is over.
-    pub fn strained(&self) -> Option<&NodeInfo> {
-        self.members().map(|(info, _)| info).find(|info| info.is_strained && self.state(info.id) == PeerState::Up)
+    pub fn strained(&self) -> impl Iterator<Item = &NodeInfo> {
+        self.members().map(|(info, _)| info).filter(|info| info.is_strained && self.state(info.id) == PeerState::Up)
     }
 
     /// The nodes to which this one needs links while it uses a version of the ring configuration: its members, those

@@ -43,6 +43,43 @@ pub struct Load {
     pub clock_skew_s: i64,
 }
 
+/// The most complaints that a node publishes.
+pub const COMPLAINTS_MAX: usize = 32;
+
+/// What a node has found wrong with a peer, or with its link to that peer (docs/internals/HEALTH.md).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Complaint {
+    /// The node that it has measured.
+    pub peer: NodeId,
+    /// What it has measured.
+    pub symptom: Symptom,
+}
+
+/// The evidence of a complaint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Symptom {
+    /// The peer answers much later than the others.
+    SlowAnswers(Slowness),
+    /// The peer's disk takes much longer than those of the others.
+    SlowDisk(Slowness),
+    /// The peer keeps going silent for a second or more.
+    Outages {
+        /// How often it has done so within two minutes.
+        count: u32,
+    },
+    /// The peer does not answer, but another node reaches it.
+    Cut,
+}
+
+/// How slow a peer is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Slowness {
+    /// The peer's time.
+    pub took_ms: u32,
+    /// The median of the others.
+    pub usual_ms: u32,
+}
+
 /// What a node says about itself (§4.8.1). Only the node itself changes it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeInfo {
@@ -77,6 +114,8 @@ pub struct NodeInfo {
     pub refilling: u32,
     /// Whether its store falls behind its writes: they wait long, or its merges are late.
     pub is_strained: bool,
+    /// What it has found wrong with its peers.
+    pub complaints: Vec<Complaint>,
     /// Whether its disk was created by a release whose clusters have ids.
     pub has_new_disk: bool,
     /// The newest version of the protocol between nodes that it speaks. 0 means that it has not said.

@@ -1,5 +1,5 @@
 //! Takes a client's request to the partition's leader (TABLES.md, "Replication", rules 6 and 7). Any node does this,
-//! also one that is no replica.
+//! also one that is no replica. [`route`](crate::route) chooses where each attempt goes.
 //!
 //! The coordinator repeats a write only if it knows that the last attempt wrote nothing. Requests wait here during an
 //! election, and never at a replica.
@@ -9,15 +9,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_item::{Action, Ballot, Error, LogPosition, Request, Response};
+use dynamo_item::{Ballot, Error, LogPosition, Request, Response};
 use dynamo_ring::{NodeId, Partition, Ring};
 
 use crate::{
     Attempts,
     effect::Effect,
-    message::{Health, Moment, ReplicationRequest, Served},
+    message::{Moment, ReplicationRequest, Served},
     node::{Node, PendingRequest, ReplyTo},
     replica::Replica,
+    route::{Destination, destination},
 };
 
 /// How long a forwarded write may travel at first. It doubles each time that the leader finds it too late.
@@ -27,8 +28,6 @@ const ATTEMPTS_WITHOUT_PAUSE: u32 = 3;
 /// The pause before a later attempt doubles with every second attempt, up to the limit.
 const PAUSE_UNIT_US: u64 = 1_000;
 const PAUSE_DOUBLINGS_MAX: u32 = 6;
-/// Two nodes may name each other as the leader. So one in so many attempts goes to the next replica instead.
-const ATTEMPTS_PER_REPLICA: u32 = 3;
 /// After this time, an eventually consistent read accepts a state older than one that this node has shown.
 const FRESH_US: u64 = 300_000;
 /// A request fails after this time if most replicas seem to be down. The client then tries another node sooner.
@@ -53,14 +52,6 @@ struct Pending {
     unknown_after: Option<u64>,
     /// The error for the client, if no attempt succeeds.
     last_error: Error,
-}
-
-/// Where an attempt goes.
-struct Destination {
-    /// `None` if all replicas are down.
-    replica: Option<NodeId>,
-    /// Whether it is a read that this node spreads by [`replica_for_reads`].
-    is_spread_read: bool,
 }
 
 /// What the coordinator has learnt about a partition from earlier requests.
@@ -144,33 +135,27 @@ impl Coordinator {
 
         let route = self.routes.get(&partition).copied().unwrap_or_default();
         let at_least = if age < FRESH_US { route.seen } else { LogPosition::default() };
-        let destination = pending.destination(ring, route, own_replica.as_deref(), node);
+        let destination =
+            destination(&pending.request, pending.attempts, route.leader, own_replica.as_deref(), ring, node);
         pending.attempts += 1;
-        if let Some(last) = destination.replica {
+        if let Some(Destination { replica: last, .. }) = destination {
             let first = pending.destinations.map_or(last, |destinations| destinations.first);
             pending.destinations = Some(Attempts { first, last, last_after_us: age, count: pending.attempts });
         }
 
-        match (destination.replica, own_replica) {
-            (Some(to), own_replica) if to != node.me() => {
-                let promised = own_replica.and_then(|replica| replica.promise_as_voter(node));
-                let before = if destination.is_spread_read {
-                    // With a read, any time means that only a replica that is up to date should answer.
-                    Some(node.clock())
-                } else {
-                    pending.start_window(to, node)
-                };
-                let forward =
-                    ReplicationRequest::Forward { request: pending.request.clone(), at_least, before, promised };
-                node.call(to, partition, forward, PendingRequest::Forward { request: id });
+        match (destination, own_replica) {
+            (Some(to), own_replica) if to.replica != node.me() => {
+                pending.send(id, to, at_least, own_replica.as_deref(), node);
             }
-            (Some(_), Some(replica)) => pending.serve_here(id, at_least, replica, node),
+            (Some(to), Some(replica)) if !to.needs_touch || replica.is_in_touch(node) => {
+                pending.serve_here(id, at_least, replica, node);
+            }
             _ => self.retry(id, node),
         }
         Ok(())
     }
 
-    /// A replica has answered an attempt.
+    /// A replica has answered an attempt, or a relay has for it.
     pub fn on_served(&mut self, id: u64, from: NodeId, served: Served, node: &mut Node) {
         let Some(pending) = self.pending.get_mut(&id) else { return };
         let route = self.routes.entry(pending.request.partition).or_default();
@@ -257,59 +242,31 @@ fn pause_us(attempts: u32) -> u64 {
     PAUSE_UNIT_US << (attempts / 2).min(PAUSE_DOUBLINGS_MAX)
 }
 
-/// The replica that a member asks first for eventually consistent reads. `None` if it is a replica itself, or no
-/// member.
-///
-/// The members are spread evenly over the replicas of their zone, or else over all replicas.
-pub(crate) fn replica_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
-    let members = ring.members();
-    let replica_indexes = &ring.walk_ids(partition)[..ring.replicas()];
-    let own_index = members.binary_search_by_key(&me, |member| member.id).ok()?;
-    if replica_indexes.contains(&(own_index as u16)) {
-        return None;
-    }
-
-    // The rank among the members that are no replicas.
-    let rank = own_index - replica_indexes.iter().filter(|index| usize::from(**index) < own_index).count();
-    // The first replica comes last, because it usually leads.
-    let choice = rank + 1;
-    let replicas = || replica_indexes.iter().map(|index| &members[usize::from(*index)]);
-    let in_own_zone = || replicas().filter(|replica| replica.zone == members[own_index].zone);
-    let replica = match in_own_zone().count() {
-        0 => replicas().nth(choice % replica_indexes.len()),
-        count => in_own_zone().nth(choice % count),
-    };
-    replica.map(|replica| replica.id)
-}
-
 impl Pending {
-    /// Chooses the replica for the next attempt.
-    fn destination(&self, ring: &Ring, route: Route, own_replica: Option<&Replica>, node: &Node) -> Destination {
-        let partition = Partition(self.request.partition);
-        let mut reachable = ring.preference_list(partition);
-        reachable.retain(|replica| !node.peers.is_down(*replica));
-
-        // Any replica may answer an eventually consistent read (rule 6), so the first attempt spares the leader.
-        if self.attempts == 0 && self.request.is_eventual() {
-            if own_replica.is_some_and(Replica::is_up_to_date) {
-                return Destination { replica: Some(node.me()), is_spread_read: false };
-            }
-            if matches!(self.request.action, Action::Get(_) | Action::Query(_) | Action::Scan { .. } | Action::Count)
-                && let Some(replica) = replica_for_reads(ring, partition, node.me())
-                && reachable.contains(&replica)
-                && node.health(replica) == Health::Ready
-            {
-                return Destination { replica: Some(replica), is_spread_read: true };
-            }
+    /// Sends an attempt to another node.
+    fn send(
+        &mut self,
+        id: u64,
+        to: Destination,
+        at_least: LogPosition,
+        own_replica: Option<&Replica>,
+        node: &mut Node,
+    ) {
+        let partition = self.request.partition;
+        let request = self.request.clone();
+        // With a read, any time means that only a replica in touch with its leader should answer.
+        let before = if to.needs_touch { Some(node.clock()) } else { self.start_window(to.replica, node) };
+        let pending = PendingRequest::Forward { request: id, to: to.replica };
+        if let Some(relay) = to.relay {
+            // The leader's clock comes by the relay, and is kept only for a peer that is in use.
+            node.peers.on_call(to.replica, 0, node.now);
+            let leader = to.replica;
+            node.call(relay, partition, ReplicationRequest::Relay { leader, request, at_least, before }, pending);
+        } else {
+            let promised = own_replica.and_then(|replica| replica.promise_as_voter(node));
+            let forward = ReplicationRequest::Forward { request, at_least, before, promised };
+            node.call(to.replica, partition, forward, pending);
         }
-
-        let skips_leader = (self.attempts + 1).is_multiple_of(ATTEMPTS_PER_REPLICA);
-        let leader = own_replica.and_then(|replica| replica.leader(node)).or(route.leader);
-        let replica = match leader {
-            Some(leader) if !skips_leader && reachable.contains(&leader) => Some(leader),
-            _ => reachable.iter().copied().cycle().nth((self.attempts / ATTEMPTS_PER_REPLICA) as usize),
-        };
-        Destination { replica, is_spread_read: false }
     }
 
     /// Returns the time on the receiver's clock after which a forwarded write must not begin (rule 7).
@@ -366,53 +323,6 @@ impl Pending {
             Error::TimedOut
         } else {
             self.last_error
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use dynamo_ring::{Member, PartitionCount};
-
-    use super::*;
-
-    fn zone(node: NodeId) -> String {
-        format!("z{}", node.0 % 3)
-    }
-
-    fn ring_of(nodes: u128) -> Ring {
-        let member = |id: NodeId| Member { id, name: id.0.to_string(), zone: zone(id), weight: 1 };
-        let members = (1..=nodes).map(NodeId).map(member).collect();
-        Ring::bootstrap(3, PartitionCount::try_from(64).unwrap(), members).unwrap()
-    }
-
-    #[test]
-    fn a_member_reads_in_its_own_zone() {
-        for nodes in 4..=20 {
-            let ring = ring_of(nodes);
-            for partition in ring.partitions().iter() {
-                for me in (1..=nodes).map(NodeId).filter(|me| !ring.is_replica(partition, *me)) {
-                    assert_eq!(replica_for_reads(&ring, partition, me).map(zone), Some(zone(me)));
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn no_replica_gets_the_reads_of_more_than_half_of_the_nodes() {
-        for nodes in 3..=20 {
-            let ring = ring_of(nodes);
-            for partition in ring.partitions().iter() {
-                let mut readers = BTreeMap::<NodeId, u128>::new();
-                for me in (1..=nodes).map(NodeId) {
-                    *readers.entry(replica_for_reads(&ring, partition, me).unwrap_or(me)).or_default() += 1;
-                }
-                assert!(
-                    readers
-                        .iter()
-                        .all(|(replica, count)| ring.is_replica(partition, *replica) && *count <= nodes.div_ceil(3))
-                );
-            }
         }
     }
 }

@@ -11,9 +11,11 @@
 //! | the store has applied or finished an operation | [`Driver::on_applied`], [`Driver::on_stored`] |
 //! | [`Tables::tick_us`] has passed, or [`Host::tick_now`] was called | [`Driver::on_time`] |
 //! | maintenance has had a tick, or has adopted a ring | [`Driver::exchange`] |
+//! | the health monitor's advice has changed | [`Driver::set_advice`] |
 //!
 //! The driver does not encode messages, so that a host with threads can do that outside of its lock.
 
+use dynamo_health::Advice;
 use dynamo_item::{Ballot, Error, Request, Response, log::Logged};
 use dynamo_maintenance::Maintenance;
 use dynamo_peer_link::{Class, Lost, Unsent};
@@ -109,6 +111,11 @@ impl<Caller, ReplyPermit> Driver<Caller, ReplyPermit> {
     /// Tells the machine the time since 1970. Call this at the start, and before each [`Driver::exchange`].
     pub fn set_wall_clock(&mut self, reading: ClockReading, read_at_us: u64) {
         self.machine.set_wall_clock(reading, read_at_us);
+    }
+
+    /// Tells the machine which nodes to avoid, and how long the disks take.
+    pub fn set_advice(&mut self, advice: Advice) {
+        self.machine.set_advice(advice);
     }
 
     /// Begins a request. With a `leader`, this node serves the request itself, and it fails with [`Error::NotReady`]

@@ -67,6 +67,8 @@ pub enum Event {
     Forgot,
     /// It has refused a forwarded write that came too late.
     RefusedLate,
+    /// It has passed a request to the leader, for a coordinator without a good link to it.
+    Relayed,
     /// It has answered an eventually consistent read without being the leader.
     ReadAsFollower,
     /// It has answered an attempt of a write from the idempotency record of another one.

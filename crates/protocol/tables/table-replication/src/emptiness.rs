@@ -12,10 +12,11 @@ use dynamo_ring::{NodeId, Partition, Ring};
 use dynamo_store::tables::TableRead;
 
 use crate::{
-    coordinator::{Coordinator, replica_for_reads},
+    coordinator::Coordinator,
     effect::Effect,
     message::{ReplicaView, ReplicationRequest},
     node::{Node, PendingRequest, ReplyTo, Waiter},
+    route::replica_for_reads,
 };
 
 /// After this time, a search ends with the responses that it has.
@@ -61,7 +62,7 @@ impl Searches {
             Waiter::Emptiness { run, reply_to: ReplyTo::Here(id) },
         );
         for peer in nodes_to_ask(request.consistent, run, ring, me) {
-            if peer != me && !node.is_absent(peer) {
+            if peer != me && !node.is_absent(peer) && !node.avoids(peer) {
                 node.call(
                     peer,
                     run.first,

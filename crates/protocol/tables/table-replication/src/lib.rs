@@ -12,6 +12,7 @@
 //! | [`driver`] | has a host carry out the machine's effects |
 //! | `router` | [`Tables`]: takes the driver's events, and passes them to the parts below |
 //! | `coordinator` | takes a client's request to the partition's leader, and retries it while that is safe |
+//! | `route` | chooses the replica for each attempt, and a relay if the leader is out of reach |
 //! | `emptiness` | asks each node once in which partitions a table is empty |
 //! | `replica` | this node's part in one partition: election, leader, follower, handover |
 //! | [`idempotency`], [`lineage`] | the responses to recent writes, for their retries; which writes have survived |
@@ -42,6 +43,7 @@ mod node;
 mod peers;
 mod replica;
 mod replica_group;
+mod route;
 mod router;
 mod scrubber;
 pub mod trace;

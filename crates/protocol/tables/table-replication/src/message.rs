@@ -14,7 +14,7 @@
 //!    in `tests/table/model`.
 //!
 //! A node of an earlier release answers an unknown request with [`ReplicationResponse::Refused`]. If the sender can
-//! go on after that, as after a refused `Recall`, the message needs no version. Otherwise send it only once all members
+//! go on after that, as after a refused `Relay`, the message needs no version. Otherwise send it only once all members
 //! know it (docs/internals/FORMATS.md, "Versions").
 //!
 //! No message waits for a version at present, so this crate gets none. The first one needs this path:
@@ -50,10 +50,22 @@ pub enum ReplicationRequest {
         /// An eventually consistent read must see the writes up to here.
         at_least: LogPosition,
         /// A write may begin only before this time on the receiver's clock. With a read, any time means that only
-        /// a replica that is up to date should answer.
+        /// a replica in touch with its leader should answer.
         before: Option<Moment>,
         /// The sender's promise, if it is a voter. For a consistent read, it counts like the response to a probe.
         promised: Option<Ballot>,
+    },
+    /// The same, for a replica to pass on to a leader that the sender does not reach well:
+    /// [`ReplicationResponse::Served`] or [`ReplicationResponse::RelayLost`].
+    Relay {
+        /// The node that the sender takes for the leader.
+        leader: NodeId,
+        /// As in `Forward`.
+        request: Request,
+        /// As in `Forward`.
+        at_least: LogPosition,
+        /// As in `Forward`, on the leader's clock.
+        before: Option<Moment>,
     },
     /// A request to the peer's replica of a partition.
     Replica {
@@ -218,7 +230,9 @@ pub enum ReplicationResponse {
         /// One for each replica.
         views: Vec<ReplicaView>,
     },
-    /// The peer can't answer this request at present.
+    /// The relay has sent the request to the leader, and will get no response. A write may have begun.
+    RelayLost,
+    /// The peer can't answer this request at present, and has done nothing.
     Refused,
 }
 
@@ -249,7 +263,7 @@ pub struct Moment {
 pub enum Health {
     /// Everything.
     Ready,
-    /// It starts or is about to stop. It leads only if no other replica can.
+    /// It starts, is about to stop, or is demoted. It leads only if no other replica can.
     Unwilling,
     /// Its disk takes only deletions, or nothing. It leads only if no other replica can.
     ReadOnly,
@@ -301,6 +315,7 @@ enum_codec!(ReplicationRequest {
     3 => Replica { partition, request },
     4 => WallPing,
     5 => Emptiness { table, run },
+    6 => Relay { leader, request, at_least, before },
 });
 enum_codec!(PartitionRequest {
     1 => Poll { epoch },
@@ -328,6 +343,7 @@ enum_codec!(ReplicationResponse {
     9 => History(page),
     10 => Recalled { idempotency_record, lineage },
     11 => Emptiness { epoch, views },
+    12 => RelayLost,
 });
 enum_codec!(Health { 1 => Ready, 2 => Unwilling, 3 => ReadOnly, 4 => Absent });
 enum_codec!(Served { 1 => Done { result, chosen }, 2 => Retry { leader, why }, 3 => Late(clock) });

@@ -8,6 +8,7 @@ use std::{
     sync::Arc,
 };
 
+use dynamo_health::Advice;
 use dynamo_item::{Ballot, Evaluate, IsDeletion, PartitionRun};
 use dynamo_maintenance::loss::PossibleLoss;
 use dynamo_peer_link::Class;
@@ -30,6 +31,8 @@ use crate::{
 
 /// What a write counts for in a peer's backlog, besides its bytes. So the backlog also bounds the number of writes.
 const WRITE_BYTES: usize = 8 << 10;
+/// Timeouts follow the disks up to this time for a sync. With slower disks, no write ends within its deadline.
+const SYNC_MAX_US: u64 = 2_500_000;
 
 /// What does not change while a node runs.
 #[derive(Debug, Clone, Copy)]
@@ -86,8 +89,15 @@ pub(crate) enum ReplyTo {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PendingRequest {
     Ping,
+    /// A `Forward` or a `Relay`.
     Forward {
         request: u64,
+        /// The replica that is to serve it.
+        to: NodeId,
+    },
+    /// A `Forward` for another coordinator.
+    Relay {
+        reply_id: u64,
     },
     Emptiness {
         search: u64,
@@ -212,6 +222,13 @@ pub(crate) struct PendingIo {
     pub submitted: Option<u64>,
 }
 
+#[derive(Clone, Copy)]
+struct OldestOperation {
+    io_id: u64,
+    /// Since when no older one is open.
+    since: u64,
+}
+
 pub(crate) struct Node {
     pub settings: Settings,
     pub now: u64,
@@ -234,7 +251,10 @@ pub(crate) struct Node {
     pub had_loss: bool,
     /// A number that grows with each possible loss.
     pub extent_of_losses: u64,
-    /// Whether the disk has not finished an operation for a long time.
+    pub advice: Advice,
+    /// The operation that has waited longest for the store.
+    oldest_operation: Option<OldestOperation>,
+    /// Whether the store stands still, while those of the peers go on.
     stalled: bool,
     pub peers: Peers,
     pub copies: CopyQueue,
@@ -263,6 +283,8 @@ impl Node {
             loss: None,
             had_loss: false,
             extent_of_losses: 0,
+            advice: Advice::default(),
+            oldest_operation: None,
             stalled: false,
             peers: Peers::default(),
             copies: CopyQueue::default(),
@@ -313,7 +335,7 @@ impl Node {
             Health::Absent
         } else if !self.fitness.writable {
             Health::ReadOnly
-        } else if !self.fitness.serving {
+        } else if !self.fitness.serving || self.advice.is_demoted {
             Health::Unwilling
         } else {
             Health::Ready
@@ -324,19 +346,40 @@ impl Node {
         self.health(node) == Health::Absent
     }
 
-    /// Notes whether the disk stands still. The node then reports itself as absent, so that other replicas take over.
+    /// Whether requests should wait for this node only if they have to (rule 15).
+    pub fn avoids(&self, node: NodeId) -> bool {
+        self.advice.avoided.contains(&node) || (self.advice.is_demoted && node == self.me())
+    }
+
+    pub fn avoids_any(&self) -> bool {
+        self.advice.is_demoted || !self.advice.avoided.is_empty()
+    }
+
+    /// How long an operation takes to become durable on most disks: it waits for the running sync, and then for its
+    /// own. Each timeout that covers such a step adds this (rule 16).
+    pub fn durable_after_us(&self) -> u64 {
+        2 * self.advice.usual_disk_us.min(SYNC_MAX_US)
+    }
+
+    /// Notes whether the store stands still. The node then reports itself as absent, so that other replicas take over.
+    /// A store with a long queue is only busy, and so is one that is no slower than the others (rule 16).
     pub fn watch_disk(&mut self) {
-        self.stalled = self.store_wait_us() >= SILENCE_US;
+        let oldest = self.operations().next().map(|(io_id, _)| io_id);
+        if oldest != self.oldest_operation.map(|operation| operation.io_id) {
+            self.oldest_operation = oldest.map(|io_id| OldestOperation { io_id, since: self.now });
+        }
+        let timeout_us = SILENCE_US.max(2 * self.durable_after_us());
+        self.stalled = self.oldest_operation.is_some_and(|operation| self.now >= operation.since + timeout_us);
     }
 
-    /// Whether the store is well on its way to count as stalled.
+    /// Whether an operation has waited for the store for half a second.
     pub fn is_store_slow(&self) -> bool {
-        self.store_wait_us() >= SILENCE_US / 4
+        self.operations().next().is_some_and(|(_, submitted)| self.now >= submitted + SILENCE_US / 4)
     }
 
-    fn store_wait_us(&self) -> u64 {
-        let oldest = self.pending_io.values().find_map(|pending| pending.submitted);
-        oldest.map_or(0, |submitted| self.now.saturating_sub(submitted))
+    /// The I/O ids of the open operations and when they were submitted, the oldest first.
+    fn operations(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.pending_io.iter().filter_map(|(io_id, pending)| Some((*io_id, pending.submitted?)))
     }
 
     /// Sends a request to a peer. Its response, or its loss, comes back with `pending`.

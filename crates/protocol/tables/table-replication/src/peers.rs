@@ -127,9 +127,11 @@ impl Peers {
 
     pub fn set_down(&mut self, node: NodeId) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
+        // The peer may restart, with another clock. A reading that comes while it is down has come by a relay.
+        if !peer.down {
+            peer.clock = None;
+        }
         peer.down = true;
-        // The peer may restart, with another clock.
-        peer.clock = None;
     }
 
     /// This node stood still, so the silence of its peers says nothing about them.

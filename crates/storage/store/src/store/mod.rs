@@ -14,8 +14,9 @@
 //!
 //! - `ops` and `reads` are limited in number, and `ops` also in bytes. A full queue returns the completion with
 //!   [`Busy`].
-//! - The queue of batches between the applying and the syncing thread is limited, too. When it is full, the applying
-//!   thread waits for the disk, and `ops` fills up behind it.
+//! - The batches between the applying and the syncing thread are limited in bytes. Beyond that, the applying thread
+//!   waits for the disk, and `ops` fills up behind it. Their number has no limit, because reads wait for the applying
+//!   thread, and many small batches gather during a slow sync.
 
 mod compactor;
 mod deletions;
@@ -37,7 +38,7 @@ use std::{
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     thread::JoinHandle,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -49,7 +50,7 @@ use flume::{Sender, TrySendError};
 pub use op::Op;
 pub use open::Settings;
 pub use outcome::{Applied, Busy, Completion, HintEntry, Hinted, OpOutcome, RecordFound, ScanEntry};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 pub use read::Read;
 
 use crate::{
@@ -61,6 +62,7 @@ use crate::{
     live::Live,
     reads::{serve, serve_from_memory},
     space::SpaceProbe,
+    stopwatch::Stopwatch,
     tables::ReplicaState,
 };
 
@@ -120,6 +122,13 @@ struct Shared {
     are_merges_late: AtomicBool,
     /// How long a sync took recently, microseconds.
     sync_us: AtomicU64,
+    /// The zero of the stopwatches' clock.
+    opened_at: Instant,
+    syncs: Mutex<Stopwatch>,
+    commits: Mutex<Stopwatch>,
+    /// The bytes of the batches that the syncing thread has not taken yet, and the signal that it has taken them.
+    unsynced_bytes: Mutex<usize>,
+    unsynced_taken: Condvar,
     high_water: Option<Mutex<HighWaterFile>>,
     compaction: compactor::Control,
     probe: Mutex<Box<dyn SpaceProbe>>,
@@ -289,6 +298,13 @@ impl<C: Completion> Store<C> {
     /// See [`FjallEngine::are_merges_late`]. Never waits.
     pub fn are_merges_late(&self) -> bool {
         self.shared.are_merges_late.load(Ordering::Relaxed)
+    }
+
+    /// How long the disk takes at present for a sync or a commit. 0 if it is idle. Never waits for the disk.
+    pub fn disk_us(&self) -> u64 {
+        let now = self.shared.now_us();
+        let sync_us = self.shared.syncs.lock().present_us(now);
+        sync_us.max(self.shared.commits.lock().present_us(now))
     }
 
     /// Statistics of the record cache. Never waits.

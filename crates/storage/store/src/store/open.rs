@@ -24,7 +24,7 @@ use super::{
     headroom::book_keeping_bytes,
     merges::{DRAINING_THREADS, drain_levels},
     reader::{self, Reader},
-    syncer::{self, BATCHES_WAITING_MAX},
+    syncer,
     writer::{HeldOps, Writer},
 };
 use crate::{
@@ -271,6 +271,11 @@ fn start<C: Completion>(
         history_bytes: AtomicU64::new(0),
         are_merges_late: AtomicBool::new(false),
         sync_us: AtomicU64::new(0),
+        opened_at: std::time::Instant::now(),
+        syncs: Mutex::default(),
+        commits: Mutex::default(),
+        unsynced_bytes: Mutex::new(0),
+        unsynced_taken: parking_lot::Condvar::new(),
         high_water,
         compaction: Default::default(),
         probe: Mutex::new(probe),
@@ -284,7 +289,7 @@ fn start<C: Completion>(
 fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>, core: Core) -> io::Result<Store<C>> {
     let (ops, ops_rx) = bounded(shared.settings.queue_ops);
     let (reads, reads_rx) = bounded(shared.settings.queue_ops);
-    let (unsynced, unsynced_rx) = bounded(BATCHES_WAITING_MAX);
+    let (unsynced, unsynced_rx) = flume::unbounded();
     let named = |name: &str| std::thread::Builder::new().name(name.into());
     // It reads the engine's state, so it is made before any other thread can change that.
     let on_disk = shared.on_disk.clone().zip(directory.clone());

@@ -10,16 +10,17 @@ use std::{
 };
 
 use flume::{Receiver, RecvTimeoutError};
+use parking_lot::Mutex;
 use tracing::error;
 
 use super::{Completion, OpOutcome, Shared};
-use crate::{error::StoreError, highwater::HighWater};
+use crate::{error::StoreError, highwater::HighWater, stopwatch::Stopwatch};
 
 /// The operations of one batch that wait to become durable.
 pub(super) type Unsynced<C> = Vec<(C, OpOutcome)>;
 
-/// How many batches may wait between the two threads.
-pub(super) const BATCHES_WAITING_MAX: usize = 64;
+/// What an operation that waits for a sync counts for, besides the bytes of its batch.
+const OPERATION_BYTES: usize = 1 << 10;
 
 pub(super) fn run<C: Completion>(shared: Arc<Shared>, batches: Receiver<Unsynced<C>>) {
     let interval = shared.settings.durability.background();
@@ -28,6 +29,7 @@ pub(super) fn run<C: Completion>(shared: Arc<Shared>, batches: Receiver<Unsynced
         let received = batches.recv_deadline(last_round + interval);
         let ended = matches!(received, Err(RecvTimeoutError::Disconnected));
         let mut waiting = received.unwrap_or_default();
+        shared.make_room_for_batches();
         while let Ok(more) = batches.try_recv() {
             waiting.extend(more);
         }
@@ -52,7 +54,7 @@ pub(super) fn sync_all<C: Completion>(shared: &Shared, waiting: Unsynced<C>) {
 
 fn sync(shared: &Shared) -> Result<(), StoreError> {
     let began = Instant::now();
-    match shared.live.sync() {
+    match shared.time(&shared.syncs, || shared.live.sync()) {
         Ok(commit) => {
             shared.sync_took(began.elapsed());
             shared.update_high_water(|state| state.commit = commit);
@@ -68,6 +70,31 @@ fn sync(shared: &Shared) -> Result<(), StoreError> {
 }
 
 impl Shared {
+    pub(super) fn now_us(&self) -> u64 {
+        u64::try_from(self.opened_at.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+
+    /// Measures a step that may wait for the disk.
+    pub(super) fn time<T>(&self, stopwatch: &Mutex<Stopwatch>, step: impl FnOnce() -> T) -> T {
+        stopwatch.lock().start(self.now_us());
+        let result = step();
+        stopwatch.lock().stop(self.now_us());
+        result
+    }
+
+    /// Counts a batch for the syncing thread. It first waits while too many bytes wait for that thread.
+    pub(super) fn wait_for_room(&self, operations: usize, bytes: usize) {
+        let mut unsynced_bytes = self.unsynced_bytes.lock();
+        self.unsynced_taken.wait_while(&mut unsynced_bytes, |waiting| *waiting >= self.settings.queue_bytes);
+        *unsynced_bytes += bytes + operations * OPERATION_BYTES;
+    }
+
+    /// The syncing thread is about to take all batches.
+    fn make_room_for_batches(&self) {
+        *self.unsynced_bytes.lock() = 0;
+        self.unsynced_taken.notify_one();
+    }
+
     /// How long a sync took recently, microseconds.
     pub(super) fn sync_us(&self) -> u64 {
         self.sync_us.load(Ordering::Relaxed)

@@ -26,6 +26,9 @@ use crate::{
 /// larger batch, and no other thread has to wake up. Measured on two cores, that gives 12 percent more operations a
 /// second. Waiting for more writes before a sync loses as much instead.
 const SYNC_HERE_US: u64 = 2_000;
+/// After a sync of this time the applying thread does not wait for the next one, whatever the others took. A disk that
+/// has become slow would hold up the reads until the median has followed.
+const STALLED_SYNC_US: u64 = 100_000;
 /// The results of a batch may take this many times the bytes of its operations.
 const RESULTS_PER_BATCH_BYTE: usize = 4;
 pub(super) struct Writer<C: Completion> {
@@ -151,13 +154,14 @@ impl<C: Completion> Writer<C> {
             results_bytes_max: RESULTS_PER_BATCH_BYTE * settings.batch_bytes_max,
             reserve: &mut |index, bytes| callers[index].completion.reserve(bytes),
         };
-        let applied = reserved.and_then(|_| self.core.try_apply(&mut waiting, bounds, &mut results));
+        let commit = || self.core.try_apply(&mut waiting, bounds, &mut results);
+        let applied = reserved.and_then(|_| self.shared.time(&self.shared.commits, commit));
         let mut left: Vec<Op> = waiting.collect();
         match applied {
             Ok(bytes) => {
                 self.health.bytes_since_probe += bytes;
                 self.shared.compaction.written_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-                self.complete_or_hold(callers.drain(..results.len()).zip(results));
+                self.complete_or_hold(callers.drain(..results.len()).zip(results), bytes);
                 ops.append(&mut left);
             }
             Err(failed) => {
@@ -173,7 +177,11 @@ impl<C: Completion> Writer<C> {
     }
 
     /// The batch is committed. Operations that need no sync are completed, and the others wait for one.
-    fn complete_or_hold(&mut self, results: impl Iterator<Item = (Caller<C>, Result<OpOutcome, StoreError>)>) {
+    fn complete_or_hold(
+        &mut self,
+        results: impl Iterator<Item = (Caller<C>, Result<OpOutcome, StoreError>)>,
+        bytes: usize,
+    ) {
         let mut unsynced = Vec::new();
         for (Caller { mut completion, waits_for_sync }, result) in results {
             match &result {
@@ -190,7 +198,8 @@ impl<C: Completion> Writer<C> {
             return;
         }
         let settings = &self.shared.settings;
-        let has_fast_disk = self.shared.sync_us() < SYNC_HERE_US;
+        let has_fast_disk =
+            self.shared.sync_us() < SYNC_HERE_US && self.shared.syncs.lock().last_us() < STALLED_SYNC_US;
         if settings.durability == Durability::Fsync && has_fast_disk && !settings.has_many_processors() {
             if self.held.waiting.is_empty() {
                 self.held.since = Instant::now();
@@ -199,6 +208,7 @@ impl<C: Completion> Writer<C> {
             return;
         }
         // This waits if the disk is behind. The documentation of [`super`] describes the queues.
+        self.shared.wait_for_room(unsynced.len(), bytes);
         if let Err(lost) = self.unsynced.send(unsynced) {
             for (completion, _) in lost.0 {
                 completion.done(Err(StoreError::InDoubt("the store was closed before it could sync".into())));

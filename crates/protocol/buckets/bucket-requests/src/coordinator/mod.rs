@@ -81,7 +81,7 @@ pub fn on_reply(from: NodeId, ReplicaReply { id, reply }: ReplicaReply, host: &m
             compare_rings(from, refusal.epoch, host);
             Event::Refused { from, refusal: refusal_of_wire(&refusal) }
         }
-        Some(Reply::Keep(_) | Reply::Table(_) | Reply::End(_)) | None => {
+        Some(Reply::Keep(_) | Reply::Table(_) | Reply::Health(_) | Reply::End(_)) | None => {
             Event::Refused { from, refusal: Refusal::Invalid }
         }
     };

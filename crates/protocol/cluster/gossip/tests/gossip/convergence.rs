@@ -191,9 +191,9 @@ fn all_learn_of_a_strained_node_and_forget_it_when_it_is_down() {
     world.at(2, |gossip, _, _| gossip.set_self(|info| info.is_strained = true));
     world.run(10);
     for node in 0..3 {
-        world.at(node, |gossip, _, _| assert_eq!(gossip.strained().unwrap().id, info(2).id));
+        world.at(node, |gossip, _, _| assert_eq!(gossip.strained().next().unwrap().id, info(2).id));
     }
     world.stop(2, Health::Crashed);
     world.run(10);
-    world.at(0, |gossip, _, _| assert_eq!(gossip.strained(), None));
+    world.at(0, |gossip, _, _| assert_eq!(gossip.strained().next(), None));
 }

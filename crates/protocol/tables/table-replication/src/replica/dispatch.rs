@@ -101,9 +101,10 @@ impl Replica {
                 self.lead(node);
             }
             PendingRequest::Recall { ballot, id } => self.on_recalled(ballot, id, response),
-            // The router takes the first three, and no part waits for the last.
+            // No part waits for the last of these, and the router takes the others.
             PendingRequest::Ping
             | PendingRequest::Forward { .. }
+            | PendingRequest::Relay { .. }
             | PendingRequest::Emptiness { .. }
             | PendingRequest::Nothing => {}
         }

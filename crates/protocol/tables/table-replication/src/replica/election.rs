@@ -10,7 +10,7 @@ use dynamo_item::{Ballot, LogPosition};
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{Detail, TableOp};
 
-use super::{Replica, Role, leader::Leader};
+use super::{Replica, Role, TRUST_US, Trust, leader::Leader};
 use crate::{
     Event,
     message::{Health, PartitionRequest, ReplicationResponse, Status},
@@ -25,10 +25,10 @@ const BACKOFF_US: u64 = 30_000;
 const BACKOFF_DOUBLINGS_MAX: u32 = 4;
 /// The time for a poll.
 const POLL_US: u64 = 1_000_000;
-/// The time for a phase that waits for disks.
+/// The time for a phase that waits for disks. Like the first and the next timeout, it grows if all disks are slow.
 const PHASE_US: u64 = 3_000_000;
 /// How long a replica leaves the partition to a candidate.
-pub(super) const CANDIDATE_US: u64 = 1_000_000;
+const CANDIDATE_US: u64 = 1_000_000;
 /// The rounds that ballots skip for each partition of each lost disk.
 const ROUNDS_PER_LOSS: u64 = 1024;
 const SKIPPED_ROUNDS_MAX: u64 = 1 << 30;
@@ -57,7 +57,7 @@ struct Election {
     /// Each phase has its own, so that a late response counts in no other.
     id: u64,
     phase: Phase,
-    until: u64,
+    began: u64,
     waits_for: Nodes,
     /// The replicas that agree, this one included.
     votes: Vec<(NodeId, Status)>,
@@ -153,7 +153,7 @@ impl Replica {
         }
 
         self.promise(ballot, node);
-        self.trust(from, CANDIDATE_US, node);
+        self.trust(from, CANDIDATE_US + 2 * node.durable_after_us(), node);
         // The candidate gets its response when the promise is durable.
         node.submit(self.partition, TableOp::Promise(ballot), Waiter::Status { reply_id });
     }
@@ -171,7 +171,9 @@ impl Replica {
 
     pub(super) fn campaign_if_due(&mut self, node: &mut Node) {
         if let Some(election) = &self.campaign.election {
-            if node.now >= election.until {
+            // The disks may show how slow they are only during the phase.
+            let timeout_us = if election.phase == Phase::Poll { POLL_US } else { PHASE_US + node.durable_after_us() };
+            if node.now >= election.began + timeout_us {
                 self.give_up(node);
             }
             return;
@@ -183,9 +185,9 @@ impl Replica {
         }
 
         // The replicas run in the order of the preference list, so that they seldom compete.
-        let ready = |replica: &NodeId| node.health(*replica) == Health::Ready;
+        let ready = |replica: &NodeId| node.health(*replica) == Health::Ready && !node.avoids(*replica);
         let rank = self.group.present().filter(ready).take_while(|replica| *replica != node.me()).count();
-        let due = *self.campaign.due.get_or_insert(node.now + rank as u64 * STAGGER_US);
+        let due = *self.campaign.due.get_or_insert(node.now + rank as u64 * (STAGGER_US + node.durable_after_us()));
         if node.now >= due {
             self.ask_replicas(Phase::Poll, self.group.present().collect(), node);
         }
@@ -194,9 +196,8 @@ impl Replica {
     /// Begins a phase with this replica's own vote. Returns its id.
     fn enter(&mut self, phase: Phase, waits_for: Nodes, node: &mut Node) -> u64 {
         let id = node.next_id();
-        let until = node.now + if phase == Phase::Poll { POLL_US } else { PHASE_US };
         let votes = vec![(node.me(), self.status(node))];
-        self.campaign.election = Some(Election { id, phase, until, waits_for, votes });
+        self.campaign.election = Some(Election { id, phase, began: node.now, waits_for, votes });
         id
     }
 
@@ -272,6 +273,9 @@ impl Replica {
                 self.trust(from, CANDIDATE_US, node);
                 return self.campaign.fail(node);
             }
+            (Phase::Poll, Some(Status { leader: Some(leader), .. })) if leader != node.me() => {
+                self.reported = Some(Trust { leader, until: node.now + TRUST_US });
+            }
             (Phase::Poll, Some(status)) if status.leader.is_none() => election.votes.push((from, status)),
             (Phase::Prepare | Phase::Recheck, Some(status)) if status.promised == self.promised => {
                 election.votes.push((from, status));
@@ -341,7 +345,7 @@ impl Replica {
     }
 
     pub(super) fn ask_to_take_over(&mut self, replica: NodeId, node: &mut Node) {
-        self.trust(replica, CANDIDATE_US, node);
+        self.trust(replica, CANDIDATE_US + node.durable_after_us(), node);
         node.call_replica(
             replica,
             self.partition,

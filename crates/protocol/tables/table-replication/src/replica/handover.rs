@@ -1,5 +1,5 @@
-//! Ends a leadership: by a transfer to another replica (TABLES.md, "Replication", rule 10), by a ring change (rule 9),
-//! or because no quorum supports it any more.
+//! Ends a leadership: by a transfer to another replica (TABLES.md, "Replication", rules 10 and 15), by a ring change
+//! (rule 9), or because no quorum supports it any more.
 //!
 //! A planned end first lets the writes under way be chosen. New requests wait at their coordinators meanwhile, so no
 //! client gets an error.
@@ -25,6 +25,9 @@ const UNSUPPORTED_US: u64 = 1_500_000;
 const DRAIN_US: u64 = 1_000_000;
 /// A fit leader leads at least this long before it makes room for a preferred replica.
 const TENURE_US: u64 = 2_000_000;
+/// It does not make room while operations take longer than this to become durable. Requests wait for an election, which
+/// has four such steps.
+const MAKES_ROOM_BELOW_US: u64 = 200_000;
 /// How long a leader that has stepped down because of damaged records leaves elections to the other replicas.
 const ABSTAIN_US: u64 = 6_000_000;
 
@@ -43,12 +46,14 @@ pub(super) enum Ending {
 }
 
 impl Leader {
-    /// The replica that should lead instead. For a fit leader, that is only one before it in the preference list.
+    /// The replica that should lead instead. For a fit leader, that is only one before it in the preference list, and
+    /// none that it avoids.
     pub fn successor(&self, unfit: bool, node: &Node) -> Option<NodeId> {
-        let mut replicas = self.group.present().take_while(|replica| unfit || *replica != node.me());
-        replicas.find(|replica| {
+        let can_lead = |replica: &NodeId| {
             self.other(*replica).is_some_and(|progress| progress.in_sync) && node.health(*replica) == Health::Ready
-        })
+        };
+        let replicas = self.group.present().take_while(|replica| unfit || *replica != node.me()).filter(can_lead);
+        replicas.min_by_key(|replica| node.avoids(*replica)).filter(|replica| unfit || !node.avoids(*replica))
     }
 
     fn has_last_write(&self, replica: NodeId, node: &Node) -> bool {
@@ -127,7 +132,8 @@ impl Replica {
 
         let outbid = leader.is_outbid(self.group.epoch);
         let unfit = node.health(node.me()) != Health::Ready || !self.damaged.is_empty();
-        let until = node.now + DRAIN_US;
+        let until = node.now + DRAIN_US + node.durable_after_us();
+        let makes_room = node.now >= leader.settled_at + TENURE_US && node.durable_after_us() < MAKES_ROOM_BELOW_US;
         let moves = node.sealing && leader.can_move(node);
         // An ending under way goes on until its time is up. Otherwise the most urgent reason comes first.
         leader.ending = match leader.ending {
@@ -143,9 +149,7 @@ impl Replica {
                 leader.round += 1;
                 Some(Ending::Moving { round: leader.round })
             }
-            _ if unfit || node.now >= leader.settled_at + TENURE_US => {
-                leader.successor(unfit, node).map(|to| Ending::Transfer { to, until })
-            }
+            _ if unfit || makes_room => leader.successor(unfit, node).map(|to| Ending::Transfer { to, until }),
             _ => None,
         };
     }

@@ -178,6 +178,7 @@ impl Leader {
             (
                 PendingRequest::Ping
                 | PendingRequest::Forward { .. }
+                | PendingRequest::Relay { .. }
                 | PendingRequest::Emptiness { .. }
                 | PendingRequest::Vote { .. }
                 | PendingRequest::CatchUp { .. }
@@ -189,12 +190,12 @@ impl Leader {
     }
 
     /// Whether the probes under way suffice for the present round. A majority is enough while all replicas are in sync,
-    /// the leadership is not ending, and no round is overdue.
-    fn has_probed_enough(&self) -> bool {
+    /// the leadership is not ending, and no round is overdue. A replica that this node avoids is not relied on.
+    fn has_probed_enough(&self, node: &Node) -> bool {
         self.ending.is_none()
             && self.others.iter().all(|other| other.in_sync)
             && self.has_majority(|other| other.round_as_voter().is_some_and(|round| round >= self.overdue))
-            && self.has_majority(|other| other.probed >= self.round)
+            && self.has_majority(|other| other.probed >= self.round && !node.avoids(other.node))
     }
 
     /// Opens the streams that may begin, and sends the probes that are due.
@@ -250,7 +251,7 @@ impl Leader {
         let round_needs_it = confirms_rounds
             && other.vote(ballot).is_some()
             && other.confirmed_round < round
-            && !self.has_probed_enough();
+            && !self.has_probed_enough(node);
         let urgency_changed = other.urgent != urgent && !other.in_sync;
         if round_needs_it || urgency_changed || node.now >= other.probe_at {
             let other = &mut self.others[index];

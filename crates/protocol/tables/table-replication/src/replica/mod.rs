@@ -15,7 +15,7 @@
 //! | `requests`, `retries` | serves clients | 4, 5, 6, 11, 13 |
 //! | `follower` | applies the leader's writes | 4 |
 //! | `catch_up`, `source` | the follower's and the leader's side of catching up | 2, 12 |
-//! | `handover` | ends a leadership | 9, 10 |
+//! | `handover` | ends a leadership | 9, 10, 15 |
 //! | `invariants` | what holds between any two events | |
 
 mod catch_up;
@@ -78,6 +78,8 @@ pub(crate) struct Replica {
     /// The I/O id of the operation that has reported `durable`.
     durable_io_id: u64,
     trusted: Option<Trust>,
+    /// The leader that another replica has named in a poll. It only guides requests.
+    reported: Option<Trust>,
     /// All writes up to here are chosen and are here. No item is newer than the store's last applied write.
     readable: Option<LogPosition>,
     /// Changes whenever items may be replaced by a comparison, or deleted with the partition.
@@ -112,6 +114,7 @@ impl Replica {
             durable: state,
             durable_io_id: 0,
             trusted: None,
+            reported: None,
             readable: None,
             session: 0,
             caught_up: false,
@@ -182,6 +185,7 @@ impl Replica {
 
     fn trust(&mut self, leader: NodeId, for_us: u64, node: &Node) {
         self.trusted = Some(Trust { leader, until: node.now + for_us });
+        self.reported = None;
     }
 
     /// The node that this one takes for a working leader, or for a candidate that is about to win.
@@ -192,6 +196,16 @@ impl Replica {
             _ => return None,
         };
         Some(leader).filter(|leader| !node.is_absent(*leader))
+    }
+
+    /// The leader that another replica follows, although this one hears nothing from it.
+    pub fn reported_leader(&self, node: &Node) -> Option<NodeId> {
+        self.reported.filter(|reported| node.now < reported.until).map(|reported| reported.leader)
+    }
+
+    /// The node to which requests should go, if need be by a relay.
+    pub fn known_leader(&self, node: &Node) -> Option<NodeId> {
+        self.leader(node).or_else(|| self.reported_leader(node))
     }
 
     /// Set from when this node serves as the leader.
@@ -326,7 +340,7 @@ impl Replica {
         if self.group.is_present(node.me()) {
             summary.behind += usize::from(!self.caught_up);
             summary.lagging += usize::from(self.is_lagging(node));
-            summary.leaderless += usize::from(self.leader(node).is_none());
+            summary.leaderless += usize::from(self.known_leader(node).is_none());
             summary.short_of_disks +=
                 usize::from(self.group.present().any(|replica| node.health(replica) == Health::ReadOnly));
         }

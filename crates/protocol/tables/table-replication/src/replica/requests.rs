@@ -290,7 +290,7 @@ impl Replica {
                 }
                 Err(refused) => refused,
             },
-            _ => Served::retry(self.leader(node)),
+            _ => Served::retry(self.known_leader(node)),
         };
 
         // Rule 6: this replica may still answer an eventually consistent read from what it knows to be chosen.

@@ -8,7 +8,7 @@ use dynamo_peer_link::{Class, Lost};
 use dynamo_ring::NodeId;
 use dynamo_store::tables::TableRead;
 
-use super::Tables;
+use super::{Tables, relay};
 use crate::{
     Event,
     emptiness::NodeViews,
@@ -40,9 +40,9 @@ impl Tables {
                         node.observe(request.partition, Event::RefusedLate);
                         Served::Late(node.clock())
                     }
-                    // With a read, `before` asks for a replica that is up to date.
+                    // With a read, `before` asks for a replica in touch with its leader.
                     Some(replica) if request.is_eventual() && before.is_some() && !replica.is_in_touch(node) => {
-                        Served::retry(replica.leader(node))
+                        Served::retry(replica.known_leader(node))
                     }
                     Some(replica) => {
                         // The coordinator may have heard of a write before a distant leader has told this replica.
@@ -50,6 +50,9 @@ impl Tables {
                         return replica.serve(request, at_least, witness, ReplyTo::Peer(reply_id), node);
                     }
                 })
+            }
+            ReplicationRequest::Relay { leader, request, at_least, before } => {
+                return self.relay(reply_id, leader, request, at_least, before);
             }
             ReplicationRequest::Emptiness { table, run } => {
                 let waiter = Waiter::Emptiness { run, reply_to: ReplyTo::Peer(reply_id) };
@@ -74,7 +77,8 @@ impl Tables {
         if call.class == Class::Foreground {
             self.node.peers.on_response(call.to, self.node.now);
         }
-        self.on_call_ended(&call, response, true);
+        let maybe_begun = !matches!(response, Some(ReplicationResponse::Refused));
+        self.on_call_ended(&call, response, maybe_begun);
     }
 
     /// A call was not sent, because the stream is closed or its queue is full.
@@ -128,13 +132,14 @@ impl Tables {
                 }
             }
             (PendingRequest::Ping, _) => node.peers.on_ping_ended(call.to, Health::Absent),
-            (PendingRequest::Forward { request }, Some(ReplicationResponse::Served(served))) => {
+            (PendingRequest::Forward { request, to }, Some(ReplicationResponse::Served(served))) => {
                 if let (Some(replica), Served::Done { chosen, .. }) = (replica, &served) {
                     replica.learn_chosen(*chosen);
                 }
-                self.coordinator.on_served(request, call.to, served, node);
+                self.coordinator.on_served(request, to, served, node);
             }
-            (PendingRequest::Forward { request }, _) => self.coordinator.on_lost(request, maybe_begun, node),
+            (PendingRequest::Forward { request, .. }, _) => self.coordinator.on_lost(request, maybe_begun, node),
+            (PendingRequest::Relay { reply_id }, response) => relay::respond(reply_id, response, maybe_begun, node),
             (PendingRequest::Emptiness { search }, Some(ReplicationResponse::Emptiness { epoch, views })) => {
                 self.searches.on_response(search, Some(NodeViews { epoch, views }), &mut self.coordinator, node);
             }

@@ -1,14 +1,16 @@
 //! [`Tables`] takes the driver's events, and passes each to the coordinator or to a partition's replica.
 //!
-//! This file takes clients' requests, the store's results and the time. `messages` takes what peers send, `exchange`
-//! talks to maintenance, and `status` answers queries.
+//! This file takes clients' requests, the store's results and the time. `messages` takes what peers send, `relay`
+//! passes their requests on, `exchange` talks to maintenance, and `status` answers queries.
 
 mod exchange;
 mod messages;
+mod relay;
 mod status;
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use dynamo_health::Advice;
 use dynamo_item::{Action, Ballot, Error, PartitionRun, Request};
 use dynamo_ring::{Partition, ring_config::RingConfig};
 use dynamo_store::{
@@ -244,6 +246,11 @@ impl Tables {
     pub(crate) fn set_wall_clock(&mut self, reading: ClockReading, now: u64) {
         self.node.clocks.on_reading(reading, now);
         self.node.clocks.update_median(self.node.peers.neighbours());
+    }
+
+    /// Takes the advice of the health monitor. The replicas act on it at the next tick.
+    pub(crate) fn set_advice(&mut self, advice: Advice) {
+        self.node.advice = advice;
     }
 
     fn visit_replicas(&mut self) {

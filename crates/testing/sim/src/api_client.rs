@@ -11,6 +11,7 @@ use crate::{
     api_plan::{ApiCall, CallKind},
     archiver::SimArchiver,
     bank_client::BankClients,
+    check::Progress,
     coverage::cover,
     index_client,
     rng::{Purpose, Rng},
@@ -223,6 +224,9 @@ impl Kernel {
         called.no_table = result.as_ref().is_err_and(|error| error.name() == "ResourceNotFoundException");
         if let (TableCallOutcome::Done(value), Some(_)) = (called.outcome, called.command) {
             self.api_clients.seen.insert(called.call.item, value);
+        }
+        if let Some(what) = Progress::on_api_result(&self.shape.plan, &self.api_clients.calls[number]) {
+            self.report_violation("progress", what);
         }
     }
 }

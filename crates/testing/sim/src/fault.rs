@@ -93,6 +93,20 @@ pub enum Fault {
         /// By which factor.
         times: u32,
     },
+    /// Each sync of a node's disk takes longer. Its reads and its other writes do not.
+    SlowSyncs {
+        /// The node's number in the plan, from 0.
+        node: u8,
+        /// By how many milliseconds.
+        ms: u32,
+    },
+    /// A node has a small quota of processor time. Once that is used up, it stands still until the next period.
+    Starved {
+        /// The node's number in the plan, from 0.
+        node: u8,
+        /// How many events it handles in each 100 ms.
+        events: u32,
+    },
     /// Bits flip in some values on a node's disk.
     BitFlips {
         /// The node's number in the plan, from 0.
@@ -160,6 +174,8 @@ impl Fault {
             | Self::DiskAtReserve { node }
             | Self::DiskFailing { node }
             | Self::DiskSlow { node, .. }
+            | Self::SlowSyncs { node, .. }
+            | Self::Starved { node, .. }
             | Self::BitFlips { node, .. }
             | Self::Wipe { node }
             | Self::RollBack { node }

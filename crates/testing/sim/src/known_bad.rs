@@ -12,6 +12,10 @@ pub enum KnownBad {
     NoKeyEpochs,
     /// A write is acknowledged before the disk has synced it.
     AckBeforeDisk,
+    /// The requests of buckets treat a demoted node like any other.
+    BucketsAskSickNodes,
+    /// A relapse does not lengthen a sick node's probation.
+    NoRelapses,
     /// A hint is deleted when it is sent, and not when it is confirmed.
     HintDroppedUnconfirmed,
     /// A tombstone is collected by its age, even if some replicas do not have it yet.
@@ -174,6 +178,22 @@ pub enum BadTable {
     NoHandover,
     /// A follower keeps the items that its leader does not have.
     CopyKeepsDeleted,
+    /// No replica passes a request on to the leader.
+    NoRelay,
+    /// A relayed write may begin at any time.
+    RelayDropsDeadline,
+    /// A relay reports a lost write as one that was not begun.
+    RelayHidesLoss,
+    /// A replica that is cut off from its leader answers eventually consistent reads, although another one could.
+    CutOffReplicaReads,
+    /// A demoted node keeps its leaderships.
+    SickNodeLeads,
+    /// The other replicas wait for a demoted leader to give way, however slow it is.
+    SickNodeIsNotDeposed,
+    /// Reads wait for a demoted node.
+    SickNodeIsAsked,
+    /// The timeouts of stores and elections do not follow the disks.
+    FixedTimeouts,
     /// Hash trees that differ count as equal.
     TreesMissItems,
     /// A leader begins a forwarded write however late it comes.
@@ -265,7 +285,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 127] = [
+    pub const ALL: [(Self, &'static str); 137] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -296,6 +316,16 @@ impl KnownBad {
         (Self::Table(BadTable::TreesMissItems), "table-trees-miss-items"),
         (Self::Table(BadTable::LateWritesTaken), "table-late-writes-taken"),
         (Self::Table(BadTable::UnknownCalledRefused), "table-unknown-called-refused"),
+        (Self::Table(BadTable::NoRelay), "table-no-relay"),
+        (Self::Table(BadTable::RelayDropsDeadline), "table-relay-drops-deadline"),
+        (Self::Table(BadTable::RelayHidesLoss), "table-relay-hides-loss"),
+        (Self::Table(BadTable::CutOffReplicaReads), "table-cut-off-replica-reads"),
+        (Self::Table(BadTable::SickNodeLeads), "table-sick-node-leads"),
+        (Self::Table(BadTable::SickNodeIsNotDeposed), "table-sick-node-is-not-deposed"),
+        (Self::Table(BadTable::SickNodeIsAsked), "table-sick-node-is-asked"),
+        (Self::Table(BadTable::FixedTimeouts), "table-fixed-timeouts"),
+        (Self::BucketsAskSickNodes, "buckets-ask-sick-nodes"),
+        (Self::NoRelapses, "health-no-relapses"),
         (Self::Table(BadTable::UnknownRetried), "table-unknown-retried"),
         (Self::Table(BadTable::CandidatesDuel), "table-candidates-duel"),
         (Self::Table(BadTable::NotSynced), "table-not-synced"),

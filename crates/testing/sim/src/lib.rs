@@ -35,6 +35,7 @@ mod network;
 mod node;
 mod operator;
 pub mod plan;
+pub mod progress_plan;
 pub mod region_plan;
 mod regions;
 mod rng;

@@ -12,6 +12,7 @@ use crate::{
     edit::TimedEdit,
     fault::{Fault, TimedFault},
     kubernetes::KubernetesPlan,
+    progress_plan::ProgressPlan,
     region_plan::{Act, ActKind, RegionsPlan},
     table_plan::TablePlan,
 };
@@ -66,6 +67,9 @@ pub struct Plan {
     /// A copy or a trigger. It needs `table`, and no `regions`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consumer: Option<ConsumerPlan>,
+    /// What the cluster promises during its faults, besides safety.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<ProgressPlan>,
 }
 
 /// The nodes of a run.

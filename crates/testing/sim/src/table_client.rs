@@ -14,7 +14,7 @@ use dynamo_item::{
 };
 
 use crate::{
-    check::atomic,
+    check::{Progress, atomic},
     coverage::cover,
     rng::{Purpose, Rng},
     table_plan::{RequestKind, Retries, TableRequest},
@@ -325,6 +325,10 @@ impl Kernel {
             Err(_) => TableCallOutcome::Refused,
         };
         clients.history[at] = operation;
+
+        if let Some(what) = Progress::on_table_result(&self.shape.plan, &planned, &operation, &clients.history) {
+            self.report_violation("progress", what);
+        }
 
         let node = planned.via;
         let item = planned.item;

@@ -23,6 +23,9 @@ const OUTLIER_FACTOR: u64 = 8;
 const SLOW_ANSWER_US: u64 = 150_000;
 /// No quicker disk is slow.
 const SLOW_DISK_US: u64 = 100_000;
+/// The usual time of the disks stays at a peak for so long. A disk that has just become slow reports a short time
+/// again when its second slow sync begins.
+const PEAK_US: u64 = 5_000_000;
 /// If the monitor is not called for this long, its own node has stood still.
 const OWN_PAUSE_US: u64 = 250_000;
 /// For so long another node's word counts that it reaches a peer.
@@ -40,12 +43,18 @@ pub struct Settings {
 /// What the other parts of the node have to know of the cluster's health.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Advice {
-    /// Whether this node is demoted.
-    pub is_demoted: bool,
+    /// The demoted nodes. This node may be one of them.
+    pub demoted: BTreeSet<NodeId>,
     /// The peers that are demoted, or about which this node complains. A request waits for them only if it has to.
     pub avoided: BTreeSet<NodeId>,
-    /// The time that most busy disks take at present, this node's among them. 0 if fewer than two are busy.
+    /// The longest time that most busy disks have taken in the last seconds. 0 if fewer than two were busy.
     pub usual_disk_us: u64,
+}
+
+#[derive(Default)]
+struct Peak {
+    us: u64,
+    at: u64,
 }
 
 struct Peer {
@@ -61,9 +70,8 @@ pub struct Monitor {
     me: NodeId,
     settings: Settings,
     peers: BTreeMap<NodeId, Peer>,
-    /// The last time of this node's disk, and the mean in the present round.
-    own_disk_us: u64,
     own_disk: DiskMean,
+    usual_disk: Peak,
     round_ends_at: u64,
     called_at: u64,
 }
@@ -75,7 +83,7 @@ impl Monitor {
             me,
             settings,
             peers: BTreeMap::new(),
-            own_disk_us: 0,
+            usual_disk: Peak::default(),
             own_disk: DiskMean::default(),
             round_ends_at: 0,
             called_at: 0,
@@ -85,8 +93,12 @@ impl Monitor {
     /// Time has passed. Call this ten times a second. `send` sends a probe, and returns whether a stream has taken it.
     pub fn on_time(&mut self, own_disk_us: u64, now: u64, mut send: impl FnMut(NodeId) -> bool) {
         self.set_time(now);
-        self.own_disk_us = own_disk_us;
         self.own_disk.add(own_disk_us);
+        let usual_us = self.usual_disk_us(own_disk_us);
+        if usual_us >= self.usual_disk.us || now >= self.usual_disk.at + PEAK_US {
+            self.usual_disk = Peak { us: usual_us, at: now };
+        }
+
         let usual_interval_us = PROBE_US.max(self.peers.len() as u64 * PROBE_PER_PEER_US);
         for (id, peer) in &mut self.peers {
             let interval_us = if peer.record.is_doubtful() { PROBE_US } else { usual_interval_us };
@@ -137,14 +149,14 @@ impl Monitor {
     pub fn advice(&self, verdict: &Verdict) -> Advice {
         let complained = self.peers.iter().filter(|(_, peer)| peer.record.complaint.is_some()).map(|(id, _)| *id);
         Advice {
-            is_demoted: verdict.is_demoted(self.me),
+            demoted: verdict.demoted().collect(),
             avoided: verdict.demoted().chain(complained).filter(|id| *id != self.me).collect(),
-            usual_disk_us: self.usual_disk_us(),
+            usual_disk_us: self.usual_disk.us,
         }
     }
 
-    fn usual_disk_us(&self) -> u64 {
-        let disks = self.peers.values().map(|peer| peer.probes.disk_us).chain([self.own_disk_us]);
+    fn usual_disk_us(&self, own_disk_us: u64) -> u64 {
+        let disks = self.peers.values().map(|peer| peer.probes.disk_us).chain([own_disk_us]);
         let mut busy: Vec<u64> = disks.filter(|disk_us| *disk_us > 0).collect();
         busy.sort_unstable();
         // One disk alone shows nothing that is usual: it may hang, and keep the writes from the others.

@@ -31,6 +31,8 @@ use crate::{
 
 /// What a write counts for in a peer's backlog, besides its bytes. So the backlog also bounds the number of writes.
 const WRITE_BYTES: usize = 8 << 10;
+/// A demoted leader has this long to hear of its demotion and to hand its partitions over.
+const DEPOSE_AFTER_US: u64 = 4_000_000;
 /// Timeouts follow the disks up to this time for a sync. With slower disks, no write ends within its deadline.
 const SYNC_MAX_US: u64 = 2_500_000;
 
@@ -251,7 +253,9 @@ pub(crate) struct Node {
     pub had_loss: bool,
     /// A number that grows with each possible loss.
     pub extent_of_losses: u64,
-    pub advice: Advice,
+    advice: Advice,
+    /// Since when each demoted node has been so.
+    demoted_since: BTreeMap<NodeId, u64>,
     /// The operation that has waited longest for the store.
     oldest_operation: Option<OldestOperation>,
     /// Whether the store stands still, while those of the peers go on.
@@ -284,6 +288,7 @@ impl Node {
             had_loss: false,
             extent_of_losses: 0,
             advice: Advice::default(),
+            demoted_since: BTreeMap::new(),
             oldest_operation: None,
             stalled: false,
             peers: Peers::default(),
@@ -335,7 +340,7 @@ impl Node {
             Health::Absent
         } else if !self.fitness.writable {
             Health::ReadOnly
-        } else if !self.fitness.serving || self.advice.is_demoted {
+        } else if !self.fitness.serving || self.is_demoted() {
             Health::Unwilling
         } else {
             Health::Ready
@@ -346,13 +351,30 @@ impl Node {
         self.health(node) == Health::Absent
     }
 
+    pub fn set_advice(&mut self, advice: Advice) {
+        self.demoted_since.retain(|node, _| advice.demoted.contains(node));
+        for node in &advice.demoted {
+            self.demoted_since.entry(*node).or_insert(self.now);
+        }
+        self.advice = advice;
+    }
+
+    pub fn is_demoted(&self) -> bool {
+        self.advice.demoted.contains(&self.me())
+    }
+
+    /// Whether the other replicas may elect a successor of this leader without its consent (rule 15).
+    pub fn may_depose(&self, leader: NodeId) -> bool {
+        leader != self.me() && self.demoted_since.get(&leader).is_some_and(|since| self.now >= since + DEPOSE_AFTER_US)
+    }
+
     /// Whether requests should wait for this node only if they have to (rule 15).
     pub fn avoids(&self, node: NodeId) -> bool {
-        self.advice.avoided.contains(&node) || (self.advice.is_demoted && node == self.me())
+        self.advice.avoided.contains(&node) || self.advice.demoted.contains(&node)
     }
 
     pub fn avoids_any(&self) -> bool {
-        self.advice.is_demoted || !self.advice.avoided.is_empty()
+        !self.advice.avoided.is_empty() || !self.advice.demoted.is_empty()
     }
 
     /// How long an operation takes to become durable on most disks: it waits for the running sync, and then for its

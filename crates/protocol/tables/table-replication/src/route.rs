@@ -64,7 +64,7 @@ pub(crate) fn destination(
 
 /// The replica that gets the first attempt of an eventually consistent read, if it is fit for that.
 fn first_reader(request: &Request, own_replica: Option<&Replica>, ring: &Ring, node: &Node) -> Option<NodeId> {
-    if own_replica.is_some_and(|replica| replica.is_in_touch(node)) && !node.advice.is_demoted {
+    if own_replica.is_some_and(|replica| replica.is_in_touch(node)) && !node.is_demoted() {
         return Some(node.me());
     }
     if !matches!(request.action, Action::Get(_) | Action::Query(_) | Action::Scan { .. } | Action::Count) {

@@ -8,6 +8,7 @@ mod distance;
 mod expiry;
 mod index;
 mod losses;
+mod progress;
 mod seals;
 mod stream;
 pub mod types;
@@ -19,6 +20,7 @@ pub use self::{
     expiry::check_expiry,
     index::check_indexes,
     losses::{Losses, check_losses, check_report},
+    progress::Progress,
     seals::Seals,
     stream::check_stream,
 };

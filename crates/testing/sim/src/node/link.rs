@@ -9,7 +9,7 @@ use dynamo_node_drivers::{
 };
 use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::{ReplicaReply, TableMessage};
+use dynamo_wire::v1::{HealthReport, ReplicaReply, TableMessage};
 
 use super::{Node, SimHost};
 use crate::{
@@ -143,8 +143,12 @@ impl ClientHost for LinkHost<'_> {
         self.node.on_peer_bytes(peer, self.kernel);
     }
 
-    fn on_peer_failed(&mut self, peer: NodeId, lost: Lost) {
-        self.node.on_peer_failed(peer, lost, self.kernel);
+    fn on_peer_stream_end(&mut self, peer: NodeId, lost: Lost) {
+        self.node.drive_membership(self.kernel, |driver, host| driver.on_stream_end(peer, lost, host));
+    }
+
+    fn on_health_report(&mut self, peer: NodeId, report: HealthReport) {
+        self.node.drive_membership(self.kernel, |driver, host| driver.on_health_report(peer, report, host));
     }
 
     fn notify_handoff(&mut self, event: hinted_handoff::Event) {

@@ -10,20 +10,24 @@ use dynamo_bucket_requests::{
 use dynamo_engine::{Batch, Space};
 use dynamo_gossip::{
     Bucket as GossipBucket, BucketState, BucketTable as GossipBuckets, Gossip, Load, Message, NodeInfo, PeerState,
-    Phase, Settings,
+    Phase, Settings, Symptom,
 };
+use dynamo_health::{Advice, PROBATION_MAX_US, Verdict};
 use dynamo_node_drivers::{
     maintenance,
     membership::{self, Driver, Host, StreamActivity},
 };
-use dynamo_peer_link::Lost;
+use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::NodeId;
 use dynamo_store::{DiskState, Op, OpOutcome, Read};
+use dynamo_wire::v1::ReplicaRequest;
 
 use super::{Done, Identity, Node, store::Store};
 use crate::{
     coverage::cover,
     fault::Fault,
+    known_bad::KnownBad,
+    message::{About, PeerRequest},
     world::{EPOCH_MS, Kernel, Shape, View, id_of, index_of, say},
 };
 
@@ -91,13 +95,14 @@ pub fn driver(
     shape: &Shape,
     store: &Store,
     view: &View,
-    silence_us: u64,
+    intervals: membership::Settings,
 ) -> Driver {
     let info = NodeInfo {
         peer_addr: address(host_number),
         incarnation: identity.incarnation,
         ring_epoch: view.epoch(),
         ring_version: view.version,
+        protocol: dynamo_wire::PEER_PROTOCOL,
         ..configured(me, shape)
     };
     let founders = shape.nodes() - shape.plan.cluster.spares;
@@ -118,12 +123,23 @@ pub fn driver(
     let stored = |name: &str| names.split(|byte| *byte == b'\n').any(|known| known == name.as_bytes());
     let on_disk = (0..shape.buckets.len()).filter(|at| stored(&shape.buckets[*at].name));
     let restored = on_disk.map(|at| as_gossip(at, shape)).collect();
-    Driver::new(gossip, restored, &view.ring_config, membership::Settings { round_us: ROUND_US, silence_us })
+    Driver::new(gossip, restored, &view.ring_config, intervals)
+}
+
+/// The intervals of a real node.
+pub fn settings(silence_us: u64, known_bad: Option<KnownBad>) -> membership::Settings {
+    let probation_max_us = if known_bad == Some(KnownBad::NoRelapses) { 10_000_000 } else { PROBATION_MAX_US };
+    membership::Settings { round_us: ROUND_US, silence_us, probation_max_us }
 }
 
 impl Node {
     pub(super) fn gossip(&self) -> &Gossip {
         self.membership.as_ref().expect("gossip is in no step").machine()
+    }
+
+    /// The sick nodes and the bad links, as this node sees them.
+    pub fn verdict(&self) -> &Verdict {
+        self.membership.as_ref().expect("gossip is in no step").verdict()
     }
 
     /// Takes a gossip message from a peer. The caller sends the receipt.
@@ -198,6 +214,10 @@ impl Host for MembershipHost<'_> {
         self.node.store.disk_state()
     }
 
+    fn disk_us(&self) -> u64 {
+        self.node.syncs.present_us(self.now_us())
+    }
+
     fn load(&self) -> Load {
         let counters = self.node.store.core().counters();
         let keys = counters.keys();
@@ -228,6 +248,10 @@ impl Host for MembershipHost<'_> {
         }
     }
 
+    fn send_probe(&mut self, peer: NodeId, request: ReplicaRequest) -> Result<(), Unsent> {
+        self.node.send(index_of(peer), Class::Foreground, PeerRequest { about: About::default(), request }, self.kernel)
+    }
+
     fn save_buckets(&mut self, table: &GossipBuckets) {
         let known = self.node.shape.buckets.iter().filter(|bucket| table.get(&bucket.name).is_some());
         let names: Vec<&str> = known.map(|bucket| bucket.name.as_str()).collect();
@@ -240,7 +264,29 @@ impl Host for MembershipHost<'_> {
     }
 
     fn set_peer(&mut self, peer: &NodeInfo, availability: Availability) {
+        let ignores_advice = self.kernel.known_bad == Some(KnownBad::BucketsAskSickNodes);
+        let is_avoided = availability == Availability::Suspect && self.node.avoided.contains(&peer.id);
+        let availability = if ignores_advice && is_avoided { Availability::Up } else { availability };
         self.node.peers[usize::from(index_of(peer.id))].availability = availability;
+    }
+
+    fn set_advice(&mut self, advice: &Advice) {
+        if advice.avoided != self.node.avoided {
+            let avoided = Vec::from_iter(advice.avoided.iter().map(|id| index_of(*id)));
+            say!(self.kernel, "node-{} avoids the nodes {avoided:?}", self.node.me);
+            self.node.avoided.clone_from(&advice.avoided);
+        }
+        self.node.tables.set_advice(advice.clone(), id_of(self.node.me));
+    }
+
+    fn set_verdict(&mut self, verdict: &Verdict, _: &Gossip) {
+        let me = self.node.me;
+        say!(self.kernel, "node-{me} finds {verdict:?}");
+        count_verdict(verdict);
+        let Some(promise) = &self.node.shape.plan.progress else { return };
+        if let Some(node) = verdict.demoted().map(index_of).find(|node| promise.sick != Some(*node)) {
+            self.kernel.report_violation("progress", format!("node-{me} demotes node-{node}, which is healthy"));
+        }
     }
 
     fn set_buckets(&mut self, table: &GossipBuckets) {
@@ -282,5 +328,20 @@ impl Host for MembershipHost<'_> {
             _ => {}
         }
         say!(self.kernel, "node-{} thinks node-{} {to:?}, no longer {from:?}", self.node.me, index_of(peer));
+    }
+}
+
+fn count_verdict(verdict: &Verdict) {
+    for sick in &verdict.sick {
+        match (sick.is_demoted, sick.evidence[0].symptom) {
+            (false, _) => cover!("health.not_demoted"),
+            (true, Symptom::SlowAnswers(_)) => cover!("health.slow_answers"),
+            (true, Symptom::SlowDisk(_)) => cover!("health.slow_disk"),
+            (true, Symptom::Outages { .. }) => cover!("health.outages"),
+            (true, Symptom::Cut) => {}
+        }
+    }
+    if verdict.bad_links.iter().any(|link| link.symptom == Symptom::Cut) {
+        cover!("health.cut_link");
     }
 }

@@ -32,7 +32,7 @@ mod store;
 mod tables;
 mod tamper;
 
-use std::{rc::Rc, sync::Arc};
+use std::{collections::BTreeSet, rc::Rc, sync::Arc};
 
 use dynamo_bucket_requests::{Availability, PeerStatus, Waiter, buckets::BucketTable};
 use dynamo_maintenance::{
@@ -42,7 +42,7 @@ use dynamo_maintenance::{
 use dynamo_node_drivers::membership::{Driver as MembershipDriver, POLL_US};
 use dynamo_peer_link::Class;
 use dynamo_scan::Surveys;
-use dynamo_store::{HighWater, Op, OpOutcome, Opened, Read, StoreError};
+use dynamo_store::{HighWater, Op, OpOutcome, Opened, Read, Stopwatch, StoreError};
 use dynamo_version::ContextCodec;
 
 use self::{
@@ -181,6 +181,9 @@ pub struct Node {
     version_at_start: u64,
     /// The factor by which the disk is slower than usual.
     slow_disk: u64,
+    syncs: Stopwatch,
+    /// The peers that requests treat as suspects, although they are up.
+    avoided: BTreeSet<dynamo_ring::NodeId>,
     rng: Rng,
     disk_rng: Rng,
 }
@@ -233,7 +236,8 @@ impl Node {
         let view = kernel.view_of(version, &ring_config);
         let address = kernel.addresses[usize::from(me)];
         let requests = Requests::new(plan.cluster.durability);
-        let membership = membership::driver(me, address, identity, &shape, &store, &view, requests.settings.replica_us);
+        let intervals = membership::settings(requests.settings.replica_us, kernel.known_bad);
+        let membership = membership::driver(me, address, identity, &shape, &store, &view, intervals);
         let mut node = Self {
             me,
             boot: process_number,
@@ -260,6 +264,8 @@ impl Node {
             lifecycle: Lifecycle::new(),
             version_at_start: version,
             slow_disk: 1,
+            syncs: Stopwatch::default(),
+            avoided: BTreeSet::new(),
             rng,
             disk_rng: Rng::new(plan.seed, Purpose::Disk, stream),
             shape,
@@ -369,12 +375,15 @@ impl Node {
 
     fn begin_sync(&mut self, kernel: &mut Kernel) {
         if self.store.begin_sync() {
-            let after = self.disk_rng.between(SYNC_MIN_US, SYNC_MAX_US) * self.slow_disk;
+            let after = self.disk_rng.between(SYNC_MIN_US, SYNC_MAX_US) * self.slow_disk
+                + kernel.slow_syncs_us[usize::from(self.me)];
+            self.syncs.start(kernel.clock_us());
             kernel.node_after(after, self.me, self.boot, NodeEvent::Synced);
         }
     }
 
     fn synced(&mut self, kernel: &mut Kernel) {
+        self.syncs.stop(kernel.clock_us());
         let events = self.store.synced();
         self.on_store_events(events, kernel);
         if self.store.wants_sync() {
@@ -486,7 +495,13 @@ impl Node {
 
     /// Whether the node believes that all these nodes are up, and takes writes itself.
     pub fn believes_all_up(&self, nodes: &[u8]) -> bool {
-        nodes.iter().all(|node| self.peers[usize::from(*node)].availability == Availability::Up)
+        nodes.iter().all(|node| match self.peers[usize::from(*node)].availability {
+            Availability::Up => true,
+            Availability::Suspect if self.avoided.contains(&id_of(*node)) => {
+                self.gossip().state(id_of(*node)) == dynamo_gossip::PeerState::Up
+            }
+            _ => false,
+        })
     }
 
     /// The version of the ring configuration that the node uses.

@@ -8,6 +8,7 @@ mod api;
 mod backups;
 mod consumers;
 mod disks;
+pub mod grey;
 mod long_life;
 mod losses;
 mod network;
@@ -408,6 +409,36 @@ pub const ALL: &[Scenario] = &[
         name: "overload-transactions",
         about: "transactions among faults and a flood, which gets some of them refused",
         plan: overload::transactions,
+    },
+    Scenario {
+        name: "grey-disks",
+        about: "all disks are slow: no leader gives way, and reads of idle items do not wait",
+        plan: grey::disks,
+    },
+    Scenario {
+        name: "grey-link",
+        about: "one link is cut or lossy: no call fails, and indexes and streams keep up",
+        plan: grey::link,
+    },
+    Scenario {
+        name: "grey-node",
+        about: "one node is starved, has a slow disk, loses packets or flaps: the others do without it",
+        plan: grey::node,
+    },
+    Scenario {
+        name: "grey-relapses",
+        about: "a node stands still every 20 s, and in the end stays demoted",
+        plan: grey::relapses,
+    },
+    Scenario {
+        name: "grey-healthy",
+        about: "nothing is wrong, or one node stops once: no node is demoted",
+        plan: grey::healthy,
+    },
+    Scenario {
+        name: "grey-faults",
+        about: "sick nodes and a cut link among the faults of tables",
+        plan: grey::among_faults,
     },
     Scenario {
         name: "sites",

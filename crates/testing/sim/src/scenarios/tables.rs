@@ -361,7 +361,7 @@ pub fn failover(seed: u64, shape: &mut Rng) -> Plan {
             2 => (Fault::DiskFull { node }, 1),
             3 => (Fault::DiskFailing { node }, 1),
             4 => (cut(vec![node], others(&plan, &[node]), rng.permille(500)), 1),
-            _ => (cut(vec![node], vec![pair[1]], true), 2),
+            _ => (cut(vec![node], vec![pair[1]], true), 0),
         };
         add(&mut plan, at, 9_000, fault);
         let time = at + 3_000..at + 8_000;

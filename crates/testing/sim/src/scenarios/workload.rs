@@ -66,6 +66,7 @@ pub fn five_nodes(seed: u64, rng: &mut Rng, run_ms: u32) -> Plan {
         backups: Vec::new(),
         regions: None,
         consumer: None,
+        progress: None,
     }
 }
 

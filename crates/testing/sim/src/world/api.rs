@@ -131,7 +131,7 @@ impl World {
 
     /// All go to the same node.
     fn begin_calls(&mut self, calls: impl IntoIterator<Item = (CallKind, u16)>) {
-        let via = self.kernel.newest().walk(Partition(0))[0];
+        let via = self.reader.unwrap_or(self.kernel.newest().walk(Partition(0))[0]);
         calls.into_iter().for_each(|(what, item)| self.api_call(ApiCall { at_ms: 0, what, item, via }));
     }
 
@@ -181,7 +181,7 @@ impl World {
     }
 
     /// After a possible loss a stream may be wrong, but then its reader must have come to its end.
-    fn check_stream(&mut self) -> Option<Violation> {
+    pub(super) fn check_stream(&mut self) -> Option<Violation> {
         use CallKind::*;
         self.kernel.shape.plan.calls.iter().find(|call| call.what == Follow)?;
         self.last_calls([(CreateTagged, 0)]);
@@ -223,7 +223,7 @@ impl World {
         wrong.or_else(|| (0..OWN_WRITES).find_map(|item| self.check_own_write(item)))
     }
 
-    fn compare_indexes(&mut self) -> Option<String> {
+    pub(super) fn compare_indexes(&mut self) -> Option<String> {
         use CallKind::*;
         let first = self.kernel.api_clients.calls.len();
         self.last_calls([(DescribeTagged, 0), (ScanTagged, 0), (ScanTagged, 1), (ScanTagged, 2)]);

@@ -2,7 +2,7 @@
 
 use dynamo_engine::Space;
 
-use super::{World, event::Event, kernel::say};
+use super::{World, event::Event, kernel::say, quota::Quota};
 use crate::{fault::Fault, network::Degradation, node::StopOrder};
 
 /// How long a node keeps another node's disk, microseconds.
@@ -50,6 +50,7 @@ impl World {
                     }
                 }
             }
+            Fault::Starved { node, events } => self.hosts[usize::from(*node)].quota = Some(Quota::new(*events)),
             Fault::Overload { .. } => self.flood(number),
             Fault::BitFlips { node, count } => self.flip_bits(*node, *count),
             Fault::Move { places } => {
@@ -68,6 +69,7 @@ impl World {
             Fault::DiskAtReserve { node } => self.hosts[usize::from(*node)].disk.set_at_reserve(true),
             Fault::DiskFailing { node } => self.hosts[usize::from(*node)].disk.set_failing(true),
             Fault::DiskSlow { node, times } => self.set_disk_speed(*node, *times),
+            Fault::SlowSyncs { node, ms } => self.kernel.slow_syncs_us[usize::from(*node)] += u64::from(*ms) * 1000,
             Fault::Wipe { node } => {
                 self.hold_down(*node, true);
                 self.hosts[usize::from(*node)].wipe();
@@ -143,6 +145,8 @@ impl World {
             Fault::DiskAtReserve { node } => self.hosts[usize::from(*node)].disk.set_at_reserve(false),
             Fault::DiskFailing { node } => self.hosts[usize::from(*node)].disk.set_failing(false),
             Fault::DiskSlow { node, .. } => self.set_disk_speed(*node, 1),
+            Fault::SlowSyncs { node, ms } => self.kernel.slow_syncs_us[usize::from(*node)] -= u64::from(*ms) * 1000,
+            Fault::Starved { node, .. } => self.hosts[usize::from(*node)].quota = None,
             Fault::Clock { node, by_ms } => self.kernel.clock_error_ms[usize::from(*node)] -= by_ms,
             Fault::Overload { doors: listeners, .. } => self.flood_ends(listeners),
             Fault::Pause { .. } | Fault::Reset { .. } | Fault::BitFlips { .. } => {}

@@ -52,6 +52,8 @@ pub struct Host {
     pub last_incarnation: u64,
     pub node: Option<Box<Node>>,
     pub paused_until: u64,
+    /// Set while the node is short of processor time.
+    pub quota: Option<super::quota::Quota>,
     /// An older copy of the volume, to which the host may be rolled back.
     pub snapshot: Option<Volume>,
     /// The node's own volume while a wrong one is mounted.
@@ -78,6 +80,7 @@ impl Host {
             paused_until: 0,
             snapshot: None,
             own: None,
+            quota: None,
             slow_disk: 1,
             held_down: 0,
             is_start_due: false,

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     api_client::ApiClients,
-    check::{Buckets, Distance, Losses, Seals, types::TypedKey},
+    check::{Buckets, Distance, Losses, Progress, Seals, types::TypedKey},
     coverage::cover,
     fault::Fault,
     history::{History, Violation, WriteId, void_guarantees},
@@ -70,6 +70,8 @@ pub struct Kernel {
     pub known_bad: Option<KnownBad>,
     /// The error of each node's wall clock, milliseconds.
     pub clock_error_ms: Vec<i64>,
+    /// What faults add to each sync of each node's disk.
+    pub slow_syncs_us: Vec<u64>,
     /// Whether a node has started with a clock that was far off. It believes that clock at once.
     pub has_wrong_start: bool,
     /// Whether each node runs, and how often its process has started or ended.
@@ -90,6 +92,7 @@ pub struct Kernel {
     /// For each partition: the last epoch in which a leader has handed it over.
     pub handed_over: BTreeMap<u16, u64>,
     pub distance: Distance,
+    pub progress: Progress,
     /// What the nodes have answered to the calls of [regions](crate::regions), by number.
     pub region_responses: Vec<(u64, Result<bytes::Bytes, dynamo_dynamodb_server::ApiError>)>,
     /// The open quorum reads, by number. Each has the newest version at the time when it began.
@@ -120,6 +123,7 @@ impl Kernel {
             trace,
             known_bad,
             clock_error_ms: vec![0; nodes],
+            slow_syncs_us: vec![0; nodes],
             has_wrong_start: false,
             powers: vec![Power::Off; nodes],
             boots: vec![0; nodes],
@@ -133,6 +137,7 @@ impl Kernel {
             losses: Losses::default(),
             handed_over: BTreeMap::new(),
             distance: Distance::default(),
+            progress: Progress::default(),
             region_responses: Vec::new(),
             quorum_reads: BTreeMap::new(),
             operator_responses: Vec::new(),

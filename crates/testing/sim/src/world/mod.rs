@@ -13,7 +13,9 @@ mod hosts;
 mod kernel;
 mod kubernetes;
 mod load;
+mod progress;
 mod queue;
+mod quota;
 mod settle;
 mod shape;
 mod streams;
@@ -59,6 +61,8 @@ pub struct World {
     moved: Vec<u8>,
     /// Kubernetes and its operators, if the plan has them.
     kubernetes: Option<Kubernetes>,
+    /// The node that gets the checkers' calls of the API, if it matters which one does.
+    reader: Option<u8>,
 }
 
 impl World {
@@ -81,13 +85,18 @@ impl World {
             flapping_open: Vec::new(),
             moved: Vec::new(),
             kubernetes,
+            reader: None,
         }
     }
 
     /// Runs until all faults are over and clients have stopped.
     pub fn run(&mut self) {
         self.begin();
-        self.run_until(self.kernel.shape.plan.run_us());
+        self.check_progress();
+        self.run_until(self.kernel.shape.plan.run_us().max(self.kernel.now));
+        if let Some(what) = self.kernel.progress.unanswered() {
+            self.kernel.report_violation("progress", what);
+        }
     }
 
     /// Starts the nodes, and schedules the plan.
@@ -178,6 +187,9 @@ impl World {
             self.kernel.at(until, again(what));
             return None;
         }
+        if let Some(until) = host.quota.as_mut().and_then(|quota| quota.take(self.kernel.now)) {
+            host.paused_until = until;
+        }
         let node = host.node.as_mut().expect("looked at above");
         Some(((node, what), &mut self.kernel))
     }
@@ -191,6 +203,7 @@ impl World {
     fn client_request(&mut self, node: u8, request: Box<ClientRequest>) {
         let kernel = &mut self.kernel;
         kernel.distance.on_request(&kernel.shape.plan, request.client, request.attempt, kernel.now);
+        kernel.progress.on_request(&kernel.shape.plan, node, request.client, request.attempt, kernel.now);
         if let Some(((node, request), kernel)) = self.awake(node, |request| Event::Request { node, request }, request) {
             node.on_call(IncomingCall::Request(*request), kernel);
         }
@@ -238,6 +251,10 @@ impl World {
                 let kernel = &mut self.kernel;
                 if let Some(what) = kernel.distance.on_response(&kernel.shape.plan, number, attempt, kernel.now) {
                     kernel.report_violation("distance", what);
+                }
+                let plan = &kernel.shape.plan;
+                if let Some(what) = kernel.progress.on_response(plan, number, attempt, &response.response, kernel.now) {
+                    kernel.report_violation("progress", what);
                 }
                 client.on_response(attempt, *response, kernel);
             }

@@ -118,6 +118,10 @@ impl World {
         if !node.believes_all_up(present) {
             return Some(format!("node-{number} takes a node for less than up"));
         }
+        // Other runs have so many faults that a probation may outlast the time to settle.
+        if self.kernel.shape.plan.progress.is_some() && *node.verdict() != dynamo_health::Verdict::default() {
+            return Some(format!("node-{number} still finds {:?}", node.verdict()));
+        }
         None
     }
 
@@ -137,8 +141,8 @@ impl World {
             return Some("tables are not switched on".into());
         }
         let zone_us = u64::from(self.kernel.shape.plan.network.zone_us);
-        // With tables, some ping is nearly always under way.
-        if network.is_backed_up(self.kernel.now + if has_table { STEP_US / 5 } else { 0 } + zone_us) {
+        // Some probe is nearly always under way.
+        if network.is_backed_up(self.kernel.now + STEP_US / 5 + zone_us) {
             return Some("messages are late on their streams".into());
         }
 

@@ -121,7 +121,7 @@ impl Replica {
 
     /// The working leader that this node is or follows.
     fn active_leader(&self, node: &Node) -> Option<NodeId> {
-        self.leader(node).filter(|leader| match &self.role {
+        self.backed_leader(node).filter(|leader| match &self.role {
             Role::Idle => false,
             Role::Leader(_) => true,
             Role::Follower(follower) => follower.leader == *leader,
@@ -180,7 +180,7 @@ impl Replica {
         }
 
         let could_win = || self.group.is_quorum(|replica| (!node.is_absent(replica)).then_some(Vote::Voter));
-        if self.leader(node).is_some() || !self.elects_in(self.group.epoch, node) || !could_win() {
+        if self.backed_leader(node).is_some() || !self.elects_in(self.group.epoch, node) || !could_win() {
             return self.campaign.cancel();
         }
 
@@ -268,7 +268,7 @@ impl Replica {
         let Some(election) = self.campaign.election.as_mut().filter(|election| election.id == id) else { return };
         election.waits_for.retain(|replica| *replica != from);
         match (election.phase, status) {
-            (Phase::Poll, Some(status)) if status.leader == Some(from) => {
+            (Phase::Poll, Some(status)) if status.leader == Some(from) && !node.may_depose(from) => {
                 // The responder leads, or is about to.
                 self.trust(from, CANDIDATE_US, node);
                 return self.campaign.fail(node);

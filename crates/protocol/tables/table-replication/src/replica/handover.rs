@@ -27,7 +27,7 @@ const DRAIN_US: u64 = 1_000_000;
 const TENURE_US: u64 = 2_000_000;
 /// It does not make room while operations take longer than this to become durable. Requests wait for an election, which
 /// has four such steps.
-const MAKES_ROOM_BELOW_US: u64 = 200_000;
+const MAKES_ROOM_BELOW_US: u64 = 600_000;
 /// How long a leader that has stepped down because of damaged records leaves elections to the other replicas.
 const ABSTAIN_US: u64 = 6_000_000;
 

@@ -198,6 +198,11 @@ impl Replica {
         Some(leader).filter(|leader| !node.is_absent(*leader))
     }
 
+    /// The same, unless that leader is demoted and has not given way in time. This replica elects no other one.
+    fn backed_leader(&self, node: &Node) -> Option<NodeId> {
+        self.leader(node).filter(|leader| !node.may_depose(*leader))
+    }
+
     /// The leader that another replica follows, although this one hears nothing from it.
     pub fn reported_leader(&self, node: &Node) -> Option<NodeId> {
         self.reported.filter(|reported| node.now < reported.until).map(|reported| reported.leader)
@@ -232,7 +237,7 @@ impl Replica {
             following: matches!(self.role, Role::Follower(_)),
             catching_up: node.fitness.exhausted
                 || matches!(&self.role, Role::Follower(follower) if follower.catch_up.is_some()),
-            leader: self.leader(node),
+            leader: self.backed_leader(node),
         }
     }
 

@@ -250,7 +250,7 @@ impl Tables {
 
     /// Takes the advice of the health monitor. The replicas act on it at the next tick.
     pub(crate) fn set_advice(&mut self, advice: Advice) {
-        self.node.advice = advice;
+        self.node.set_advice(advice);
     }
 
     fn visit_replicas(&mut self) {

@@ -9,6 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_engine::{Engine, MemoryEngine, Scan, Space};
+use dynamo_health::Advice;
 use dynamo_item::{
     Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, PartitionRun, Request, Response, TableId,
     codec::Codec, log::Logged,
@@ -40,6 +41,10 @@ pub struct Message {
 }
 
 impl Message {
+    pub fn is_forward(&self) -> bool {
+        matches!(self.request, ReplicationRequest::Forward { .. })
+    }
+
     pub fn ask(&self) -> Option<&PartitionRequest> {
         if let ReplicationRequest::Replica { request, .. } = &self.request { Some(request) } else { None }
     }
@@ -275,6 +280,13 @@ impl Cluster {
                 self.drive(peer, |driver, host| driver.on_stream_end(id(node), class, Lost::Broke, host));
                 self.drive(node, |driver, host| driver.on_stream_end(id(peer), class, Lost::Broke, host));
             }
+        }
+    }
+
+    /// Gives these nodes the advice of their health monitors.
+    pub fn advise(&mut self, nodes: impl IntoIterator<Item = usize>, advice: &Advice) {
+        for node in nodes {
+            self.nodes[node].driver.set_advice(advice.clone());
         }
     }
 

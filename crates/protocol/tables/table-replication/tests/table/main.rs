@@ -5,6 +5,7 @@ mod cluster;
 mod elections;
 mod emptiness;
 mod full_disks;
+mod grey;
 mod histories;
 mod messages;
 mod model;

@@ -48,6 +48,15 @@ fn requests_keep_their_bytes() {
     check(ReplicationRequest::WallPing, "4");
     let request = Request { partition: 6, table: TableId(7), consistent: true, action: Action::Count };
     check(
+        ReplicationRequest::Relay {
+            leader: NodeId(8),
+            request: request.clone(),
+            at_least: POSITION,
+            before: Some(CLOCK),
+        },
+        "6 8:16 6:2 7:8 1 5 stamp 1 4:8 5:8",
+    );
+    check(
         ReplicationRequest::Forward { request, at_least: POSITION, before: Some(CLOCK), promised: Some(BALLOT) },
         "2 6:2 7:8 1 5 stamp 1 4:8 5:8 1 ballot",
     );
@@ -89,6 +98,7 @@ fn answers_keep_their_bytes() {
     let difference = Difference { changes, unmatched: vec![6], reached: None };
     check(ReplicationResponse::Difference { difference, at: POSITION }, "5 1:4 1:4 61 0 1:4 6:8 0 stamp");
     check(ReplicationResponse::Refused, "6");
+    check(ReplicationResponse::RelayLost, "c");
     let views = vec![ReplicaView { partition: 6, promised: Some(BALLOT), empty_at: Some(POSITION), leads: true }];
     check(ReplicationResponse::Emptiness { epoch: 7, views }, "b 7:8 1:4 6:2 1 ballot 1 stamp 1");
     let extent = Extent { size: Count { items: 6, bytes: 7 }, history_since: POSITION };

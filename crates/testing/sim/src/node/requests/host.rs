@@ -144,6 +144,10 @@ impl ServerHost for SimHost<'_> {
     fn maintenance_request(&mut self, request: maintenance::PeerRequest<ReplyStream>) {
         self.node.notify_maintenance(maintenance::Event::Request(request), self.kernel);
     }
+
+    fn disk_us(&self) -> u64 {
+        self.node.syncs.present_us(self.kernel.clock_us())
+    }
 }
 
 impl Host for SimHost<'_> {

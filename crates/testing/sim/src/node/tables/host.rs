@@ -14,6 +14,7 @@ use dynamo_table_replication::{
 };
 
 use crate::{
+    check::Progress,
     coverage::cover,
     message::{About, PeerRequest, ReplyStream},
     node::{Done, Node},
@@ -56,6 +57,10 @@ impl Host<TableCaller, ReplyStream> for TablesHost<'_> {
             ReplicationRequest::WallPing | ReplicationRequest::Emptiness { .. } => {}
             ReplicationRequest::Forward { request, .. } => {
                 say!(self.kernel, "node-{me} in p{}: forwards to node-{peer} in call {call}", request.partition);
+            }
+            ReplicationRequest::Relay { request, leader, .. } => {
+                let route = format_args!("node-{} by node-{peer}", index_of(*leader));
+                say!(self.kernel, "node-{me} in p{}: forwards to {route} in call {call}", request.partition);
             }
             ReplicationRequest::Replica { partition, request } => {
                 say!(self.kernel, "node-{me} in p{partition}: asks node-{peer} in call {call}: {request:?}");
@@ -111,6 +116,11 @@ impl Host<TableCaller, ReplyStream> for TablesHost<'_> {
         if event == Event::HandedOver {
             self.kernel.handed_over.insert(partition, self.node.view.epoch());
         }
+        if matches!(event, Event::Elected(_))
+            && let Some(what) = Progress::on_election(&self.node.shape.plan, self.node.me, self.kernel.now)
+        {
+            self.kernel.report_violation("progress", what);
+        }
         count(event);
     }
 }
@@ -131,6 +141,7 @@ fn count(event: Event) {
         Event::HandedOver => cover!("table.handed_over"),
         Event::Forgot => cover!("table.forgot"),
         Event::RefusedLate => cover!("table.refused_late"),
+        Event::Relayed => cover!("table.relayed"),
         Event::ReadAsFollower => cover!("table.read_as_follower"),
         Event::Deduplicated => cover!("table.deduplicated"),
         Event::IdempotencyRecordIgnored => cover!("table.receipt_ignored"),

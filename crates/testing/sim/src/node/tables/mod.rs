@@ -9,6 +9,7 @@ mod tamper;
 use std::collections::BTreeMap;
 
 use dynamo_bucket_requests::Phase;
+use dynamo_health::Advice;
 use dynamo_item::{Action, Ballot, Request, Response, TableId, codec::Codec};
 use dynamo_maintenance::{Maintenance, Started};
 use dynamo_peer_link::{Class, Lost};
@@ -30,6 +31,7 @@ use super::{Done, Node, store::Store};
 use crate::{
     api_plan::BANK,
     check::atomic,
+    coverage::cover,
     message::ReplyStream,
     table_client::DEADLINE_US,
     world::{Kernel, NodeEvent, id_of, say},
@@ -73,6 +75,11 @@ impl TableTask {
 
     fn driver(&self) -> &TablesDriver {
         self.driver.as_ref().expect("the tables are in no step")
+    }
+
+    pub fn set_advice(&mut self, mut advice: Advice, me: NodeId) {
+        self.tamper.advice(&mut advice, me);
+        self.driver.as_mut().expect("the tables are in no step").set_advice(advice);
     }
 
     pub fn open_peer_requests(&self) -> usize {
@@ -160,6 +167,9 @@ impl Node {
     pub(super) fn on_table_response(&mut self, peer: u8, message: TableMessage, kernel: &mut Kernel) {
         let mut response = ReplicationResponse::decode(message.body).expect("a node has encoded it");
         self.tables.tamper.response(message.call, &mut response);
+        if response == ReplicationResponse::RelayLost {
+            cover!("table.relay_lost");
+        }
         if !matches!(response, ReplicationResponse::WallPong { .. }) {
             say!(kernel, "node-{} hears from node-{peer} in call {}: {response:?}", self.me, message.call);
         }

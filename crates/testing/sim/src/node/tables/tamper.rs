@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use dynamo_health::Advice;
 use dynamo_item::{Error, Item, LogPosition, Response};
 use dynamo_maintenance::{Maintenance, TableReport};
 use dynamo_peer_link::Lost;
-use dynamo_ring::ring_config::RingConfig;
+use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_store::{
     OpOutcome, Read,
     tables::{Change, Detail, TableOp, TableRead},
 };
-use dynamo_table_replication::message::{PartitionRequest, ReplicationRequest, ReplicationResponse, Status};
+use dynamo_table_replication::message::{PartitionRequest, ReplicationRequest, ReplicationResponse, Served, Status};
 
 use crate::{
     known_bad::{BadTable, KnownBad},
@@ -38,6 +39,19 @@ impl Tamper {
 
     pub fn lost(&self, lost: Lost) -> Lost {
         if self.variant == Some(BadTable::UnknownRetried) { Lost::Ended } else { lost }
+    }
+
+    pub fn advice(&self, advice: &mut Advice, me: NodeId) {
+        match self.variant {
+            Some(BadTable::SickNodeLeads) => advice.demoted.clear(),
+            Some(BadTable::SickNodeIsNotDeposed) => advice.demoted.retain(|node| *node == me),
+            Some(BadTable::SickNodeIsAsked) => {
+                advice.demoted.retain(|node| *node == me);
+                advice.avoided.clear();
+            }
+            Some(BadTable::FixedTimeouts) => advice.usual_disk_us = 0,
+            _ => {}
+        }
     }
 
     pub fn note_ring(&mut self, ring_config: &RingConfig) {
@@ -107,6 +121,9 @@ impl Tamper {
                 _,
                 ReplicationResponse::Recalled { idempotency_record: Some(record), lineage },
             ) => lineage.chosen.push((record.position.ballot, record.position.sequence)),
+            (Some(BadTable::RelayHidesLoss), _, response @ ReplicationResponse::RelayLost) => {
+                *response = ReplicationResponse::Served(Served::Retry { leader: None, why: Error::NoMajority });
+            }
             (Some(BadTable::TreesMissItems), _, ReplicationResponse::Outline { leaves, .. }) => *leaves = None,
             (Some(BadTable::HistoryUnchecked), _, ReplicationResponse::History(page)) => {
                 // The sums are right, and the key is not.
@@ -158,6 +175,16 @@ fn falsify_request(variant: BadTable, request: &mut ReplicationRequest) {
             },
         ) => record.id = u128::MAX,
         (BadTable::LateWritesTaken, ReplicationRequest::Forward { before: Some(before), .. }) => before.us = u64::MAX,
+        (BadTable::RelayDropsDeadline, ReplicationRequest::Relay { before: Some(before), .. }) => before.us = u64::MAX,
+        (BadTable::NoRelay, request @ ReplicationRequest::Relay { .. }) => {
+            let ReplicationRequest::Relay { request: inner, at_least, .. } = request.clone() else { return };
+            *request = ReplicationRequest::Forward { request: inner, at_least, before: None, promised: None };
+        }
+        (BadTable::CutOffReplicaReads, ReplicationRequest::Forward { request, before, .. })
+            if request.is_eventual() =>
+        {
+            *before = None;
+        }
         (
             BadTable::CandidatesDuel,
             ReplicationRequest::Replica { request: PartitionRequest::Prepare { successor, .. }, .. },

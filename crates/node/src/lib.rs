@@ -14,6 +14,7 @@
 //! | `cluster` | drives gossip and the turns to compact, and keeps the view of ring, members and buckets |
 //! | `maintenance` | drives ring changes, repair and the collection of tombstones |
 //! | `net`, `tls`, `store`, `system` | connections, the storage engine, the operating system |
+//! | `health` | shows sick nodes and bad links, and sends clients away while this node is demoted |
 //! | `losses` | shows a possible loss, and saves the items that the node had to give up |
 //! | `memory` | the memory that requests may reserve |
 //! | `insight` | hot keys and timelines |
@@ -31,6 +32,7 @@ pub mod config;
 mod dynamodb;
 mod front;
 mod handoff;
+mod health;
 mod insight;
 mod lifecycle;
 mod local_node;

@@ -11,6 +11,7 @@ use crate::{
     config::LimitsConfig,
     front::Front,
     handoff::HandoffQueue,
+    health::Demotion,
     insight::Sampler,
     losses::NodeLosses,
     maintenance::MaintenanceQueue,
@@ -51,6 +52,8 @@ pub struct Parts {
     pub maintenance: MaintenanceQueue,
     /// What it knows about possible losses.
     pub losses: NodeLosses,
+    /// Whether it sends its clients to other nodes.
+    pub demotion: Demotion,
     /// Makes scans yield to requests.
     pub scans: Throttle,
     /// Counts keys while a user asks for the hot ones.

@@ -56,6 +56,52 @@ pub struct StatusResponse {
     /// The URL of the asked node's DynamoDB API. Empty if that is off.
     #[prost(string, tag = "6")]
     pub dynamodb_url: ::prost::alloc::string::String,
+    /// The sick nodes, and then the bad links. A node that is down is not among them.
+    #[prost(message, repeated, tag = "7")]
+    pub health_problems: ::prost::alloc::vec::Vec<HealthProblem>,
+}
+/// A node or a link that works, but so badly that the cluster is better off without it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HealthProblem {
+    /// sick-node or bad-link.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// The name of the sick node, or those of both ends of the link.
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the cluster does without the sick node where it can. It does not if a partition's majority needs it.
+    #[prost(bool, tag = "3")]
+    pub demoted: bool,
+    #[prost(message, repeated, tag = "4")]
+    pub evidence: ::prost::alloc::vec::Vec<HealthEvidence>,
+    /// Three sentences for people, without their full stops: what is wrong and, after a colon, the evidence; what the
+    /// cluster does about it; and what to do.
+    #[prost(string, tag = "5")]
+    pub summary: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub effect: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub advice: ::prost::alloc::string::String,
+}
+/// What one node has measured of another. The figures follow the measurements within a factor of two.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HealthEvidence {
+    /// The names of the node that has measured, and of the other one.
+    #[prost(string, tag = "1")]
+    pub witness: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub peer: ::prost::alloc::string::String,
+    /// slow-answers, slow-disk, outages or cut. Later releases may add others.
+    #[prost(string, tag = "3")]
+    pub symptom: ::prost::alloc::string::String,
+    /// For slow-answers and slow-disk: the peer's time, and the median of the other nodes.
+    #[prost(uint32, tag = "4")]
+    pub took_ms: u32,
+    #[prost(uint32, tag = "5")]
+    pub usual_ms: u32,
+    /// For outages: how often the peer has gone silent within two minutes.
+    #[prost(uint32, tag = "6")]
+    pub outages: u32,
 }
 /// More disks were lost or rolled back than the replicas can bear, so acknowledged writes may be missing. The cluster
 /// reports that until an administrator accepts it.
@@ -164,6 +210,12 @@ pub struct NodeStatus {
     /// How far its wall clock is ahead of the cluster's time, in whole seconds.
     #[prost(sint64, tag = "24")]
     pub clock_skew_s: i64,
+    /// Whether its store falls behind its writes: they wait long for the disk, or its merges are late.
+    #[prost(bool, tag = "25")]
+    pub strained: bool,
+    /// How long its disk takes at present for a sync or a commit. 0 if it is idle. Only the node itself reports this.
+    #[prost(uint64, tag = "26")]
+    pub disk_latency_us: u64,
 }
 /// A compaction rewrites a node's files to give back the disk space of deleted data.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2449,6 +2501,9 @@ pub struct RingMember {
     /// As the asked node sees it: up, suspect, down, unknown.
     #[prost(string, tag = "7")]
     pub state: ::prost::alloc::string::String,
+    /// It is sick, and clients should prefer other nodes. It still answers all requests.
+    #[prost(bool, tag = "8")]
+    pub demoted: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionRequest {
@@ -4657,6 +4712,9 @@ pub struct ViewResponse {
     /// As in StatusResponse.
     #[prost(message, optional, tag = "16")]
     pub possible_loss: ::core::option::Option<PossibleLoss>,
+    /// As in StatusResponse.
+    #[prost(message, repeated, tag = "17")]
+    pub health_problems: ::prost::alloc::vec::Vec<HealthProblem>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PreferenceList {

@@ -4,6 +4,7 @@
 //! protocol crates. Byte fields are [`bytes::Bytes`], so that a value is not copied between socket and engine.
 
 mod buckets;
+mod health;
 mod records;
 mod tables;
 mod types;
@@ -30,6 +31,8 @@ pub const CODE_METADATA: &str = "dynamo-code";
 pub const CLUSTER_METADATA: &str = "dynamo-cluster";
 /// With this header, the DynamoDB port of a node on loopback tells a caller on its machine where its clients' port is.
 pub const ENDPOINT_HEADER: &str = "x-dynamo-endpoint";
+/// Each response of a demoted node's DynamoDB port has this header. A client that knows other nodes should go there.
+pub const DEMOTED_HEADER: &str = "x-dynamo-demoted";
 /// Metadata key of a replica stream: the sender's node id.
 pub const NODE_METADATA: &str = "dynamo-node";
 /// Metadata key of a replica stream: the id of the node that the sender expects.

@@ -17,7 +17,7 @@ use dynamo_wire::{
 };
 use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderName, HeaderValue};
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::Instant};
 use tonic::Status;
 
 use super::{ListenerKind, Principal, admit_then, check, cluster_check, intent_of, intent_of_write};
@@ -71,12 +71,13 @@ impl Framed for SessionService {
         Ok((Session { open: self.closing.admit()?, principal }, ours.into_iter().collect()))
     }
 
-    /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node stops.
-    /// Requests that have begun are finished.
+    /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node is demoted
+    /// or stops. Requests that have begun are finished.
     async fn serve(&self, Session { open, principal }: Session, opened: Opened<Connection>) -> Result<(), Status> {
         let (responses, queue) = mpsc::channel(self.node.limits.session_inflight);
         let inflow = Inflow::of_session(&self.node.memory);
-        let requests = Requests { node: self.node.clone(), inflow, responses: Some(responses), principal };
+        let requests =
+            Requests { node: self.node.clone(), inflow, responses: Some(responses), principal, opened: Instant::now() };
         // The queue ends once each reserved permit was used. So the last message follows all responses.
         let end = SessionResponse { id: 0, response: Some(Response::End(SessionEnd {})) };
         let responses = Queue::new(queue).chain(stream::iter([end]));
@@ -92,6 +93,7 @@ struct Requests {
     /// until the client has read the last message and closes the connection.
     responses: Option<mpsc::Sender<SessionResponse>>,
     principal: Arc<Principal>,
+    opened: Instant,
 }
 
 impl Incoming for Requests {
@@ -115,6 +117,10 @@ impl Incoming for Requests {
         // A session outlives its token, so each request checks it. Without the right to read, the session ends.
         self.node.front.renew(&mut self.principal);
         if !self.principal.caller.rights.have(Right::Read) {
+            self.responses = None;
+        }
+        // The client then sends this request to another node, and reads in the ring that this one is demoted.
+        if self.node.demotion.ends_connection(self.opened) {
             self.responses = None;
         }
         let Some(responses) = self.responses.clone() else { return };

@@ -6,7 +6,9 @@
 //!
 //! `POST /prestop` drains the node before a stop. Only callers on this machine may use it, and no web pages.
 //!
-//! Readiness never depends on a quorum. If nodes waited for one before they are ready, there would never be one.
+//! Readiness never depends on a quorum. If nodes waited for one before they are ready, there would never be one. A
+//! demoted node is not ready, but a node is demoted only while the others serve without it. `/readyz?exclude=demotion`
+//! leaves that out, for callers that wait for a node's start.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,6 +20,7 @@ use axum::{
     routing::{get, post},
     serve::IncomingStream,
 };
+use dynamo_gossip::Phase;
 use dynamo_process::metrics::CONTENT_TYPE;
 use dynamo_wire::v1::{
     admin_server::AdminServer, kv_server::KvServer, ring_admin_server::RingAdminServer, tables_server,
@@ -57,56 +60,77 @@ pub struct Readiness {
     health: HealthReporter,
 }
 
-/// What the node is doing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
-    Starting,
-    Ready,
-    Draining,
+#[derive(Debug, Clone, Copy)]
+struct State {
+    phase: Phase,
+    is_demoted: bool,
+}
+
+impl State {
+    fn http_response(self) -> (StatusCode, &'static str) {
+        match self.phase {
+            Phase::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
+            Phase::Serving if self.is_demoted => (StatusCode::SERVICE_UNAVAILABLE, "demoted\n"),
+            Phase::Serving => (StatusCode::OK, "ready\n"),
+            Phase::Draining => (StatusCode::SERVICE_UNAVAILABLE, "draining\n"),
+        }
+    }
 }
 
 impl Readiness {
     /// The state of a node that starts, and the gRPC health service that reports it.
     pub async fn starting() -> (Self, HealthServer<impl Health>) {
         let (health, service) = tonic_health::server::health_reporter();
-        let readiness = Self { state: Mutex::new(State::Starting), health };
-        readiness.set_health(ServingStatus::NotServing).await;
+        let state = State { phase: Phase::Starting, is_demoted: false };
+        let readiness = Self { state: Mutex::new(state), health };
+        readiness.set_health(state).await;
         (readiness, service)
     }
 
     /// Reports from now on that the node takes requests, unless it was told to drain while it started.
     pub async fn ready(&self) {
         let mut state = self.state.lock().await;
-        if *state == State::Starting {
-            *state = State::Ready;
-            self.set_health(ServingStatus::Serving).await;
+        if state.phase == Phase::Starting {
+            state.phase = Phase::Serving;
+            self.set_health(*state).await;
         }
     }
 
     /// Whether the node is still starting and was not told to drain.
     pub async fn is_starting(&self) -> bool {
-        *self.state.lock().await == State::Starting
+        self.state.lock().await.phase == Phase::Starting
     }
 
     /// Reports from now on that the node takes no new requests.
     pub async fn draining(&self) {
         let mut state = self.state.lock().await;
-        *state = State::Draining;
-        self.set_health(ServingStatus::NotServing).await;
+        state.phase = Phase::Draining;
+        self.set_health(*state).await;
     }
 
-    async fn set_health(&self, status: ServingStatus) {
+    /// Reports that the node is not ready for as long as it is demoted.
+    pub async fn set_demoted(&self, is_demoted: bool) {
+        let mut state = self.state.lock().await;
+        if state.is_demoted != is_demoted {
+            state.is_demoted = is_demoted;
+            self.set_health(*state).await;
+        }
+    }
+
+    async fn set_health(&self, state: State) {
+        let is_ready = state.http_response().0.is_success();
+        let status = if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
         for service in SERVICES {
             self.health.set_service_status(service, status).await;
         }
     }
 
-    async fn http_response(&self) -> (StatusCode, &'static str) {
-        match *self.state.lock().await {
-            State::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
-            State::Ready => (StatusCode::OK, "ready\n"),
-            State::Draining => (StatusCode::SERVICE_UNAVAILABLE, "draining\n"),
+    async fn http_response(&self, query: Option<&str>) -> (StatusCode, &'static str) {
+        let mut state = *self.state.lock().await;
+        if query == Some("exclude=demotion") {
+            state.is_demoted = false;
         }
+        state.http_response()
     }
 }
 
@@ -163,7 +187,7 @@ pub async fn serve(
     let app = Router::new()
         .route("/metrics", get(move || std::future::ready(metrics_page(metrics.as_ref()))))
         .route("/healthz", get(|| std::future::ready("ok\n")))
-        .route("/readyz", get(async move || readiness.http_response().await))
+        .route("/readyz", get(async move |RawQuery(query)| readiness.http_response(query.as_deref()).await))
         .route("/prestop", post(on_prestop))
         .fallback((StatusCode::NOT_FOUND, "here are /metrics, /healthz and /readyz\n"));
     let app = app.into_make_service_with_connect_info::<ConnectionEnds>();
@@ -196,7 +220,7 @@ mod tests {
             responses.push(service.check(Request::new(request)).await.unwrap().into_inner().status);
         }
         assert!(responses.iter().all(|response| *response == responses[0]), "{responses:?}");
-        (readiness.http_response().await.1, responses[0])
+        (readiness.http_response(None).await.1, responses[0])
     }
 
     #[tokio::test]
@@ -208,6 +232,23 @@ mod tests {
         readiness.ready().await;
         assert_eq!((readiness.is_starting().await, reported(&readiness).await), (false, ("ready\n", serving)));
         readiness.draining().await;
+        assert_eq!(reported(&readiness).await, ("draining\n", not));
+    }
+
+    #[tokio::test]
+    async fn a_node_is_not_ready_while_it_is_demoted_and_its_recovery_ends_no_drain() {
+        let not = ServingStatus::NotServing as i32;
+        let (readiness, _) = Readiness::starting().await;
+        readiness.set_demoted(true).await;
+        assert_eq!(readiness.http_response(Some("exclude=demotion")).await.1, "starting\n");
+        readiness.ready().await;
+        assert_eq!(reported(&readiness).await, ("demoted\n", not));
+        assert_eq!(readiness.http_response(Some("exclude=demotion")).await.0, StatusCode::OK);
+        readiness.set_demoted(false).await;
+        assert_eq!(reported(&readiness).await, ("ready\n", ServingStatus::Serving as i32));
+        readiness.set_demoted(true).await;
+        readiness.draining().await;
+        readiness.set_demoted(false).await;
         assert_eq!(reported(&readiness).await, ("draining\n", not));
     }
 

@@ -28,7 +28,7 @@ use crate::{
         },
         port::{Clients, serve_clients},
     },
-    handoff,
+    handoff, health,
     insight::InsightService,
     local_node::LocalNode,
     losses,
@@ -122,8 +122,9 @@ impl Assembly {
         let dynamodb = listeners
             .dynamodb
             .map(|port| port.serve(config, api.clone(), tls.as_ref(), &mut tasks.running, tasks.end.subscribe()));
-        let (readiness, health) = Readiness::starting().await;
+        let (readiness, health_service) = Readiness::starting().await;
         let readiness = Arc::new(readiness);
+        tasks.spawn(|end| health::run(node.clone(), membership.clone(), readiness.clone(), end));
         let sessions = GracefulClose::default();
         let clients = Clients {
             files,
@@ -148,7 +149,7 @@ impl Assembly {
         tasks.spawn(|end| clients.tasks.clone().watch(end));
 
         let mut servers = Servers::new();
-        servers.spawn(serve_clients(listeners.client, clients, health));
+        servers.spawn(serve_clients(listeners.client, clients, health_service));
         let links = GracefulClose::default();
         let acceptor = tls.as_ref().map(|tls| front::audited(&node, tls.for_peers()));
         servers.spawn(serve_peers(

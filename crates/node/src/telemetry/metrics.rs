@@ -62,6 +62,7 @@ pub struct NodeMetrics {
     hints: Gauge,
     disk_free: Gauge,
     disk_reserved: Gauge,
+    disk_latency: Gauge,
     corrupt: Counter,
     records_bytes: Gauge,
     records_found: Counter,
@@ -167,6 +168,7 @@ const GAUGES: &[(&str, &str)] = &[
     ("dynamo_hints_held", "Hints that this node holds for others"),
     ("dynamo_disk_free_bytes", "Free space of the disk with the data"),
     ("dynamo_disk_reserved_bytes", "The node refuses writes with less free space than this"),
+    ("dynamo_disk_latency_seconds", "How long the disk takes at present for a sync or a commit. 0 if it is idle"),
     ("dynamo_compaction_phase", "1 for the present phase of the store's compaction: idle, no-room, waiting or running"),
     ("dynamo_compaction_progress_ratio", "Progress of the running compaction, from 0 to 1"),
     ("dynamo_compaction_reclaimable_bytes", "An estimate of the disk space that deleted data still takes"),
@@ -279,6 +281,7 @@ impl NodeMetrics {
             hints: gauge!("dynamo_hints_held"),
             disk_free: gauge!("dynamo_disk_free_bytes"),
             disk_reserved: gauge!("dynamo_disk_reserved_bytes"),
+            disk_latency: gauge!("dynamo_disk_latency_seconds"),
             corrupt: counter!("dynamo_corrupt_records_total"),
             records_bytes: gauge!("dynamo_records_in_memory_bytes"),
             records_found: counter!("dynamo_records_in_memory_found_total"),
@@ -315,6 +318,7 @@ impl NodeMetrics {
         self.hints.set(counters.hints() as f64);
         self.disk_free.set(counters.disk_free() as f64);
         self.disk_reserved.set(counters.disk_reserved() as f64);
+        self.disk_latency.set(Duration::from_micros(store.disk_us()));
         self.corrupt.absolute(counters.corrupt());
         self.records_bytes.set(recent.bytes as f64);
         self.records_found.absolute(recent.found);

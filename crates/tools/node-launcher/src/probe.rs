@@ -12,13 +12,18 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether the node at this HTTP address answers `/readyz` with the status 200. Any other result means "not yet".
 pub async fn is_ready(address: &str) -> bool {
-    timeout(TIMEOUT, status_of_readyz(address)).await == Ok(Some(StatusCode::OK))
+    timeout(TIMEOUT, status_of(address, "/readyz")).await == Ok(Some(StatusCode::OK))
 }
 
-async fn status_of_readyz(address: &str) -> Option<StatusCode> {
+/// The same, but a demoted node counts too. A node that was killed several times may be demoted from its start on.
+pub(crate) async fn has_started(address: &str) -> bool {
+    timeout(TIMEOUT, status_of(address, "/readyz?exclude=demotion")).await == Ok(Some(StatusCode::OK))
+}
+
+async fn status_of(address: &str, path: &str) -> Option<StatusCode> {
     let stream = TcpStream::connect(address).await.ok()?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
-    let request = Request::get("/readyz").header(header::HOST, address).header(header::CONNECTION, "close");
+    let request = Request::get(path).header(header::HOST, address).header(header::CONNECTION, "close");
     let response = sender.send_request(request.body(Empty::<Bytes>::new()).ok()?);
 
     // The connection does the I/O, and ends with the response. Its errors also fail the response.

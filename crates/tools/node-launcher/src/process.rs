@@ -24,7 +24,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{NodePlan, is_ready};
+use crate::{NodePlan, probe::has_started};
 
 const PROBE_EVERY: Duration = Duration::from_millis(20);
 /// The part of the log that is shown if a node does not become ready.
@@ -156,14 +156,14 @@ impl NodeProcess {
         has_stopped
     }
 
-    /// Waits until the node is ready.
+    /// Waits until the node is ready, or would be if it were not demoted.
     ///
     /// # Errors
     /// The node has ended, or was not ready within the limit.
     pub async fn ready(&self, limit: Duration) -> Result<(), NotReady> {
         let probing = async {
             // If this process has ended, the response is that of another one on its port.
-            while !(is_ready(&self.http).await && self.is_running()) {
+            while !(has_started(&self.http).await && self.is_running()) {
                 sleep(PROBE_EVERY).await;
             }
         };

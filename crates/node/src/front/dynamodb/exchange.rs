@@ -52,6 +52,7 @@ impl Port {
         &self,
         request: Request<Incoming>,
         from: Option<SocketAddr>,
+        opened: Instant,
         expires: Instant,
     ) -> HttpResponse {
         let (head, incoming) = request.into_parts();
@@ -75,10 +76,16 @@ impl Port {
             origins::allow(origin, &head, response.headers_mut());
         }
 
+        let demotion = &self.api.node.demotion;
+        if demotion.is_demoted() {
+            response.headers_mut().insert(dynamo_wire::DEMOTED_HEADER, HeaderValue::from_static("true"));
+        }
+
         let is_too_large = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
         // A response is the only way to end a connection at which no request can be on its way. The client's next
         // connection may go to another node.
-        if is_too_large || !self.api.is_serving() || Instant::now() >= body.deadline.min(expires) {
+        let sends_away = !self.api.is_serving() || demotion.ends_connection(opened);
+        if is_too_large || sends_away || Instant::now() >= body.deadline.min(expires) {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         // The client may read the response only after it has sent its whole body. A body that is too large must not
@@ -97,10 +104,12 @@ impl Port {
     }
 
     fn health(&self, from: Option<SocketAddr>) -> HttpResponse {
-        let mut response = if self.api.is_serving() {
-            http_response(200, TEXT, "healthy: dynamodb\n".into())
-        } else {
+        let mut response = if !self.api.is_serving() {
             http_response(503, TEXT, "the node is starting or stopping\n".into())
+        } else if self.api.node.demotion.is_demoted() {
+            http_response(503, TEXT, "the node is sick and demoted: it answers calls, but others are quicker\n".into())
+        } else {
+            http_response(200, TEXT, "healthy: dynamodb\n".into())
         };
         // So the command `dynamo` finds a sandbox or a local cluster by the only port that its user knows.
         let is_local = from.is_some_and(|from| from.ip().to_canonical().is_loopback());

@@ -1,7 +1,8 @@
 //! The port of the DynamoDB API: HTTP/1.1 connections, with or without TLS, and their end.
 //!
 //! HTTP/1.1 can't tell an idle client that its connection will close, and a request that crosses the close fails. So
-//! the port ends a connection with a response wherever it can: when the connection is old, and when the node stops.
+//! the port ends a connection with a response wherever it can: when the connection is old, and when the node is demoted
+//! or stops.
 
 use std::{
     net::SocketAddr,
@@ -217,8 +218,9 @@ impl Port {
     }
 
     async fn serve(self: Arc<Self>, connection: Connection, mut closing: watch::Receiver<bool>) {
+        let opened = Instant::now();
         // Clients that have connected together do not come back together.
-        let expires = Instant::now() + self.max_age.mul_f64(rand::random_range(0.5..=1.0));
+        let expires = opened + self.max_age.mul_f64(rand::random_range(0.5..=1.0));
         let mut grace_ends = pin!(until_closing(&mut closing).then(|()| sleep(self.grace)));
         let connection = tokio::select! {
             connection = self.handshakes.complete(connection) => connection,
@@ -234,7 +236,7 @@ impl Port {
             tokio::spawn(async move {
                 // `Port::close` waits for this receiver.
                 let _begun = begun;
-                port.exchange(request, from, expires).await
+                port.exchange(request, from, opened, expires).await
             })
         });
         let limits = Http1Limits { idle: self.idle, transfer: self.transfer, buffer_bytes: BUFFER_BYTES };

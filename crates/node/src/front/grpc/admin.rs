@@ -17,6 +17,7 @@ use crate::{
         compaction::phase_name,
         membership::{self, Membership},
     },
+    health,
     local_node::LocalNode,
     requests::reply::status,
     service::NodeService,
@@ -62,6 +63,8 @@ impl NodeService {
             leftovers: info.handed_off,
             given_up_files: if is_me { self.node.losses.files() } else { Vec::new() },
             compaction: is_me.then(|| own_compaction.clone()),
+            strained: info.is_strained,
+            disk_latency_us: if is_me { self.node.store.disk_us() } else { 0 },
         }
     }
 }
@@ -114,6 +117,7 @@ pub fn describe_ring(node: &LocalNode, membership: &Membership) -> DescribeRingR
         tokens_by_member[usize::from(*owner)] += 1;
     }
 
+    let demoted = Vec::from_iter(membership.verdict().borrow().demoted());
     let mut members = Vec::with_capacity(ring.members().len());
     membership.with_gossip(|gossip| {
         let unheard = membership.unheard(gossip);
@@ -131,6 +135,7 @@ pub fn describe_ring(node: &LocalNode, membership: &Membership) -> DescribeRingR
                 client_address: info.map(|info| info.client_addr.clone()).unwrap_or_default(),
                 tokens,
                 state: state_name(state, info.map_or(Phase::Starting, |info| info.phase)).to_owned(),
+                demoted: demoted.contains(&member.id),
             });
         }
     });
@@ -178,6 +183,7 @@ impl Admin for NodeService {
             nodes,
             possible_loss: self.node.losses.possible(),
             dynamodb_url: self.node.front.dynamodb_url.clone(),
+            health_problems: health::problems(&self.membership),
         }))
     }
 

@@ -313,6 +313,7 @@ impl RingAdmin for RingService {
             quorum: buckets.quorum(n) as u32,
             sources: buckets.replicas_needed(n) as u32,
             possible_loss: self.node.losses.possible(),
+            health_problems: crate::health::problems(&self.membership),
             ..view.response()
         }))
     }

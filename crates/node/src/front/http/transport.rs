@@ -56,8 +56,14 @@ impl HttpApi {
     async fn serve(self: Arc<Self>, connection: Connection) {
         let connection_info =
             ConnectionInfo { tls_peer: connection.connect_info(), is_plain_loopback: connection.is_plain_loopback() };
+        let opened = Instant::now();
         let service = service_fn(|request: Request<Incoming>| {
-            self.exchange(request.map(Body::new), &connection_info).map(Ok::<_, Infallible>)
+            self.exchange(request.map(Body::new), &connection_info).map(|mut response| {
+                if self.node.demotion.ends_connection(opened) {
+                    response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+                }
+                Ok::<_, Infallible>(response)
+            })
         });
         let buffer_bytes = HEAD_BYTES + 3 * self.node.limits.key_bytes;
         let mut open = self.closing.admit();

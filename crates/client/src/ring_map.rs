@@ -17,6 +17,8 @@ use crate::{
 const AGE_MAX: Duration = Duration::from_secs(60);
 /// The same for a map that lacks addresses, as in a cluster that has just started.
 const AGE_INCOMPLETE: Duration = Duration::from_secs(1);
+/// The same for a map with a demoted node, so that the client soon uses that node again when it is well.
+const AGE_DEMOTED: Duration = Duration::from_secs(5);
 /// The description of any possible ring is smaller than this.
 const DESCRIPTION_BYTES: usize = 64 << 20;
 
@@ -25,6 +27,8 @@ pub(crate) struct RingMap {
     pub(crate) ring: Arc<Ring>,
     /// Clients' addresses, by the index of the ring's members. Empty if not known.
     addresses: Vec<Arc<str>>,
+    /// The addresses of the members that are sick, and that the cluster does without.
+    demoted: Vec<String>,
     fetched_at: Instant,
     /// How long the map is used.
     age_max: Duration,
@@ -47,7 +51,9 @@ impl RingMap {
             described.map_or("", |member| member.client_address.as_str()).into()
         };
         let addresses = ring.members().iter().map(|member| address(member.id.to_string())).collect();
-        let map = Self { ring: Arc::new(ring), addresses, fetched_at: Instant::now(), age_max: AGE_MAX };
+        let demoted = description.members.iter().filter(|member| member.demoted);
+        let demoted = demoted.map(|member| member.client_address.clone()).collect();
+        let map = Self { ring: Arc::new(ring), addresses, demoted, fetched_at: Instant::now(), age_max: AGE_MAX };
         Ok(map.with_age_max())
     }
 
@@ -72,8 +78,17 @@ impl RingMap {
 
     fn with_age_max(mut self) -> Self {
         let complete = self.addresses.iter().all(|address| !address.is_empty());
-        self.age_max = if complete { AGE_MAX } else { AGE_INCOMPLETE };
+        self.age_max = match (complete, self.demoted.is_empty()) {
+            (false, _) => AGE_INCOMPLETE,
+            (true, false) => AGE_DEMOTED,
+            (true, true) => AGE_MAX,
+        };
         self
+    }
+
+    /// Whether the node at this address is demoted. It still answers, so it is the last resort.
+    pub(crate) fn is_demoted(&self, address: &str) -> bool {
+        self.demoted.iter().any(|demoted| demoted == address)
     }
 
     /// Whether it is time to read the map again.

@@ -173,7 +173,7 @@ impl Shared {
     }
 
     /// The node to ask next: the key's replica in the client's zone, its replicas in the order of preference, then the
-    /// fallbacks, then the endpoints. Nodes that have just failed come last.
+    /// fallbacks, then the endpoints. Nodes that are demoted or have just failed come last.
     fn next_node(&self, first_replica: usize, key: &[u8], tried: &[Arc<str>]) -> Option<Arc<str>> {
         let map = self.map();
         let ring_nodes = match self.config.routing {
@@ -188,7 +188,7 @@ impl Shared {
             if tried.contains(address) {
                 continue;
             }
-            if self.nodes.claim(address) {
+            if !map.is_demoted(address) && self.nodes.claim(address) {
                 return Some(address.clone());
             }
             first_avoided.get_or_insert(address);
@@ -221,7 +221,7 @@ impl Shared {
         addresses
     }
 
-    /// The same for a call about a partition, whose replicas come first.
+    /// The same for a call about a partition, whose replicas come first unless they are demoted.
     pub(crate) fn nodes_for(self: &Arc<Self>, partition: Option<Partition>) -> Vec<Arc<str>> {
         let map = self.map();
         if map.is_old() {
@@ -236,7 +236,7 @@ impl Shared {
 
         let others = self.endpoints.iter().filter(|endpoint| map.addresses().all(|address| address != *endpoint));
         let mut nodes: Vec<_> = map.walk_partition(partition).chain(others).cloned().collect();
-        nodes.sort_by_cached_key(|address| self.nodes.is_avoided(address));
+        nodes.sort_by_cached_key(|address| (self.nodes.is_avoided(address), map.is_demoted(address)));
         nodes
     }
 

@@ -1,9 +1,11 @@
 //! Which node a request goes to.
 
+use std::cell::Cell;
+
 use dynamo_client::{Client, Delete, Routing};
 use dynamo_wire::v1::session_request::Request;
 
-use crate::support::{Cluster, asked_until, bytes, get, put};
+use crate::support::{Cluster, Reply, asked_until, bytes, get, normal, put};
 
 #[tokio::test]
 async fn every_request_goes_to_the_first_replica_of_its_key() {
@@ -47,6 +49,36 @@ async fn a_new_client_does_not_begin_with_a_node_that_is_said_to_be_down() {
     get(&client, "k").await.unwrap();
     let asked = |address: &String| cluster.nodes.iter().find(|node| node.address == *address).unwrap().request_count();
     assert_eq!((asked(&first), asked(&second)), (0, 1));
+}
+
+#[tokio::test]
+async fn a_demoted_node_gets_no_request_after_it_has_ended_its_session_until_it_is_well() {
+    let cluster = Cluster::start(5).await;
+    let sick = cluster.walk("k")[0];
+    let set_demoted = |is_demoted| {
+        for node in &cluster.nodes {
+            let mut described = node.state.description.lock().unwrap();
+            let members = &mut described.as_mut().unwrap().members;
+            members.iter_mut().find(|member| member.name == sick.name).unwrap().demoted = is_demoted;
+        }
+    };
+    let client = cluster.client().await;
+    set_demoted(true);
+    sick.set_script(|_| Reply::End);
+    put(&client, "k").await.unwrap();
+    sick.set_script(|request| Reply::Respond(normal(request)));
+
+    // The ring arrives in the background. Without it, the client would be back at the node after 100 ms.
+    let in_a_row = Cell::new(0);
+    let put_elsewhere = || async {
+        sick.forget();
+        put(&client, "k").await.unwrap();
+        in_a_row.set(if sick.request_count() == 0 { in_a_row.get() + 1 } else { 0 });
+    };
+    asked_until("the node is avoided", &put_elsewhere, || in_a_row.get() == 50).await;
+
+    set_demoted(false);
+    asked_until("the node is used again", || put(&client, "k"), || sick.request_count() > 0).await;
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 //! A client of the DynamoDB API. It signs each call with the user's access key, and goes on with another node when one
-//! is lost.
+//! is lost or demoted.
 
 use std::{
     env, fs,
@@ -42,7 +42,7 @@ const NO_API_KNOWN: &str = "no DynamoDB API of this cluster is known: nothing wa
 #[derive(Clone)]
 pub struct Api {
     nodes: Vec<NodeUrl>,
-    /// The number of the node that has answered last.
+    /// The number of the node that has answered last, or of the next one if that node is demoted.
     preferred: Arc<AtomicUsize>,
     client: Client,
     signer: Arc<Signer>,
@@ -247,14 +247,13 @@ impl Api {
             let request = self.signer.request(&self.client, url, &target, &body).await.map_err(unsent)?;
             let exchange = async {
                 let response = request.send().await?;
-                Ok::<_, reqwest::Error>(HttpResponse {
-                    status: response.status().as_u16(),
-                    body: response.bytes().await?,
-                })
+                let is_demoted = response.headers().contains_key(dynamo_wire::DEMOTED_HEADER);
+                let response = HttpResponse { status: response.status().as_u16(), body: response.bytes().await? };
+                Ok::<_, reqwest::Error>((response, is_demoted))
             };
             match exchange.await {
-                Ok(response) => {
-                    self.preferred.store(at, Ordering::Relaxed);
+                Ok((response, is_demoted)) => {
+                    self.preferred.store(if is_demoted { at + 1 } else { at }, Ordering::Relaxed);
                     return Ok((given, response));
                 }
                 // Its caller knows what that means for the data, and when to try again.

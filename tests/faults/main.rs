@@ -13,6 +13,7 @@ mod old_disks;
 mod retired;
 mod ring_changes;
 mod sets;
+mod sick_node;
 mod table_failures;
 mod table_refusals;
 mod watch;

@@ -4,7 +4,9 @@ import http.client
 import json
 import os
 import re
+import signal
 import subprocess
+import time
 from urllib.parse import quote, urlsplit
 
 from browser import console, local_url, opened
@@ -101,6 +103,23 @@ def outage():
         tab.open("tables/orders")
         tab.says(re.compile(r"no majority in \d+ partitions.*partly unavailable.*at least \d"))
         tab.picture("table-outage")
+
+
+def sick_node():
+    def is_demoted_after_a_pause():
+        os.kill(NODES[2]["pid"], signal.SIGSTOP)
+        time.sleep(1.5)
+        os.kill(NODES[2]["pid"], signal.SIGCONT)
+        time.sleep(1.5)
+        return "It is demoted" in tab.main.inner_text()
+
+    with opened(local_url()) as tab:
+        tab.says("All nodes are up")
+        until("the page names the node", is_demoted_after_a_pause)
+        text = tab.main.inner_text()
+        assert re.search(r"node-3 is sick: node-\d .*that it .*Check its", text), text
+        assert "All nodes are up" not in text, text
+        tab.picture("cluster-sick")
 
 
 def buckets(tab):

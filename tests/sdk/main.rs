@@ -194,6 +194,11 @@ fn the_console_and_the_commands_say_that_a_table_lacks_partitions() {
 }
 
 #[test]
+fn the_console_names_a_sick_node_with_the_evidence() {
+    check("console.sick_node", 3, &["--set=gossip.down_after_ms=60000"], no_files);
+}
+
+#[test]
 fn the_console_needs_its_token_and_its_origin_and_writes_only_if_asked() {
     check("console.guards", 1, &[KEYS, &["--tls"]].concat(), no_files);
 }

@@ -12,6 +12,7 @@ import { RingDrawing, byZone } from "./ring.js";
  * @typedef {{id: string, requests: number, clock_ms: number, hints: number}} Load
  * @typedef {{what: string, phase: string, cancelled: boolean, blocked_by: string[]}
  *   & Record<"steps" | "steps_done" | "copies" | "copies_done" | "bytes_expected", number>} Change
+ * @typedef {{nodes: string[], demoted: boolean} & Record<"kind" | "summary" | "effect" | "advice", string>} Problem
  * @typedef {object} Status
  * @property {string} cluster
  * @property {string} asked
@@ -21,7 +22,11 @@ import { RingDrawing, byZone } from "./ring.js";
  * @property {import("./ring.js").Ring} [ring]
  * @property {{change: Change | null, refilling: number} | null} progress
  * @property {{nodes: string[]} | null} possible_loss
+ * @property {Problem[]} health_problems
  */
+
+/** The page describes so many sick nodes and bad links. The table of nodes marks all of them. */
+const PROBLEMS_MAX = 3;
 
 /**
  * A node's own count of hints is newer than the one that gossip has carried.
@@ -34,15 +39,24 @@ function withLoad(node, loads, earlier) {
   return { ...node, hints: now?.hints ?? node.hints, rate };
 }
 
+/** @type {(node: NodeFigures, problems: Problem[]) => NodeFigures} */
+function withTrouble(node, problems) {
+  const problem = problems.find(({ nodes }) => nodes.includes(node.id));
+  if (!problem) return node;
+  if (problem.kind === "bad-link") return { ...node, trouble: "bad link" };
+  return { ...node, trouble: problem.demoted ? "demoted" : "sick" };
+}
+
 /** @type {(nodes: NodeFigures[]) => string} */
 const names = (nodes) => (nodes.length > 3 ? counted(nodes.length, "node") : nodes.map((node) => node.id).join(", "));
 
-/** @type {(status: Status, down: NodeFigures[], lacking: number, hints: number) => HTMLElement} */
-function verdict({ asked, nodes, progress }, down, lacking, hints) {
+/** @type {(status: Status, down: NodeFigures[], lacking: number, hints: number) => HTMLElement | null} */
+function verdict({ asked, nodes, progress, health_problems }, down, lacking, hints) {
   const subject = h("b", {}, `${names(down)} ${down.length > 1 ? "are" : "is"} down. `);
   const damaged = nodes.filter((node) => ["full", "failing"].includes(node.disk));
   const unknown = nodes.filter((node) => node.state === "unknown");
   const unsure = nodes.filter((node) => node.state !== "up");
+  const strained = nodes.filter((node) => node.strained);
   if (lacking) {
     const effect = `There is no majority in ${counted(lacking, "partition")}, so tables and strict buckets take no `;
     return notice("bad", subject, effect, "writes there. Start the nodes again.");
@@ -57,6 +71,9 @@ function verdict({ asked, nodes, progress }, down, lacking, hints) {
   if (damaged.length) return notice("bad", `The disk of ${names(damaged)} takes no writes. Grow or replace it.`);
   if (unsure.length) return notice("warn", `Slow, starting or stopping: ${names(unsure)}.`);
   if (progress?.refilling) return notice("warn", `The nodes still fill ${counted(progress.refilling, "replica")}.`);
+  // Their own notices say more than that the nodes are up.
+  if (health_problems.length) return null;
+  if (strained.length) return notice("warn", `The store is behind its writes on ${names(strained)}. Check the disks.`);
   if (hints) return notice("warn", h("b", {}, "All nodes are up. "), `They hand over ${counted(hints, "hint")}.`);
   return notice("good", h("b", {}, "All nodes are up. "), "No write waits for its home.");
 }
@@ -65,6 +82,13 @@ function verdict({ asked, nodes, progress }, down, lacking, hints) {
 function lossNotice({ nodes }) {
   const [title, cause] = ["Acknowledged writes may be lost. ", `The disks of ${nodes.join(", ")} have lost data. `];
   return notice("bad", h("b", {}, title), cause, code("dynamo status"), " says what to do.");
+}
+
+/** @type {(problem: Problem) => HTMLElement} */
+function problemNotice({ kind, demoted, summary, effect, advice }) {
+  const [headline, ...evidence] = summary.replace(/^the /, "The ").split(": ");
+  const tone = kind === "sick-node" && !demoted ? "bad" : "warn";
+  return notice(tone, h("b", {}, `${headline}: `), `${evidence.join(": ")}. ${effect}. ${advice}.`);
 }
 
 /** @type {(change: Change) => HTMLElement} */
@@ -98,10 +122,11 @@ export async function clusterView({ about, signal }) {
     const down = nodes.filter((node) => node.state === "down");
     const unknown = nodes.filter((node) => node.state === "unknown").length;
     const lacking = drawing.paint(down.map((node) => node.id), unknown > 0);
-    table.show(nodes);
+    table.show(nodes.map((node) => withTrouble(node, status.health_problems)));
     refresh(source, `${status.cluster}, as ${status.asked} sees it`);
     const loss = status.possible_loss && lossNotice(status.possible_loss);
-    refresh(state, loss, verdict(status, down, lacking, sum("hints")));
+    const problems = status.health_problems.slice(0, PROBLEMS_MAX).map(problemNotice);
+    refresh(state, loss, ...problems, verdict(status, down, lacking, sum("hints")));
     refresh(change, status.progress?.change && changeCard(status.progress.change));
     /** @type {[string, string][]} */
     const pairs = [

@@ -14,6 +14,8 @@ import { DOWN, swatch } from "./ring.js";
  * @property {number} keys
  * @property {string} disk
  * @property {number} disk_bytes
+ * @property {boolean} [strained]
+ * @property {string} [trouble] What is wrong with its health, or with one of its links.
  * @property {number} [incarnation] 0 if the node has never told its figures.
  * @property {number} [rate] Requests a second, once the node has answered twice.
  */
@@ -54,19 +56,20 @@ export class NodeTable {
   show(nodes, isSilent = false) {
     const busiest = Math.max(...nodes.map((node) => node.rate ?? 0));
     // A long table scrolls, so its nodes in trouble come first.
-    const rank = (/** @type {NodeFigures} */ node) => Number(nodes.length > 12 && node.state === "up");
+    const rank = (/** @type {NodeFigures} */ node) => Number(nodes.length > 12 && node.state === "up" && !node.trouble);
     const rows = nodes.toSorted((one, other) => rank(one) - rank(other)).map((node) => {
       const { row, button } = this.#rows.get(node.id) ?? this.#add(node.id);
       const drawn = this.drawing.nodes.get(node.id);
+      const disk = node.strained ? pill("strained", "warn") : bytes(node.disk_bytes);
       const figures = [
         node.hints ? pill(number(node.hints), "warn") : "0",
         number(node.keys),
-        ["full", "failing"].includes(node.disk) ? pill(node.disk, "bad") : bytes(node.disk_bytes),
+        ["full", "failing"].includes(node.disk) ? pill(node.disk, "bad") : disk,
       ];
       const cells = [
         [swatch(node.state === "down" ? DOWN : (drawn?.colour ?? "var(--edge)"), node.id)],
         [node.zone],
-        [statePill(node.state)],
+        [statePill(node.trouble ?? node.state)],
         [number(drawn?.partitions ?? 0)],
         [node.rate === undefined ? "–" : number(Math.round(node.rate)), bar((node.rate ?? 0) / busiest)],
         ...figures.map((figure) => [node.incarnation ? figure : "–"]),

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, mem, time::Duration};
 
 use dynamo_client::{Client, Config};
 use dynamo_ring::Ring;
-use dynamo_wire::v1::{Compaction, NodeStatus, PossibleLoss, StatusResponse};
+use dynamo_wire::v1::{Compaction, HealthEvidence, HealthProblem, NodeStatus, PossibleLoss, StatusResponse};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::timeout};
@@ -59,6 +59,23 @@ pub fn document(status: &StatusResponse, live: &BTreeSet<String>) -> Value {
     json!({
         "cluster": status.cluster, "asked": status.asked, "ring_epoch": status.ring_epoch, "nodes": nodes,
         "possible_loss": status.possible_loss.as_ref().map(loss_document),
+        "health_problems": Value::from_iter(status.health_problems.iter().map(problem_document)),
+    })
+}
+
+fn problem_document(
+    HealthProblem { kind, nodes, demoted, evidence, summary, effect, advice }: &HealthProblem,
+) -> Value {
+    json!({
+        "kind": kind, "nodes": nodes, "demoted": demoted, "summary": summary, "effect": effect, "advice": advice,
+        "evidence": Value::from_iter(evidence.iter().map(evidence_document)),
+    })
+}
+
+fn evidence_document(HealthEvidence { witness, peer, symptom, took_ms, usual_ms, outages }: &HealthEvidence) -> Value {
+    json!({
+        "witness": witness, "peer": peer, "symptom": symptom,
+        "took_ms": took_ms, "usual_ms": usual_ms, "outages": outages,
     })
 }
 
@@ -74,6 +91,8 @@ fn node_document(node: &NodeStatus, is_live: bool) -> Value {
         "disk": node.disk,
         "disk_bytes": node.disk_bytes,
         "disk_free_bytes": node.disk_free_bytes,
+        "disk_latency_us": node.disk_latency_us,
+        "strained": node.strained,
         "ring_epoch": node.ring_epoch,
         "endpoint": node.client_address,
         "last_heard_ms": node.last_heard_ms,

@@ -368,6 +368,40 @@ groups:
           summary: "The store of {{ $labels.namespace }}/{{ $labels.pod }} stays behind its writes"
           description: >-
             Nothing is lost, but expiry, index fills and deletions of tables are slow on all nodes. Check its disk.
+      # Each node reports each sick node. The window bridges the moments in which one that flaps counts as down.
+      - alert: DynamoNodeSick
+        expr: max by (namespace, dynamo_k8s_io_cluster, peer, symptom) (max_over_time(dynamo_peer_sick[2m])) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamonodesick
+          summary: "{{ $labels.namespace }}/{{ $labels.peer }} is sick: the other nodes report {{ $labels.symptom }}"
+          description: >-
+            Nothing is lost. `kubectl dynamo why` has their figures, and says whether the cluster does without it.
+      - alert: DynamoLinkBad
+        expr: max by (namespace, pod, peer, symptom) (max_over_time(dynamo_peer_link_bad[2m])) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamolinkbad
+          summary: >-
+            The link from {{ $labels.namespace }}/{{ $labels.pod }} to {{ $labels.peer }} is bad: {{ $labels.symptom }}
+          description: >-
+            Calls go around it. Tables may stop if another node fails. Check the network between the two machines.
+      # A node is sick only in comparison with the others, so disks that are all slow need their own alert.
+      - alert: DynamoDisksSlow
+        expr: >-
+          count by (namespace, dynamo_k8s_io_cluster) (avg_over_time(dynamo_disk_latency_seconds[5m]) > 0.25)
+          > count by (namespace, dynamo_k8s_io_cluster) (dynamo_disk_latency_seconds) / 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodisksslow
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}: the disks of {{ $value }} nodes take over
+            250 ms for a write
+          description: >-
+            Nothing is lost, but writes are slow or throttled. Check the limits and credits of the volumes.
       - alert: DynamoConnectionsShed
         expr: sum by (namespace, pod) (increase(dynamo_connections_shed_total[10m])) > 0
         labels: {severity: warning}

@@ -557,6 +557,73 @@ tests:
                 The store of prod/shop-a-0 stays behind its writes
               description: >-
                 Nothing is lost, but expiry, index fills and deletions of tables are slow on all nodes. Check its disk.
+  - name: DynamoNodeSick
+    interval: 1m
+    input_series:
+      - series: 'dynamo_peer_sick{namespace="prod", pod="shop-a-0", peer="shop-c-0", symptom="outages"}'
+        values: '1 0 1 1 0 1x10'
+      - series: 'dynamo_peer_sick{namespace="prod", pod="shop-b-0", peer="shop-c-0", symptom="outages"}'
+        values: '1 0 1 1 0 1x10'
+      - series: 'dynamo_peer_sick{namespace="prod", pod="shop-a-0", peer="shop-b-0", symptom="slow-disk"}'
+        values: '1 1 0x10'
+    alert_rule_test:
+      - {eval_time: 4m, alertname: DynamoNodeSick, exp_alerts: []}
+      - eval_time: 5m
+        alertname: DynamoNodeSick
+        exp_alerts:
+          - exp_labels: {namespace: prod, peer: shop-c-0, symptom: outages, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamonodesick
+              summary: >-
+                prod/shop-c-0 is sick: the other nodes report outages
+              description: >-
+                Nothing is lost. `kubectl dynamo why` has their figures, and says whether the cluster does without it.
+  - name: DynamoLinkBad
+    interval: 1m
+    input_series:
+      - series: 'dynamo_peer_link_bad{namespace="prod", pod="shop-a-0", peer="shop-b-0", symptom="cut"}'
+        values: '1x10'
+      - series: 'dynamo_peer_link_bad{namespace="prod", pod="shop-c-0", peer="shop-b-0", symptom="slow-answers"}'
+        values: '1 0x10'
+    alert_rule_test:
+      - {eval_time: 4m, alertname: DynamoLinkBad, exp_alerts: []}
+      - eval_time: 5m
+        alertname: DynamoLinkBad
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, peer: shop-b-0, symptom: cut, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamolinkbad
+              summary: >-
+                The link from prod/shop-a-0 to shop-b-0 is bad: cut
+              description: >-
+                Calls go around it. Tables may stop if another node fails. Check the network between the two machines.
+  - name: DynamoDisksSlow
+    interval: 1m
+    input_series:
+      - series: 'dynamo_disk_latency_seconds{namespace="prod", dynamo_k8s_io_cluster="shop", pod="shop-a-0"}'
+        values: '1.5x20'
+      - series: 'dynamo_disk_latency_seconds{namespace="prod", dynamo_k8s_io_cluster="shop", pod="shop-b-0"}'
+        values: '0.7x20'
+      - series: 'dynamo_disk_latency_seconds{namespace="prod", dynamo_k8s_io_cluster="shop", pod="shop-c-0"}'
+        values: '0.002x20'
+      - series: 'dynamo_disk_latency_seconds{namespace="test", dynamo_k8s_io_cluster="shop", pod="shop-a-0"}'
+        values: '9x20'
+      - series: 'dynamo_disk_latency_seconds{namespace="test", dynamo_k8s_io_cluster="shop", pod="shop-b-0"}'
+        values: '0.002x20'
+      - series: 'dynamo_disk_latency_seconds{namespace="test", dynamo_k8s_io_cluster="shop", pod="shop-c-0"}'
+        values: '0x20'
+    alert_rule_test:
+      - {eval_time: 9m, alertname: DynamoDisksSlow, exp_alerts: []}
+      - eval_time: 10m
+        alertname: DynamoDisksSlow
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamodisksslow
+              summary: >-
+                prod/shop: the disks of 2 nodes take over 250 ms for a write
+              description: >-
+                Nothing is lost, but writes are slow or throttled. Check the limits and credits of the volumes.
   - name: DynamoConnectionsShed
     interval: 1m
     input_series:

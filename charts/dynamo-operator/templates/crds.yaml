@@ -4160,6 +4160,7 @@ spec:
                   needs a person, and the message says what to do. `RingSettled`: no change of the ring is under way. `DataSafe`:
                   every key is on all its replicas, no hints wait, no disk is being filled and no loss is reported.
                   `Restored`, only with spec.bootstrap: the backup is restored, or an optional restore found none.
+                  `Healthy`, only while it is false: a node is sick or a link is bad, and the message has the evidence.
                   `Closed`, only while it is false: the cluster has the open defaults of release 0.5.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.

@@ -160,7 +160,7 @@ async fn check_ready(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'stati
     tokio::spawn(connection);
     let request = Request::get("/readyz").header(HOST, "localhost").body(String::new())?;
     let response = sender.send_request(request).await.map_err(|_| anyhow!("its node does not run"))?;
-    ensure!(response.status() == StatusCode::OK, "its node is starting or stopping");
+    ensure!(response.status() == StatusCode::OK, "its node is starting, stopping or demoted");
     Ok(())
 }
 

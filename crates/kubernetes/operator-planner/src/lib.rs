@@ -22,6 +22,7 @@ pub mod certificates;
 mod decommission_proof;
 pub mod disruption_slot;
 mod founding;
+mod health;
 mod hibernation;
 mod inputs;
 mod invariants;

@@ -242,6 +242,10 @@ impl ChangeView {
 pub struct NodeView {
     /// Whether the other nodes reach it.
     pub up: bool,
+    /// Whether most other nodes find it much slower than the rest, or that it keeps going silent.
+    pub sick: bool,
+    /// The nodes to which its link is cut or slow, in either direction.
+    pub bad_links: BTreeSet<PodId>,
     /// The incarnation of its disk. 0: no node has heard of it.
     pub incarnation: u64,
     /// The number of partitions that it is not complete in.

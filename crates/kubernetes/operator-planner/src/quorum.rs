@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
+    health,
     names::PodId,
     observed::{Observed, RingView},
     wanted::Wanted,
@@ -25,8 +26,14 @@ fn needed(ring: &RingView, replicas: usize) -> usize {
     (ring.quorum as usize).min(replicas.saturating_sub(1))
 }
 
-/// Whether every range keeps its quorum while these nodes are away.
+/// Whether these nodes may be away: every range keeps its quorum, and does not come to need a sick node or a bad link.
 pub fn keeps(ring: &RingView, absent: &BTreeSet<PodId>) -> bool {
+    let works = |replicas: &Vec<PodId>| health::keeps_working(ring, replicas, needed(ring, replicas.len()), absent);
+    is_available(ring, absent) && ring.replicas.iter().all(works)
+}
+
+/// Whether every range has its quorum while these nodes are away, however slow that is.
+pub fn is_available(ring: &RingView, absent: &BTreeSet<PodId>) -> bool {
     let serving = |replicas: &Vec<PodId>| replicas.iter().filter(|pod| !absent.contains(*pod)).count();
     ring.replicas.iter().all(|replicas| serving(replicas) >= needed(ring, replicas.len()))
 }

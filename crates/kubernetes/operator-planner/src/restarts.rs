@@ -193,7 +193,8 @@ fn blocker(ring: &RingView, absent: &BTreeSet<PodId>) -> Option<Why> {
     if let Some(change) = &ring.change {
         return Some(Why::ChangeUnderWay { id: change.id, what: "restarting" });
     }
-    let is_refilling = |pod: &&PodId| ring.nodes.get(*pod).is_some_and(|node| node.refilling > 0);
+    // A sick node may never catch up, and a restart may be its cure. It counts as absent meanwhile.
+    let is_refilling = |pod: &&PodId| ring.nodes.get(*pod).is_some_and(|node| node.refilling > 0 && !node.sick);
     let refilling: Vec<PodId> = ring.members.keys().filter(is_refilling).cloned().collect();
     if !refilling.is_empty() {
         return Some(Why::Refilling { pods: refilling });

@@ -91,7 +91,7 @@ fn available(observed: &Observed) -> Condition {
         return Condition::new(false, "NoNodeAnswers", Why::NoNodeAnswers.to_string());
     };
     let absent = quorum::absent(observed);
-    if quorum::keeps(ring, &absent) {
+    if quorum::is_available(ring, &absent) {
         return Condition::new(true, "QuorumEverywhere", "every range has its quorum".to_owned());
     }
     let message = format!("ranges lack their quorum while {} can't serve", listed(&absent));

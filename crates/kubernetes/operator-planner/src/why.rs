@@ -257,6 +257,9 @@ impl fmt::Display for Why {
                     listed(pods)
                 )
             }
+            Why::RestartWouldBreakQuorum { pod, down } if down.is_empty() => {
+                write!(f, "restarting {pod} would leave ranges to a sick node or a bad link: see the condition Healthy")
+            }
             Why::RestartWouldBreakQuorum { pod, down } => {
                 write!(f, "restarting {pod} would leave ranges without their quorum while {} can't serve", listed(down))
             }

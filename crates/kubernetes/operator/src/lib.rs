@@ -17,6 +17,7 @@
 //! - [`authority`]: certificates and keys.
 //! - [`buckets`]: the buckets of the spec.
 //! - [`losses`], `identity`: disks that are all lost, and volumes that have outlived their namespace.
+//! - `health`: the condition for sick nodes and bad links.
 //! - `replicator`: a region's replicator. `replicated` makes its condition.
 //! - `size`: the default of `spec.replicas`.
 //! - [`edited`]: edits of StatefulSets with kubectl.
@@ -54,6 +55,7 @@ mod dependent;
 pub mod edited;
 pub mod events;
 pub mod gauges;
+mod health;
 mod identity;
 pub mod leader;
 pub mod listen;

@@ -19,7 +19,7 @@ use crate::{
     context::Context,
     controller::Reconciled,
     events::{self, Notice},
-    identity, losses, metrics,
+    health, identity, losses, metrics,
     observe::Observation,
     render::CONTAINER,
     replicated, replicator,
@@ -88,6 +88,8 @@ pub(crate) async fn reconciled(
         status.conditions.push(condition);
         notices.extend(notice);
     }
+    let problems = observation.ring.as_ref().map(|response| response.view.health_problems.as_slice());
+    notices.extend(health::report(cluster, problems, &observation.observed, &mut status, wall_s));
     if let Some(restore) = restore {
         notices.extend(restore.report(cluster, &mut status, wall_s));
     }
@@ -132,14 +134,11 @@ async fn pod_problems(
 ) -> Vec<ReportedError> {
     let classes = context.caches.classes.all();
     let objects = &observation.objects;
+    // The pod of a demoted node is not ready, although it runs. Its earlier crashes may be long ago.
+    let mut pods = objects.pods.clone();
+    pods.retain(|pod, _| !observation.observed.node(pod).is_some_and(|node| node.sick && node.up));
     let mut problems = status::refused_pods::refused_pods(context, cluster, &observation.observed).await;
-    problems.extend(status::pod_problems::pod_problems(
-        cluster,
-        &objects.pods,
-        &objects.claims,
-        classes.as_ref(),
-        wall_s,
-    ));
+    problems.extend(status::pod_problems::pod_problems(cluster, &pods, &objects.claims, classes.as_ref(), wall_s));
     problems
 }
 

@@ -1,5 +1,7 @@
 //! Tests single decisions, each for an observation that is put together by hand.
 
+mod health;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{

@@ -151,7 +151,8 @@ async fn loaded(context: &Context, cluster: Option<&DynamoCluster>) -> Loaded {
     let (namespace, name) = id_of(cluster);
     let mut responses = context.rings.last_seen(id_of(cluster)).access_keys().await;
     let mut loaded = BTreeMap::new();
-    // These are the pods that the Services lead to. Another one loads the present keys before it is ready.
+    // These are the pods that the Services lead to. Another one loads the present keys before it is ready, or is
+    // demoted. It then loads them as soon as it can, and no key waits for a sick node.
     for (pod, _) in context.caches.pods.of(&namespace, &name).into_iter().filter(|(_, pod)| is_ready(pod)) {
         let Ok(pod) = pod.parse::<PodId>() else { continue };
         let response = responses.remove(&pod).unwrap_or_else(|| Err(CallError::Unanswered(format!("{pod} is new"))));

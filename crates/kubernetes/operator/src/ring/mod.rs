@@ -86,10 +86,12 @@ pub struct RingResponse {
 }
 
 impl RingResponse {
-    /// Whether its node knows which others are up. One that has just started has not heard from all of them yet.
+    /// Whether its node knows which others are up. One that has just started has not heard from all of them yet. One
+    /// that is sick or has a bad link may take others for down, although the rest of the cluster reaches them.
     fn knows_others(&self) -> bool {
         let is_starting = self.view.nodes.iter().any(|node| node.name == self.view.asked && node.state == "starting");
-        !is_starting && !self.view.nodes.iter().any(|node| node.member && node.state == "unknown")
+        let is_impaired = self.view.health_problems.iter().any(|problem| problem.nodes.contains(&self.view.asked));
+        !is_starting && !is_impaired && !self.view.nodes.iter().any(|node| node.member && node.state == "unknown")
     }
 
     /// The operator takes the response with the highest rank.
@@ -359,7 +361,7 @@ fn ring_edit(edit: &Edit) -> RingEdit {
 
 #[cfg(test)]
 mod tests {
-    use dynamo_wire::v1::ViewNode;
+    use dynamo_wire::v1::{HealthProblem, ViewNode};
 
     use super::*;
 
@@ -380,5 +382,9 @@ mod tests {
         let mut restarted = response(true, "up");
         restarted.view.nodes[1] = ViewNode { member: true, state: "unknown".into(), ..ViewNode::default() };
         assert!(!restarted.knows_others() && serving.rank() > restarted.rank());
+
+        let mut cut = response(true, "up");
+        cut.view.health_problems = vec![HealthProblem { nodes: vec!["c-a-0".into()], ..HealthProblem::default() }];
+        assert!(!cut.knows_others() && serving.rank() > cut.rank());
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{ChangeView, LossView, NodeView, PodId, RingView};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::{ViewChange, ViewNode, ViewResponse};
+use dynamo_wire::v1::{HealthProblem, ViewChange, ViewNode, ViewResponse};
 
 /// The ring has a member that is no pod. Nothing that depends on the members can be decided.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,7 +52,7 @@ pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<Ring
         if node.behind {
             ring.behind.insert(pod.clone());
         }
-        ring.nodes.insert(pod, node_view(node));
+        ring.nodes.insert(pod, node_view(node, &response.health_problems));
     }
 
     for list in &response.homes {
@@ -93,11 +93,13 @@ fn replicas(response: &ViewResponse, indexes: &[u32], names: &PodNames) -> Resul
     indexes.iter().map(replica).collect()
 }
 
-fn node_view(node: &ViewNode) -> NodeView {
+fn node_view(node: &ViewNode, problems: &[HealthProblem]) -> NodeView {
     NodeView {
         // A node does not count as up if some others do not reach it, if it is about to stop, or if it has only just
         // started.
         up: node.state == "up",
+        sick: problems.iter().any(|problem| problem.sick_node() == Some(&node.name)),
+        bad_links: problems.iter().filter_map(|problem| problem.link_from(&node.name)?.parse().ok()).collect(),
         incarnation: node.incarnation,
         refilling: node.refilling,
         hints: node.hints,
@@ -150,6 +152,21 @@ mod tests {
         assert_eq!((ring.version, ring.confirmed, ring.members.len()), (7, true, 2));
         assert_eq!(ring.replicas, BTreeSet::from([vec![pod("c-b-0"), pod("c-a-0")]]));
         assert!(ring.nodes[&pod("c-a-0")].up && !ring.nodes[&pod("c-b-0")].up, "some do not reach it");
+    }
+
+    #[test]
+    fn a_sick_node_and_both_ends_of_a_bad_link_are_marked() {
+        let problem = |kind: &str, nodes: &[&str]| HealthProblem {
+            kind: kind.to_owned(),
+            nodes: nodes.iter().map(|name| (*name).to_owned()).collect(),
+            ..HealthProblem::default()
+        };
+        let mut reply = response(["c-a-0", "c-b-0", "c-c-0"].map(|name| node(name, "up")).into());
+        reply.health_problems =
+            vec![problem(HealthProblem::SICK_NODE, &["c-c-0"]), problem(HealthProblem::BAD_LINK, &["c-a-0", "c-b-0"])];
+        let nodes = ring_view(&reply, &BTreeSet::new()).unwrap().nodes;
+        let marks = Vec::from_iter(nodes.into_values().map(|node| (node.sick, Vec::from_iter(node.bad_links))));
+        assert_eq!(marks, [(false, vec![pod("c-b-0")]), (false, vec![pod("c-a-0")]), (true, vec![])]);
     }
 
     #[test]

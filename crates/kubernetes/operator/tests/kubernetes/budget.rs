@@ -1,5 +1,7 @@
 //! Tests the disruption budget with the real disruption controller.
 
+use dynamo_crd::DynamoCluster;
+use dynamo_wire::v1::HealthProblem;
 use k8s_openapi::{
     api::{apps::v1::StatefulSet, policy::v1::PodDisruptionBudget},
     apimachinery::pkg::util::intstr::IntOrString,
@@ -53,6 +55,33 @@ async fn one_pod_may_be_evicted_whether_its_statefulset_is_there_or_not() {
     world.api::<PodDisruptionBudget>().patch("c", &PatchParams::default(), &touch).await.unwrap();
     is_held(&world, 2, 1).await;
     assert_eq!(budget(&world).await.status.unwrap().current_healthy, before.current_healthy);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bad_link_is_reported_and_holds_evictions_until_it_is_mended() {
+    let world = World::start().await;
+    let _operator = world.operator().await;
+    world.create(3, json!({})).await;
+    world.settles_at(3).await;
+
+    world.cluster.health.lock().unwrap().push(HealthProblem {
+        kind: HealthProblem::BAD_LINK.to_owned(),
+        nodes: vec!["c-a-0".to_owned(), "c-b-0".to_owned()],
+        summary: "the link between c-a-0 and c-b-0 is bad: it is cut".to_owned(),
+        ..HealthProblem::default()
+    });
+    let message = world.reports::<DynamoCluster>("c", "Healthy", "LinkBad").await;
+    assert!(message.contains("it is cut") && message.contains("c-b-0 runs on machine"), "{message}");
+    is_held(&world, 3, 0).await;
+    world.reports::<DynamoCluster>("c", "Ready", "Settled").await;
+    assert_eq!(world.resource().await.status.unwrap().reason.as_deref(), Some("LinkBad"));
+
+    world.cluster.health.lock().unwrap().clear();
+    is_held(&world, 2, 1).await;
+    eventually("the condition is gone", async || {
+        world.resource().await.status.unwrap().conditions.iter().all(|condition| condition.type_ != "Healthy")
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -102,7 +102,7 @@ fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
     let mut names: BTreeSet<String> =
         variants.lines().filter_map(|line| line.trim().split([' ', ',']).next()).map(str::to_owned).collect();
     assert!(names.len() > 30, "the waits were not understood: {names:?}");
-    for source in ["events.rs", "report.rs", "buckets.rs", "controller.rs", "act/failure.rs"] {
+    for source in ["events.rs", "report.rs", "buckets.rs", "controller.rs", "act/failure.rs", "health.rs"] {
         names.extend(reasons(&format!("crates/kubernetes/operator/src/{source}")));
     }
     for source in ["mod", "calendar", "drill", "jobs", "restore", "schedule", "single"] {

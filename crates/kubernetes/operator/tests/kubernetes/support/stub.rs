@@ -53,6 +53,8 @@ pub struct Cluster {
     pub is_older: AtomicBool,
     /// What the nodes report until it is accepted.
     pub loss: Mutex<Option<v1::PossibleLoss>>,
+    /// The sick nodes and the bad links that all nodes report.
+    pub health: Mutex<Vec<v1::HealthProblem>>,
     /// The data and the free space that each node reports, in bytes.
     pub disk: Mutex<(u64, u64)>,
     /// A real node that answers for all nodes about tables and keys.
@@ -90,8 +92,23 @@ impl Cluster {
         let began = Instant::now();
         let name = OnceLock::new();
         let is_older = AtomicBool::new(false);
-        let (loss, disk, engine) = Default::default();
-        Arc::new(Cluster { id, port, net, speed, began, inner, tls, requests, name, is_older, loss, disk, engine })
+        let (loss, health, disk, engine) = Default::default();
+        Arc::new(Cluster {
+            id,
+            port,
+            net,
+            speed,
+            began,
+            inner,
+            tls,
+            requests,
+            name,
+            is_older,
+            loss,
+            health,
+            disk,
+            engine,
+        })
     }
 
     /// Sets the nodes' name for their cluster. Only the first call counts, as on a disk.
@@ -371,6 +388,7 @@ impl ring_admin_server::RingAdmin for Node {
         let mut response = answer(&view, self.cluster.name());
         response.asked = self.pod.to_string();
         response.possible_loss.clone_from(&self.cluster.loss.lock().unwrap());
+        response.health_problems.clone_from(&self.cluster.health.lock().unwrap());
         for node in &mut response.nodes {
             (node.disk_bytes, node.disk_free_bytes) = *self.cluster.disk.lock().unwrap();
         }

@@ -147,6 +147,9 @@ kubernetes() { # [oldest | newest]
 
 benchmarks() { # that they work; docs/bench/run measures
   e2e/kind/build control-plane # for etcd
+  debian ip iproute2
+  debian iptables
+  debian mkfs.ext4 e2fsprogs
   suite --bin dynamo-bench --test benchmarks
 }
 

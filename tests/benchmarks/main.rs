@@ -3,9 +3,21 @@
 //!
 //! They belong to the package of `dynamo`, so that `cargo test --workspace --test benchmarks` builds both programs.
 
-use std::{collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command};
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{BufRead, BufReader},
+    net::TcpListener,
+    path::Path,
+    process::{Command, Stdio},
+};
 
-use dynamo_test_support::{files::repository, ports::ten_ports, processes::run_to_end, tools};
+use dynamo_test_support::{
+    files::repository,
+    ports::ten_ports,
+    processes::{Signal, end_of, in_time, run_to_end, signal},
+    tools,
+};
 use serde_json::Value;
 
 /// Small nodes that a busy machine does not make fail.
@@ -58,16 +70,20 @@ fn positive(figure: &Value) -> bool {
     figure.as_f64() > Some(0.0)
 }
 
+fn with_etcd<'a>(command: &'a mut Command, files: &Path) -> &'a mut Command {
+    let folders = [tools::search_path(), vec![tools::cache("dynamo-kind/bin")]].concat();
+    command.env("ETCD_BIN", tools::find("etcd", &folders, "benchmarks"));
+    command.env("PEERS_DIR", files).env("DYNAMO_PEERS", "docs/bench/peers")
+}
+
 #[test]
 fn features_writes_to_etcd_and_to_tables() {
     for host in 1..=3 {
         TcpListener::bind(format!("127.0.0.{host}:2379")).expect("no other etcd runs");
     }
-    let folders = [tools::search_path(), vec![tools::cache("dynamo-kind/bin")]].concat();
-    let mut command = bench("features --rounds 1 --seconds 1 --etcd");
     let files = tempfile::tempdir().unwrap();
-    command.env("ETCD_BIN", tools::find("etcd", &folders, "benchmarks")).env("PEERS_DIR", files.path());
-    let rows = like_published("features", command.env("DYNAMO_PEERS", "docs/bench/peers"));
+    let rows =
+        like_published("features", with_etcd(&mut bench("features --rounds 1 --seconds 1 --etcd"), files.path()));
     assert!(rows[..7].iter().all(|row| positive(&row["us_per_item"])), "{rows:?}");
 }
 
@@ -107,4 +123,45 @@ fn deep_goes_on_with_the_cluster_that_it_has_kept() {
 fn small_scans_find_all_items() {
     let rows = like_published("small-scans", &mut bench("small-scans --rounds 1 --seconds 1"));
     assert!(positive(&rows[0]["get_us"]) && positive(&rows[0]["consistent_scan_us"]), "{rows:?}");
+}
+
+const GREY: &str = "grey --warmup 0 --grace 1 --keys 20 --clients 2 --reads 0 --timeout 2 --node-cpu 100";
+
+#[test]
+fn grey_cuts_a_link_of_tables_and_loses_no_write() {
+    let rows = rows(&mut bench(&format!("{GREY} --seconds 1 --faults cut")));
+    let [row] = &rows[..] else { panic!("{rows:?}") };
+    assert!(row["checked_keys"] == 80 && row["lost_keys"] == 0 && row["goal_met"].is_boolean(), "{row}");
+    assert_eq!(row["lag"]["written"].as_u64().unwrap() + row["lag"]["failed_writes"].as_u64().unwrap(), 10, "{row}");
+}
+
+#[test]
+fn grey_makes_the_same_faults_for_buckets_and_etcd() {
+    let files = tempfile::tempdir().unwrap();
+    let mut command = bench(&format!("{GREY} --seconds 2 --stores sloppy,etcd --faults loss,disks700 --loss 100"));
+    let rows = rows(with_etcd(&mut command, files.path()));
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["what"])), ["dead", "loss", "disks700"].repeat(2));
+    for row in &rows {
+        let sick = &row["nodes"][row["sick_node"].as_u64().unwrap() as usize - 1];
+        if row["what"] == "disks700" {
+            assert!(sick["writes"] == 0 || sick["p50_ms"].as_f64() >= Some(700.0), "a write waits for a sync: {row}");
+        } else {
+            assert!(sick["writes"] == 0 && positive(&sick["failed"]), "{row}");
+        }
+    }
+}
+
+#[test]
+fn grey_leaves_no_disk_behind_if_it_is_stopped_while_they_are_slow() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let mut command = Command::new(bench("grey").get_program());
+    command.args(format!("{GREY} --seconds 600 --faults disks1500 {NODES}").split(' '));
+    let mut child = command.arg("--dir").arg(dir.path()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(in_time(child.id(), || lines.any(|line| line.contains("begins"))));
+
+    signal(child.id(), Signal::INT);
+    assert_eq!(end_of(&mut child).code(), Some(1));
+    assert_eq!(Vec::from_iter(lines), ["error: stopped; the rows until now are kept"]);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }

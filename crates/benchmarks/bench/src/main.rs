@@ -7,7 +7,7 @@
 //! | `workload` | the load, which knows no store |
 //! | `drivers` | the stores as the load sees them |
 //! | `stores` | starts, kills and stops the stores |
-//! | `usage`, `costs` | the CPU and memory that they use, and where their time goes |
+//! | `usage`, `costs`, `metrics` | the CPU and memory that they use, where their time goes, and what they count |
 //! | `rows`, `medians`, `show`, `plots` | the results |
 //! | `paper` | models for the paper's experiments |
 
@@ -16,6 +16,7 @@ mod commands;
 mod costs;
 mod drivers;
 mod medians;
+mod metrics;
 mod paper;
 mod plots;
 mod rows;

@@ -85,15 +85,19 @@ struct State {
 }
 
 impl NodeProcess {
-    /// Starts a node whose configuration is written. `program` has to take the command `node`, as `dynamo` does.
-    /// `flags` follow that command.
+    /// Starts a node whose configuration is written. The last word of `program` is `dynamo-node`, or a program that
+    /// takes the command `node`, as `dynamo` does. `flags` are those of the node.
     ///
     /// # Errors
     /// The log can't be opened, or the process can't be started.
     pub fn start(plan: &NodePlan, mut program: Command, flags: &[&str]) -> io::Result<Self> {
         let log = File::options().create(true).append(true).open(plan.log())?;
         let log_start = log.metadata()?.len();
-        program.arg("node").arg("--config").arg(plan.config()).arg("--exit-with-stdin").args(flags);
+        let last_word = program.get_args().last().unwrap_or(program.get_program());
+        if !Path::new(last_word).ends_with("dynamo-node") {
+            program.arg("node");
+        }
+        program.arg("--config").arg(plan.config()).arg("--exit-with-stdin").args(flags);
         program.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
         // Ctrl-C on the terminal must reach only this program, which then stops its nodes in order.
         program.process_group(0);

@@ -121,6 +121,7 @@ impl Launch {
             routing: Routing::Coordinator,
             program: None,
             memory: None,
+            machines: None,
             interface: Interface::default(),
         }
     }

@@ -61,6 +61,16 @@ impl Etcd {
         Ok(())
     }
 
+    /// The value of a key, if it exists.
+    ///
+    /// # Errors
+    /// etcd refuses.
+    pub async fn value(&self, client: usize, number: u64) -> Result<Option<Bytes>> {
+        let serializable = self.reads == Reads::Serializable;
+        let request = RangeRequest { key: Bytes::copy_from_slice(&key(number)), serializable };
+        Ok(self.client(client).range(request).await?.into_inner().kvs.pop().map(|found| found.value))
+    }
+
     fn client(&self, number: usize) -> KvClient<Channel> {
         self.clients[number % self.clients.len()].clone()
     }
@@ -68,10 +78,7 @@ impl Etcd {
 
 impl Driver for Etcd {
     async fn get(&self, client: usize, number: u64) -> Result<Option<usize>> {
-        let serializable = self.reads == Reads::Serializable;
-        let request = RangeRequest { key: Bytes::copy_from_slice(&key(number)), serializable };
-        let found = self.client(client).range(request).await?.into_inner();
-        Ok(found.kvs.first().map(|found| found.value.len()))
+        Ok(self.value(client, number).await?.map(|value| value.len()))
     }
 
     async fn put(&self, client: usize, number: u64, value: Bytes) -> Result<()> {

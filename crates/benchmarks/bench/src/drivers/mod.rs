@@ -4,12 +4,17 @@
 pub mod cassandra;
 pub mod dynamodb;
 pub mod etcd;
+pub mod grpc;
 pub mod ours;
 
 use anyhow::Result;
 use bytes::Bytes;
+use dynamo_load_generator::RequestError;
 
-use self::{dynamodb::Calls, ours::Bucket};
+use self::{
+    dynamodb::{Calls, http::Refusal},
+    ours::Bucket,
+};
 use crate::workload::Driver;
 
 /// How the load reaches this project's store.
@@ -53,6 +58,8 @@ pub enum Connected {
     Ours(ours::Ours),
     /// The same, through the DynamoDB API.
     DynamoDb(dynamodb::DynamoDb),
+    /// The same, through the gRPC calls of one node.
+    Grpc(grpc::Grpc),
     /// Apache Cassandra.
     Cassandra(cassandra::Cassandra),
     /// etcd.
@@ -68,11 +75,11 @@ impl Connected {
         match self {
             Self::Ours(driver) => driver.create().await,
             Self::DynamoDb(driver) => driver.create().await,
-            Self::Cassandra(_) | Self::Etcd(_) => Ok(()),
+            Self::Grpc(_) | Self::Cassandra(_) | Self::Etcd(_) => Ok(()),
         }
     }
 
-    /// All versions of a key in this project's store.
+    /// All versions of a key.
     ///
     /// # Errors
     /// The key can't be read.
@@ -80,7 +87,9 @@ impl Connected {
         match self {
             Self::Ours(driver) => driver.siblings(key).await,
             Self::DynamoDb(driver) => driver.get_item(client, key).await,
-            Self::Cassandra(_) | Self::Etcd(_) => unreachable!("peers are not checked for lost writes"),
+            Self::Grpc(driver) => driver.siblings(key).await,
+            Self::Etcd(driver) => driver.value(client, key).await.map(Vec::from_iter),
+            Self::Cassandra(_) => unreachable!("Cassandra is not checked for lost writes"),
         }
     }
 }
@@ -90,6 +99,7 @@ impl Driver for Connected {
         match self {
             Self::Ours(driver) => driver.get(client, key).await,
             Self::DynamoDb(driver) => driver.get(client, key).await,
+            Self::Grpc(driver) => driver.get(client, key).await,
             Self::Cassandra(driver) => driver.get(client, key).await,
             Self::Etcd(driver) => driver.get(client, key).await,
         }
@@ -99,8 +109,28 @@ impl Driver for Connected {
         match self {
             Self::Ours(driver) => driver.put(client, key, value).await,
             Self::DynamoDb(driver) => driver.put(client, key, value).await,
+            Self::Grpc(driver) => driver.put(client, key, value).await,
             Self::Cassandra(driver) => driver.put(client, key, value).await,
             Self::Etcd(driver) => driver.put(client, key, value).await,
         }
     }
+}
+
+/// The error of a driver, with the code that the store gave it.
+pub fn request_error(error: anyhow::Error) -> RequestError {
+    let code = if let Some(refusal) = error.downcast_ref::<Refusal>() {
+        refusal.code()
+    } else if let Some(status) = error.downcast_ref::<tonic::Status>() {
+        // Our nodes have finer codes than gRPC.
+        let ours = status.metadata().get(dynamo_wire::CODE_METADATA).and_then(|code| code.to_str().ok());
+        ours.map_or_else(|| format!("{:?}", status.code()), str::to_owned)
+    } else {
+        return RequestError::other(error);
+    };
+    RequestError { code, message: format!("{error:#}") }
+}
+
+/// Whether a code of [`request_error`] means that the store was too busy, and has done nothing.
+pub fn is_throttling(code: &str) -> bool {
+    matches!(code, "400 ThrottlingException" | "ERROR_CODE_OVERLOADED" | "ResourceExhausted")
 }

@@ -34,7 +34,7 @@ pub enum Bucket {
 }
 
 impl Bucket {
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         if self == Self::Default { "default" } else { "bench" }
     }
 }
@@ -52,11 +52,11 @@ impl Contexts {
         Self { contexts: Arc::new((0..keys).map(|_| Mutex::default()).collect()), versions: Arc::default() }
     }
 
-    fn of(&self, key: u64) -> Bytes {
+    pub(super) fn of(&self, key: u64) -> Bytes {
         self.contexts[key as usize].lock().clone()
     }
 
-    fn remember(&self, key: u64, context: Bytes) {
+    pub(super) fn remember(&self, key: u64, context: Bytes) {
         *self.contexts[key as usize].lock() = context;
     }
 }

@@ -3,16 +3,18 @@
 //! - [`ours`]: this project's nodes
 //! - [`peers`]: other stores, through their own scripts
 //! - [`check`]: whether acknowledged writes have survived a crash
-//! - [`memory`]: a limit for each node's memory
+//! - [`cgroups`]: limits for each node's memory and CPU
+//! - [`machines`]: a network namespace and a disk for each node, which can get faults
 //! - [`paused`]: stops a store's processes between its slices
 //!
 //! Only one store gets requests at a time. Between two of its slices, a store is paused. Between two runs, our nodes
 //! are stopped. A peer is only paused, because its JVM would have to warm up again after each start.
 
+pub mod cgroups;
 pub mod check;
-pub mod memory;
+pub mod machines;
 pub mod ours;
-mod paused;
+pub mod paused;
 pub mod peers;
 
 use std::{path::Path, sync::Arc, time::Duration};
@@ -22,7 +24,7 @@ use bytes::Bytes;
 use dynamo_client::Routing;
 use dynamo_history::ledger::Ledger;
 
-use self::{check::Checked, memory::MemoryLimit, ours::Durability, peers::Peer};
+use self::{cgroups::MemoryLimit, check::Checked, ours::Durability, peers::Peer};
 use crate::{
     costs::CompilersFirst,
     drivers::{

@@ -1,5 +1,5 @@
-//! A cluster of this project's nodes on 127.0.0.1 and the next addresses. Each node is a process with its own folder.
-//! There are three nodes by default, in three zones, with N = 3 and R = W = 2.
+//! A cluster of this project's nodes on 127.0.0.1 and the next addresses, or on [`Machines`]. Each node is a process
+//! with its own folder. There are three nodes by default, in three zones, with N = 3 and R = W = 2.
 
 mod single_node;
 
@@ -24,16 +24,17 @@ use rcgen::SanType;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::{memory::MemoryLimit, paused::Paused};
+use super::{
+    cgroups::MemoryLimit,
+    machines::{Machines, network::Network},
+    paused::Paused,
+};
 use crate::drivers::{
     Connected, Interface,
-    dynamodb::{
-        DynamoDb,
-        api::Api,
-        http::{Endpoint, key_file},
-    },
+    dynamodb::{DynamoDb, api::Api, http::key_file},
     ours::{Contexts, Ours},
 };
+use crate::metrics::Metrics;
 
 const CLUSTER: &str = "bench";
 /// N, the number of replicas of a key.
@@ -88,6 +89,8 @@ pub struct Settings {
     pub program: Option<PathBuf>,
     /// The limit of each node's memory. A node sizes its caches by it.
     pub memory: Option<Arc<MemoryLimit>>,
+    /// The machines that the nodes run on. None means loopback and the folder's disk.
+    pub machines: Option<Arc<Machines>>,
     /// How the load reaches the nodes.
     pub interface: Interface,
 }
@@ -183,6 +186,11 @@ impl Cluster {
         (0..self.count()).map(|node| self.api_address(node)).collect()
     }
 
+    /// Where a node serves its metrics and probes.
+    pub fn http_address(&self, node: usize) -> String {
+        self.plan(node).http()
+    }
+
     /// For each node, the sum of a metric over all its labels.
     ///
     /// # Errors
@@ -190,10 +198,7 @@ impl Cluster {
     pub async fn metric(&self, name: &str) -> Result<Vec<f64>> {
         let mut sums = Vec::new();
         for node in 0..self.count() {
-            let page = String::from_utf8(Endpoint::new(self.plan(node).http()).get("/metrics").await?.into())?;
-            let series = page.lines().filter_map(|line| line.strip_prefix(name));
-            let values = series.filter(|rest| rest.starts_with([' ', '{'])).filter_map(|rest| rest.rsplit(' ').next());
-            sums.push(values.map(str::parse::<f64>).sum::<Result<_, _>>()?);
+            sums.push(Metrics::read(self.http_address(node)).await?.sum(name)?);
         }
         Ok(sums)
     }
@@ -288,7 +293,7 @@ impl Cluster {
         self.settings.nodes + self.joined
     }
 
-    /// All nodes have the same ports, each on another address of loopback.
+    /// All nodes have the same ports, each on another address.
     fn plan(&self, node: usize) -> NodePlan {
         let number = u8::try_from(node + 1).expect("a cluster has fewer than 256 nodes");
         let id = format!("node-{number}");
@@ -297,14 +302,17 @@ impl Cluster {
             id,
             zone: ZONES[node % ZONES.len()].to_owned(),
             weight: 1,
-            host: Ipv4Addr::new(127, 0, 0, number),
+            host: if self.settings.machines.is_some() { Network::host(node) } else { Ipv4Addr::new(127, 0, 0, number) },
             port: self.settings.port,
         }
     }
 
-    /// The DynamoDB API has the clients' port on another address.
+    /// On loopback, the DynamoDB API has the clients' port on another address. On a machine it has the next port.
     fn api_address(&self, node: usize) -> String {
-        format!("127.0.2.{}:{}", node + 1, self.settings.port)
+        match self.settings.machines {
+            Some(_) => format!("{}:{}", Network::host(node), self.settings.port + 1),
+            None => format!("127.0.2.{}:{}", node + 1, self.settings.port),
+        }
     }
 
     /// The folder of a node's configuration, its log and its `data`.
@@ -322,6 +330,9 @@ impl Cluster {
         config["cluster"]["secret"] = CLUSTER.into();
         config["storage"] = json!({ "durability": self.settings.durability.name() });
         config["runtime"] = json!({ "threads": Machine::here().threads_each(self.count()) });
+        if let Some(machines) = &self.settings.machines {
+            config["node"]["data_dir"] = json!(machines.data_dir(node));
+        }
         if let Some((trust, pem)) = self.certify(Role::Node, &plan.id, plan.host)? {
             config["tls"] = json!({ "mode": "tls", "trust_file": trust, "certificate_file": pem, "key_file": pem });
         }
@@ -339,16 +350,19 @@ impl Cluster {
     /// Starts a node, and does not wait until it is ready.
     fn launch(&self, node: usize) -> Result<NodeProcess> {
         let plan = self.plan(node);
-        // Another process on these ports would be taken for the node.
-        for address in [plan.client(), plan.peer(), plan.http()] {
-            TcpListener::bind(&address)
-                .with_context(|| format!("{address} is taken, perhaps by another run; --port chooses others"))?;
+        if self.settings.machines.is_none() {
+            // Another process on these ports would be taken for the node.
+            for address in [plan.client(), plan.peer(), plan.http()] {
+                TcpListener::bind(&address)
+                    .with_context(|| format!("{address} is taken, perhaps by another run; --port chooses others"))?;
+            }
         }
 
         let program = self.settings.program.clone().map_or_else(std::env::current_exe, Ok)?;
-        let command = match &self.settings.memory {
-            Some(limit) => limit.command(node, &program),
-            None => Command::new(program),
+        let command = match (&self.settings.machines, &self.settings.memory) {
+            (Some(machines), _) => machines.command(node, &program),
+            (None, Some(limit)) => limit.groups.command(node, &program),
+            (None, None) => Command::new(program),
         };
         let flags: Vec<&str> = self.settings.sets.iter().flat_map(|set| ["--set", set]).collect();
         NodeProcess::start(&plan, command, &flags).with_context(|| format!("{} can't be started", plan.id))
@@ -375,6 +389,7 @@ mod tests {
             routing: Routing::Coordinator,
             program: None,
             memory: None,
+            machines: None,
             interface: Interface::default(),
         };
         let in_memory = Path::new("/dev/shm");
@@ -399,6 +414,7 @@ mod tests {
             routing: Routing::Coordinator,
             program: None,
             memory: None,
+            machines: None,
             interface: Interface::default(),
         })
         .unwrap();

@@ -1,8 +1,8 @@
 //! Other stores, started and stopped by the scripts in docs/bench/peers: `$DYNAMO_PEERS/STORE/cluster.sh
 //! fetch|start|stop|wipe|pids`.
 //!
-//! Each store has three nodes on 127.0.0.1 to 127.0.0.3. A script may download and build what it starts. Its
-//! head says what it needs.
+//! Each store has three nodes on 127.0.0.1 to 127.0.0.3, or on [`Machines`]. A script may download and build what it
+//! starts. Its head says what it needs.
 
 use std::{
     env,
@@ -15,8 +15,13 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
 use dynamo_history::ledger::Ledger;
+use rustix::process::{Pid, Signal, kill_process};
 
-use super::{memory::MemoryLimit, paused::Paused};
+use super::{
+    cgroups::MemoryLimit,
+    machines::{Machines, network::Network},
+    paused::Paused,
+};
 use crate::drivers::{
     Connected,
     cassandra::Cassandra,
@@ -121,6 +126,7 @@ pub struct Cluster {
     /// All processes, paused while other stores are measured. Idle JVMs would use a tenth of the machine.
     paused: Vec<Paused>,
     memory: Option<MemoryLimit>,
+    machines: Option<Arc<Machines>>,
 }
 
 impl Cluster {
@@ -143,12 +149,26 @@ impl Cluster {
         let folder = std::path::absolute(folder)?;
         let script = folder.join(peer.folder()).join("cluster.sh");
         ensure!(script.is_file(), "{VARIABLE} is {}, and {} is not there", folder.display(), script.display());
-        Ok(Self { peer, script, started: false, pids: Vec::new(), paused: Vec::new(), memory: None })
+        Ok(Self { peer, script, started: false, pids: Vec::new(), paused: Vec::new(), memory: None, machines: None })
     }
 
     /// Tells the script to start the nodes within this limit.
     pub fn limit_memory(&mut self, limit: MemoryLimit) {
         self.memory = Some(limit);
+    }
+
+    /// Tells the script to start the nodes on these machines. Only that of etcd can.
+    pub fn run_on(&mut self, machines: Arc<Machines>) {
+        assert!(!self.peer.is_cassandra(), "Cassandra's script knows only loopback");
+        self.machines = Some(machines);
+    }
+
+    /// Downloads and builds the store, unless it is there.
+    ///
+    /// # Errors
+    /// The script failed.
+    pub async fn fetch(&self) -> Result<()> {
+        self.run_script("fetch").await.map(drop)
     }
 
     /// The variant that runs now. [`Self::begin_transactions`] changes it.
@@ -185,9 +205,36 @@ impl Cluster {
         self.run_script("wipe").await?;
         // Set before the start, so that a cluster that has started only in part is stopped, too.
         self.started = true;
+        self.start().await?;
+        Ok(if self.peer.folder() == "cassandra" { JIT_WARMUP } else { Duration::ZERO })
+    }
+
+    async fn start(&mut self) -> Result<()> {
         self.run_script("start").await?;
         self.pids = parse_pids(&self.run_script("pids").await?)?;
-        Ok(if self.peer.folder() == "cassandra" { JIT_WARMUP } else { Duration::ZERO })
+        Ok(())
+    }
+
+    /// Kills one node with `kill -9`.
+    ///
+    /// # Errors
+    /// It has ended before.
+    pub fn kill_one(&self, node: usize) -> Result<()> {
+        let pid = Pid::from_raw(self.pids[node].cast_signed()).context("the script has named no process")?;
+        kill_process(pid, Signal::KILL).context("a node can't be killed")
+    }
+
+    /// Kills all nodes with `kill -9`, and starts them again with their data.
+    ///
+    /// # Errors
+    /// The script failed.
+    pub async fn crash(&mut self) -> Result<()> {
+        for node in 0..self.pids.len() {
+            // A node may be dead already.
+            let _ = self.kill_one(node);
+        }
+        self.run_script("stop").await?;
+        self.start().await
     }
 
     /// Pauses all processes until [`Cluster::resume`]. They keep their compiled code.
@@ -206,14 +253,25 @@ impl Cluster {
         self.paused.clear();
     }
 
+    /// The addresses for clients.
+    pub fn addresses(&self) -> Vec<String> {
+        let port = if self.peer.is_cassandra() { 9042 } else { 2379 };
+        let address = |node: usize| match self.machines {
+            Some(_) => format!("{}:{port}", Network::host(node)),
+            None => format!("{}:{port}", HOSTS[node]),
+        };
+        (0..HOSTS.len()).map(address).collect()
+    }
+
     /// Connects to the cluster.
     ///
     /// # Errors
     /// It does not answer.
     pub async fn connect(&self, ledger: &Arc<Ledger>) -> Result<Connected> {
-        let addresses = |port: u16| HOSTS.map(|host| format!("{host}:{port}"));
-        let etcd = async |reads| Etcd::connect(&addresses(2379).each_ref().map(String::as_str), reads).await;
-        let cassandra = async || Cassandra::connect(&addresses(9042).each_ref().map(String::as_str)).await;
+        let addresses = self.addresses();
+        let addresses = Vec::from_iter(addresses.iter().map(String::as_str));
+        let etcd = async |reads| Etcd::connect(&addresses, reads).await;
+        let cassandra = async || Cassandra::connect(&addresses).await;
         match self.peer {
             Peer::Etcd => etcd(Reads::Linearizable).await.map(Connected::Etcd),
             Peer::EtcdSerializable => etcd(Reads::Serializable).await.map(Connected::Etcd),
@@ -235,6 +293,7 @@ impl Cluster {
         use std::os::unix::process::CommandExt;
         let mut command = Command::new(&self.script);
         command.arg(what).stdin(Stdio::null()).envs(self.memory.iter().flat_map(MemoryLimit::variables));
+        command.envs(self.machines.iter().flat_map(|machines| machines.variables()));
         // The script gets its own process group, so that Ctrl-C does not stop its nodes without our knowledge.
         command.process_group(0);
         if self.peer.folder() == "cassandra" {

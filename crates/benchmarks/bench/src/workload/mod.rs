@@ -8,7 +8,7 @@ pub mod draw;
 pub mod measure;
 pub mod repeated;
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use dynamo_load_generator::{
 };
 
 use self::draw::Values;
-use crate::stores::check::with_retries;
+use crate::{drivers::request_error, stores::check::with_retries};
 
 /// How many keys are written at once before a run.
 const PRELOAD_CLIENTS: usize = 64;
@@ -77,6 +77,24 @@ impl<D: Driver> SharedLoad<D> {
         .await
     }
 
+    /// Sends the next request of a client, for one of these keys.
+    ///
+    /// # Errors
+    /// That of the store.
+    pub async fn send_within(
+        &self,
+        keys: &Range<u64>,
+        client: usize,
+        random: &mut Random,
+    ) -> Result<Completion, RequestError> {
+        let mix = Mix { popularity: Popularity::uniform(keys.end - keys.start), read_percent: self.load.read_percent };
+        let result = match mix.next(random) {
+            Operation::Read(key) => self.read(client, keys.start + key).await,
+            Operation::Write(key) => self.write(client, keys.start + key, random).await,
+        };
+        result.map_err(request_error)
+    }
+
     async fn read(&self, client: usize, key: u64) -> Result<Completion> {
         let length = self.driver.get(client, key).await?;
         Ok(if length == Some(self.load.value_bytes) { Completion::Read } else { Completion::Missing })
@@ -97,11 +115,6 @@ impl<D: Driver> Requests for SharedLoad<D> {
     }
 
     async fn send(&self, client: usize, random: &mut Random) -> Result<Completion, RequestError> {
-        let mix = Mix { popularity: Popularity::uniform(self.load.keys), read_percent: self.load.read_percent };
-        let result = match mix.next(random) {
-            Operation::Read(key) => self.read(client, key).await,
-            Operation::Write(key) => self.write(client, key, random).await,
-        };
-        result.map_err(RequestError::other)
+        self.send_within(&(0..self.load.keys), client, random).await
     }
 }

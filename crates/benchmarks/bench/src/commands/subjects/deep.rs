@@ -11,7 +11,7 @@ use serde_json::json;
 use super::items::{import, prepare_import, small_item};
 use super::testbed::{Builds, Testbed, finish, pause, until};
 use super::{Lab, at_least, witness::Witness};
-use crate::stores::{memory::MemoryLimit, ours::Cluster, ours::Settings};
+use crate::stores::{cgroups::MemoryLimit, ours::Cluster, ours::Settings};
 use crate::{rows::thousandths, usage::Stopwatch, usage::take_peak_mib};
 
 /// The nodes have finished their merges when they take at most this much more than for the light load alone.

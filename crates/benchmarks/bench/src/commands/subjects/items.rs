@@ -50,6 +50,21 @@ pub fn new_item() -> Value {
     json!({ "p": { "S": hex_text(16) }, "g": { "S": hex_text(16) }, "v": { "S": hex_text(980) } })
 }
 
+/// The settings of a table with a stream of both images, and for each of `keys` an index `by_KEY` that projects all.
+/// `attributes` are the names and types of all keys.
+pub fn indexes_and_stream<const N: usize>(attributes: &[(&str, &str)], keys: [&str; N]) -> Value {
+    let types = attributes.iter().map(|(name, kind)| json!({ "AttributeName": name, "AttributeType": kind }));
+    let indexes = keys.map(|key| {
+        let schema = json!([{ "AttributeName": key, "KeyType": "HASH" }]);
+        json!({ "IndexName": format!("by_{key}"), "KeySchema": schema, "Projection": { "ProjectionType": "ALL" } })
+    });
+    json!({
+        "AttributeDefinitions": Value::from_iter(types),
+        "GlobalSecondaryIndexes": Value::from_iter(indexes),
+        "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" },
+    })
+}
+
 /// Puts new items: alone, or in transactions of this many.
 pub fn writers(api: &Api, table: &'static str, together: u64) -> Arc<impl Counted + use<>> {
     repeated(WRITERS, api.clone(), move |api, client| async move {

@@ -2,6 +2,7 @@
 
 mod deep;
 mod features;
+mod grey;
 mod items;
 mod neighbours;
 mod small_scans;
@@ -28,6 +29,8 @@ pub enum Command {
     Deep(Subject<deep::Flags>),
     /// CPU of global indexes and transactions, and an index's lag
     Features(Subject<features::Flags>),
+    /// What clients get while a node, a link or all disks are sick. It needs root
+    Grey(Subject<grey::Flags>),
     /// The latency of a quiet table beside a busy one
     Neighbours(Subject<neighbours::Flags>),
     /// CPU of a Scan of ten items beside that of a GetItem
@@ -72,6 +75,7 @@ impl Command {
         match self {
             Self::Deep(subject) => subject.run("deep", deep::measure).await,
             Self::Features(subject) => subject.run("features", features::measure).await,
+            Self::Grey(subject) => grey::run(subject).await,
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
             Self::SmallScans(subject) => subject.run("small-scans", small_scans::measure).await,
             Self::Writes(subject) => subject.run("writes", writes::measure).await,

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use dynamo_load_generator::{Completion, quantile_ms};
 use serde_json::{Value, json};
 
-use super::items::{WRITERS, count, new_item};
+use super::items::{WRITERS, count, indexes_and_stream, new_item};
 use super::testbed::{Builds, Testbed, closed_loop};
 use super::{Lab, at_least};
 use crate::drivers::dynamodb::api::Api;
@@ -91,15 +91,7 @@ fn busiest(before: &[(u32, Costs)]) -> Result<(f64, String)> {
 }
 
 async fn create_tables(bed: &Testbed) -> Result<()> {
-    let index = |key: &str| {
-        let schema = json!([{ "AttributeName": key, "KeyType": "HASH" }]);
-        json!({ "IndexName": format!("by_{key}"), "KeySchema": schema, "Projection": { "ProjectionType": "ALL" } })
-    };
-    let derived = json!({
-        "AttributeDefinitions": (["p", "g", "h"].map(|name| json!({ "AttributeName": name, "AttributeType": "S" }))),
-        "GlobalSecondaryIndexes": [index("g"), index("h")],
-        "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES" },
-    });
+    let derived = indexes_and_stream(&[("p", "S"), ("g", "S"), ("h", "S")], ["g", "h"]);
     bed.api.create("plain", false, json!({})).await?;
     bed.api.create("sorted", true, json!({})).await?;
     bed.api.create("derived", false, derived).await

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use dynamo_dynamodb_server::{
     attempt::{ATTEMPT_HEADER, INVOCATION_HEADER},
@@ -25,7 +25,7 @@ use tokio::{net::TcpStream, time::timeout};
 
 /// The access key of all nodes.
 pub const KEY_ID: &str = "bench";
-/// The secret of that key. It guards nothing, because the nodes listen on loopback.
+/// The secret of that key. It guards nothing, because the nodes listen on loopback or in a network of their own.
 pub const SECRET: &str = "only-for-nodes-on-loopback";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A node closes a connection after two idle minutes.
@@ -39,6 +39,23 @@ pub type Call = Request<Full<Bytes>>;
 struct IdleConnection {
     sender: SendRequest<Full<Bytes>>,
     since: Instant,
+}
+
+/// A response whose status is not 200.
+#[derive(Debug, thiserror::Error)]
+#[error("status {}: {}", status.as_u16(), String::from_utf8_lossy(body))]
+pub struct Refusal {
+    status: StatusCode,
+    body: Bytes,
+}
+
+impl Refusal {
+    /// The status and the name of the error, such as `400 ThrottlingException`.
+    pub fn code(&self) -> String {
+        let body: serde_json::Value = serde_json::from_slice(&self.body).unwrap_or_default();
+        let name = body["__type"].as_str().and_then(|name| name.rsplit('#').next());
+        format!("{} {}", self.status.as_u16(), name.unwrap_or("Other"))
+    }
 }
 
 /// The file that gives the nodes this client's access key.
@@ -84,8 +101,7 @@ impl Endpoint {
         let status = response.status();
         let body = response.into_body().collect().await?.to_bytes();
         self.idle.lock().push(IdleConnection { sender, since: Instant::now() });
-        ensure!(status == StatusCode::OK, "status {}: {}", status.as_u16(), String::from_utf8_lossy(&body));
-        Ok(body)
+        if status == StatusCode::OK { Ok(body) } else { Err(Refusal { status, body }.into()) }
     }
 
     /// The connection that was used last, or a new one. A task of the calling runtime does its I/O.
@@ -106,9 +122,10 @@ impl Endpoint {
         Ok(sender)
     }
 
-    /// Prepares a call. Each node accepts it for 15 minutes.
+    /// Prepares a call. Each node accepts it for 15 minutes. An operation of another service has its whole target.
     pub fn signed(&self, operation: &str, body: &str) -> Result<Call> {
-        let target = format!("DynamoDB_20120810.{operation}");
+        let target =
+            if operation.contains('.') { operation.to_owned() } else { format!("DynamoDB_20120810.{operation}") };
         let mut request = Request::post("/");
         for (name, value) in self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?) {
             request = request.header(name, value);

@@ -15,6 +15,8 @@ use serde_json::json;
 use self::api::Api;
 use crate::workload::{Driver, draw::key};
 
+/// The table that gets the load.
+pub const TABLE: &str = "bench";
 /// The items that one Query of [`Calls::Query`] reads.
 pub const QUERY_ITEMS: u64 = 100;
 /// The leader has to read the item for this. It always holds, so the same call can fill the table.
@@ -68,7 +70,7 @@ impl DynamoDb {
     /// # Errors
     /// The call failed. The same holds for the other methods.
     pub async fn create(&self) -> Result<()> {
-        self.api.create("bench", true, json!({})).await
+        self.api.create(TABLE, true, json!({})).await
     }
 
     /// The item's value, if it exists.
@@ -84,7 +86,7 @@ impl DynamoDb {
     }
 
     async fn read(&self, client: usize, operation: &str, fields: &str) -> Result<Vec<Bytes>> {
-        let body = format!(r#"{{"TableName":"bench","ConsistentRead":true{fields}}}"#);
+        let body = format!(r#"{{"TableName":"{TABLE}","ConsistentRead":true{fields}}}"#);
         let response = self.api.node(client).call(operation, &body).await?;
         let ApiResponse { item, items } = serde_json::from_slice(&response)?;
         let decode = |Item { v: Attribute::B(text) }| STANDARD.decode(text).map(Bytes::from);
@@ -123,7 +125,7 @@ impl Driver for DynamoDb {
 
     async fn put(&self, client: usize, number: u64, value: Bytes) -> Result<()> {
         let condition = if self.calls == Calls::Conditional { CONDITION } else { "" };
-        let body = format!(r#"{{"TableName":"bench",{}{condition}}}"#, self.item(number, &value));
+        let body = format!(r#"{{"TableName":"{TABLE}",{}{condition}}}"#, self.item(number, &value));
         self.api.node(client).call("PutItem", &body).await?;
         Ok(())
     }

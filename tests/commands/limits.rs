@@ -34,30 +34,6 @@ fn ten_thousand_idle_connections_keep_nobody_out() {
     assert_eq!(cluster.ok(&["get", "k2"]).trim_end(), "v2");
 }
 
-#[test]
-fn a_connection_over_the_limit_is_closed_at_once_and_a_place_that_is_given_back_is_taken() {
-    use std::io::Read;
-    let cluster = Cluster::start(1, &["--zones", "1", "--replication", "1", "--set", "limits.connections=20"]);
-    let mut kept = Vec::new();
-    let mut closed = false;
-    for _ in 0..40 {
-        let mut stream = TcpStream::connect(address(&cluster)).unwrap();
-        stream.set_read_timeout(Some(Duration::from_millis(500))).unwrap();
-        // A server only speaks first to refuse a connection. If it is silent, it has accepted the connection.
-        match stream.read(&mut [0; 64]) {
-            Ok(0) => closed = true,
-            _ if closed => panic!("a place was free after one was refused"),
-            _ => kept.push(stream),
-        }
-        if closed {
-            break;
-        }
-    }
-    assert!(closed && kept.len() <= 20, "{} connections are held", kept.len());
-    drop(kept);
-    cluster.until("the places are free again", || cluster.run(&["put", "k", "v"]).status.success());
-}
-
 /// Each connection takes a file handle, and the storage engine can't write without one.
 #[test]
 fn idle_connections_leave_the_engine_its_file_handles() {

@@ -189,16 +189,16 @@ fn a_request_over_the_limits_is_refused_before_its_end() {
 }
 
 #[test]
-fn a_connection_over_the_limit_is_closed_until_another_ends() {
-    let cluster = cluster(1, &["--set=dynamodb.connections=1", "--set=dynamodb.idle_ms=600000"]);
+fn a_connection_over_the_limit_is_closed_while_all_others_have_a_call() {
+    let cluster = cluster(1, &["--set=dynamodb.connections=1"]);
     let mut first = Connection::to(&cluster, 0);
-    assert_eq!(first.ask(HEALTH).status, 200);
+    assert_eq!(first.ask(&head("ListTables", "Content-Length: 2\r\nExpect: 100-continue")).status, 100);
     Connection::to(&cluster, 0).until_closed();
     let metrics = http_address(&cluster);
     assert_eq!(http::gauge(&metrics, r#"dynamo_connections_refused_total{port="dynamodb"}"#), 1);
-    drop(first);
+    assert_eq!(first.ask("{}").status, 200);
     let is_served = || http::get(&address(&cluster, 0), "/").is_ok_and(|response| response.body.contains("healthy"));
-    cluster.until("the place is free", is_served);
+    cluster.until("the idle connection makes room", is_served);
 }
 
 #[test]

@@ -26,6 +26,7 @@ const RELEASED: &[&str] = &[
     "dynamo_collect_rounds_given_up_total",
     "dynamo_collect_waiting_for",
     "dynamo_connections",
+    "dynamo_connections_evicted_total",
     "dynamo_connections_refused_total",
     "dynamo_context_bytes",
     "dynamo_corrupt_records_total",

@@ -1,6 +1,7 @@
 //! Holds all four listeners against the same refusals.
 
 mod audit;
+mod idle;
 mod raw_client;
 
 use dynamo_test_cluster::{

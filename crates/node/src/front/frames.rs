@@ -27,6 +27,7 @@ use crate::{
     net::{
         connections::{Connection, Framed},
         graceful_close::{GracefulClose, Open},
+        idle::Activity,
     },
     requests,
     requests::reply::{Destination, ReplyPermit, ReplyTo, WriteKind, status},
@@ -54,6 +55,7 @@ impl SessionService {
 pub struct Session {
     open: Open,
     principal: Arc<Principal>,
+    activity: Arc<Activity>,
 }
 
 impl Framed for SessionService {
@@ -68,18 +70,26 @@ impl Framed for SessionService {
         check(&self.node, &principal, &Intent::new("session", Kind::Describe, "").needing(Right::Read))?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));
-        Ok((Session { open: self.closing.admit()?, principal }, ours.into_iter().collect()))
+        let activity = tls_peer.activity.clone().expect("the clients' port counts the calls of each connection");
+        Ok((Session { open: self.closing.admit()?, principal, activity }, ours.into_iter().collect()))
     }
 
-    /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node stops.
-    /// Requests that have begun are finished.
-    async fn serve(&self, Session { open, principal }: Session, opened: Opened<Connection>) -> Result<(), Status> {
+    /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node stops or
+    /// needs its place. Requests that have begun are finished.
+    async fn serve(&self, session: Session, opened: Opened<Connection>) -> Result<(), Status> {
+        let Session { open, principal, activity } = session;
         let (responses, queue) = mpsc::channel(self.node.limits.session_inflight);
         let inflow = Inflow::of_session(&self.node.memory);
-        let requests = Requests { node: self.node.clone(), inflow, responses: Some(responses), principal };
+        let requests = Requests {
+            node: self.node.clone(),
+            inflow,
+            responses: Some(responses),
+            principal,
+            activity: activity.clone(),
+        };
         // The queue ends once each reserved permit was used. So the last message follows all responses.
         let end = SessionResponse { id: 0, response: Some(Response::End(SessionEnd {})) };
-        let responses = Queue::new(queue).chain(stream::iter([end]));
+        let responses = Queue::new(queue).inspect(|_| activity.end_call()).chain(stream::iter([end]));
         open.run(Exchange::new(opened, self.limits, requests, responses)).await
     }
 }
@@ -92,6 +102,8 @@ struct Requests {
     /// until the client has read the last message and closes the connection.
     responses: Option<mpsc::Sender<SessionResponse>>,
     principal: Arc<Principal>,
+    /// Each request is a call until its response leaves the queue.
+    activity: Arc<Activity>,
 }
 
 impl Incoming for Requests {
@@ -119,6 +131,7 @@ impl Incoming for Requests {
         }
         let Some(responses) = self.responses.clone() else { return };
         let permit = responses.try_reserve_owned().expect("`poll_ready` has seen room in the queue");
+        self.activity.begin_call();
         let reply_permit = ReplyPermit::new(request.id, write_kind(&request), permit, memory);
         begin(&self.node, &self.principal, request, reply_permit);
     }

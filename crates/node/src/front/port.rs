@@ -2,6 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use axum::{
+    body::Body,
+    extract::Request,
+    middleware::{Next, from_fn},
+    response::Response,
+};
 use dynamo_wire::v1::{
     admin_server::AdminServer, buckets_server::BucketsServer, dynamo_db_admin_server::DynamoDbAdminServer,
     insight_server::InsightServer, kv_server::KvServer, losses_server::LossesServer, regions_server::RegionsServer,
@@ -28,11 +34,14 @@ use crate::{
     insight::InsightService,
     local_node::LocalNode,
     memory,
-    net::{connections::incoming, graceful_close::GracefulClose, grpc::server, link::PEER_MESSAGE_BYTES},
+    net::{
+        connections::incoming, graceful_close::GracefulClose, grpc::server, idle::until_sent, link::PEER_MESSAGE_BYTES,
+    },
     records::{self, NodeRecords},
     service::NodeService,
     system::files_open::FilesOpen,
     telemetry::exposition::Metrics,
+    tls::TlsPeer,
 };
 
 /// The parts of the node that serve clients.
@@ -123,7 +132,13 @@ pub async fn serve_clients(
     let incoming = incoming(listener, "client", connections_max, acceptor, frames, Some(http.clone().http1()));
     server()
         .max_concurrent_streams(limits.session_inflight as u32)
-        .add_routes(http.added_to(routes))
+        .add_routes(http.added_to(routes).into_axum_router().layer(from_fn(count_call)).into())
         .serve_with_incoming(incoming)
         .await
+}
+
+/// Keeps a connection of HTTP/2 from being closed as idle while this call is under way.
+async fn count_call(request: Request, next: Next) -> Response {
+    let call = request.extensions().get::<TlsPeer>().and_then(TlsPeer::begin_call);
+    next.run(request).await.map(|body| Body::new(until_sent(body, call)))
 }

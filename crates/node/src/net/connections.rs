@@ -2,7 +2,7 @@
 //! connection decide how it is served: frames and HTTP/1.1 are served from here, and all else by the gRPC server.
 
 use std::{
-    future::Future,
+    future::{Future, poll_fn},
     io,
     pin::Pin,
     sync::Arc,
@@ -26,7 +26,10 @@ use tonic::{
     transport::server::{Connected, TcpIncoming},
 };
 
-use super::connection_limit::{ConnectionLimit, ConnectionPermit, is_log_due};
+use super::{
+    connection_limit::{ConnectionLimit, ConnectionPermit, is_log_due},
+    idle::{Activity, CallUnderWay},
+};
 use crate::tls::{AcceptError, Acceptor, Socket, TlsPeer};
 
 /// TCP checks an idle connection after this time. HTTP/2 has pings of its own, but only after the client has started
@@ -67,16 +70,16 @@ pub type Http1 = Box<dyn Fn(Connection) -> BoxFuture<'static, ()> + Send + Sync>
 /// The connections for a gRPC server. When this stream ends, the port's other connections end too.
 pub type Incoming = Pin<Box<dyn Stream<Item = io::Result<Connection>> + Send>>;
 
-/// The connections of one port, at most `limit` at a time. Each further one is accepted and closed at once, so that
-/// its client learns of the limit now. In a full backlog it would wait for a timeout.
+/// The connections of one port, at most `limit` at a time. If there is no room for a further one, it is closed, so
+/// that its client learns of the limit. In a full backlog it would wait for a timeout.
 pub fn accepted(listener: TcpListener, port: &'static str, limit: usize) -> impl Stream<Item = Connection> + Send {
     let permits = ConnectionLimit::new(port, limit);
     let accepted = TcpIncoming::from(listener).with_nodelay(Some(true)).with_keepalive(Some(KEEPALIVE));
     accepted.filter_map(move |accepted| {
-        let admitted = accepted.map(|stream| admit(stream, &permits));
+        let permits = permits.clone();
         async move {
-            match admitted {
-                Ok(admitted) => admitted,
+            match accepted {
+                Ok(stream) => Some(Connection::new(stream, permits.take().await?)),
                 // A connection that was reset before it was accepted is no failure of the server.
                 Err(error) if concerns_one_connection(&error) => None,
                 Err(error) => {
@@ -200,11 +203,17 @@ impl Handshakes {
         Self { port, tls, failed, last_logged: Mutex::new(None) }
     }
 
-    /// The connection after its handshake. `None` if that failed.
+    /// The connection after its handshake. `None` if that failed, or has stalled while the port needed room.
     pub async fn complete(&self, connection: Connection) -> Option<Connection> {
         let Some(tls) = &self.tls else { return Some(connection) };
         let from = connection.tls_peer.address.map(|address| address.to_string());
-        match connection.into_tls(tls).await {
+        let activity = connection.permit.activity.clone();
+        let completed = tokio::select! {
+            biased;
+            completed = connection.into_tls(tls) => completed,
+            () = poll_fn(|cx| poll_closed(activity.as_deref(), cx)) => return None,
+        };
+        match completed {
             Ok(connection) => Some(connection),
             Err(why) => {
                 self.report_failure(from, why);
@@ -245,10 +254,8 @@ fn concerns_one_connection(error: &io::Error) -> bool {
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
 
-fn admit(stream: TcpStream, limit: &Arc<ConnectionLimit>) -> Option<Connection> {
-    let permit = limit.take()?;
-    let tls_peer = TlsPeer { names: None, address: stream.peer_addr().ok() };
-    Some(Connection { peeked: Bytes::new(), stream: Socket::Plain(stream), tls_peer, permit })
+fn poll_closed(activity: Option<&Activity>, cx: &Context<'_>) -> Poll<()> {
+    activity.map_or(Poll::Pending, |activity| activity.poll_closed(cx))
 }
 
 /// An accepted connection. When it ends, another one can take its permit.
@@ -257,16 +264,32 @@ pub struct Connection {
     peeked: Bytes,
     stream: Socket,
     tls_peer: TlsPeer,
+    /// Set while the client has not taken all that is written to it.
+    unsent: Option<CallUnderWay>,
     /// Dropped last, after the socket is closed.
     permit: ConnectionPermit,
 }
 
 impl Connection {
+    fn new(stream: TcpStream, permit: ConnectionPermit) -> Self {
+        let tls_peer = TlsPeer { names: None, address: stream.peer_addr().ok(), activity: permit.activity.clone() };
+        Self { peeked: Bytes::new(), stream: Socket::Plain(stream), tls_peer, unsent: None, permit }
+    }
+
+    /// Keeps the connection from being closed as idle while a write is blocked, until the next complete flush.
+    fn note_write<T>(&mut self, written: Poll<T>) -> Poll<T> {
+        if written.is_pending() && self.unsent.is_none() {
+            self.unsent = self.tls_peer.begin_call();
+        }
+        written
+    }
+
     /// Whether it begins like a method, but not like the `PRI` of HTTP/2.
     async fn is_http1(&mut self) -> io::Result<bool> {
         // POST, PUT and PRI have the same first byte, so the second one has to decide.
         if self.peeked == "P" {
-            self.peeked = vec![b'P', self.stream.read_u8().await?].into();
+            self.peeked.clear();
+            self.peeked = vec![b'P', self.read_u8().await?].into();
         }
         Ok(self.peeked.first().is_some_and(u8::is_ascii_uppercase) && !self.peeked.starts_with(b"PR"))
     }
@@ -281,7 +304,7 @@ impl Connection {
     async fn into_tls(self, tls: &Acceptor) -> Result<Self, AcceptError> {
         let Socket::Plain(stream) = self.stream else { return Ok(self) };
         let (stream, tls_peer) = tls.accept(stream).await?;
-        Ok(Self { stream, tls_peer, ..self })
+        Ok(Self { stream, tls_peer: TlsPeer { activity: self.permit.activity.clone(), ..tls_peer }, ..self })
     }
 }
 
@@ -297,7 +320,15 @@ impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.permit.may_read()?;
         if self.peeked.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(cx, buf);
+            let read = Pin::new(&mut self.stream).poll_read(cx, buf);
+            if read.is_pending() {
+                // An idle connection ends as if its client had closed it. Each protocol then says goodbye in its way.
+                return poll_closed(self.permit.activity.as_deref(), cx).map(Ok);
+            }
+            if let Some(activity) = &self.permit.activity {
+                activity.note_bytes();
+            }
+            return read;
         }
         let length = self.peeked.len().min(buf.remaining());
         buf.put_slice(&self.peeked[..length]);
@@ -308,7 +339,8 @@ impl AsyncRead for Connection {
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.note_write(written)
     }
 
     fn poll_write_vectored(
@@ -316,7 +348,8 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        self.note_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -324,7 +357,11 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        if flushed.is_ready() {
+            self.unsent = None;
+        }
+        self.note_write(flushed)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -2,14 +2,17 @@
 
 use std::{error::Error, pin::pin, time::Duration};
 
+use futures_util::TryFutureExt;
 use hyper::{
+    Request, Response,
     body::{Body, Incoming},
     server::conn::http1,
-    service::HttpService,
+    service::{Service, service_fn},
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tonic::transport::server::Connected;
 
-use super::{connections::Connection, write_deadline::WriteDeadline};
+use super::{connections::Connection, idle::until_sent, write_deadline::WriteDeadline};
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
@@ -27,9 +30,15 @@ pub struct Http1Limits {
 /// Serves the connection until it ends. Once `closing` is ready, it ends as soon as no request is under way.
 pub async fn serve<S, B>(connection: Connection, limits: Http1Limits, service: S, closing: impl Future<Output = ()>)
 where
-    S: HttpService<Incoming, ResBody = B, Error: Into<BoxError>>,
+    S: Service<Request<Incoming>, Response = Response<B>, Error: Into<BoxError>>,
     B: Body<Error: Into<BoxError>> + 'static,
 {
+    let tls_peer = connection.connect_info();
+    let service = service_fn(move |request| {
+        let call = tls_peer.begin_call();
+        service.call(request).map_ok(|response| response.map(|body| until_sent(body, call)))
+    });
+
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(limits.idle).max_buf_size(limits.buffer_bytes).half_close(true);
     // Otherwise hyper may copy a response into its own buffer, which no budget counts.

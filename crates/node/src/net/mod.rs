@@ -11,6 +11,7 @@ pub mod expiring;
 pub mod graceful_close;
 pub mod grpc;
 pub mod http1;
+pub mod idle;
 pub mod link;
 pub mod listen;
 pub mod peers;

@@ -60,8 +60,8 @@ impl FilesOpen {
                 target: "dynamo_node::files_open",
                 configured,
                 taken = self.clients,
-                "limits.connections is more than the limit of open files leaves (ulimit -n): more connections are \
-                 closed at once"
+                "limits.connections is more than the limit of open files leaves (ulimit -n): the port takes only \
+                 that many"
             );
         }
         self.clients.min(configured)

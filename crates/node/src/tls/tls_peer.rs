@@ -8,6 +8,7 @@ use tokio::{io::AsyncWriteExt, net::TcpStream};
 use tonic::Status;
 
 use super::{NodeTls, Socket};
+use crate::net::idle::{Activity, CallUnderWay};
 
 /// A connection that has not finished the handshake by then is no client of ours.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,9 +23,16 @@ pub struct TlsPeer {
     pub names: Option<Arc<[Name]>>,
     /// The other end of the connection.
     pub address: Option<SocketAddr>,
+    /// Counts the calls of the connection, if its port closes idle ones.
+    pub activity: Option<Arc<Activity>>,
 }
 
 impl TlsPeer {
+    /// Keeps the connection from being closed as idle, until the result is dropped.
+    pub fn begin_call(&self) -> Option<CallUnderWay> {
+        self.activity.as_ref().map(Activity::call)
+    }
+
     /// Checks that a peer is the node that it claims to be. In plaintext this can't be checked.
     ///
     /// # Errors
@@ -132,7 +140,7 @@ impl Acceptor {
             let why = format!("a certificate for {names:?} does not belong to a node of cluster {cluster:?}");
             return Err(AcceptError::Refused(why));
         }
-        Ok((Socket::Tls(Box::new(stream.into())), TlsPeer { names: Some(names), address }))
+        Ok((Socket::Tls(Box::new(stream.into())), TlsPeer { names: Some(names), address, activity: None }))
     }
 }
 

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_dynamodb_server::portable::{self, PortableTable};
@@ -35,11 +35,15 @@ const DELETIONS_AT_ONCE: usize = 256;
 
 /// Saves or deletes the quarantined items, until `stop` turns true.
 pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: watch::Receiver<bool>) {
+    let mut last_problem = None;
     loop {
-        if let Err(error) = reconcile(&node, &api).await {
-            let what = "items that this node has given up can't be saved yet: they stay in its store";
-            tracing::warn!(target: "dynamo_node::losses", %error, "{what}");
+        let problem = reconcile(&node, &api).await.err().map(|error| format!("{error:#}"));
+        if let Some(error) = &problem
+            && problem != last_problem
+        {
+            tracing::warn!(target: "dynamo_node::losses", error, "a background task has failed, and tries again");
         }
+        last_problem = problem;
         tokio::select! {
             () = sleep(PAUSE) => {}
             _ = stop.wait_for(|stop| *stop) => return,
@@ -48,6 +52,8 @@ pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: wa
 }
 
 /// Takes the next step with the quarantined items: saves them, deletes them, or leaves them for later.
+///
+/// An error speaks of items that were given up only if there are such. Most errors are those of a failing disk.
 async fn reconcile(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
     // Read before the items, so that they are all that these losses have made this node give up.
     let (accepted, trusted_all) = {
@@ -59,12 +65,13 @@ async fn reconcile(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
         *node.losses.files.lock() = files_in(&node.losses.folder);
         Ok((read_page(node, None)?, saved_losses(node)?))
     });
-    let (first_page, saved) = stored.await?;
+    let (first_page, saved) = stored.await.context("the store can't be read")?;
 
     // Checked after the items are read, so that it covers the doubt under which they were quarantined.
     let has_unsaved_loss = node.losses.known.lock().has_loss_after(saved);
     if !has_unsaved_loss {
-        return blocking(node, move |node| delete_while_no_loss(node, first_page, saved)).await;
+        let deleted = blocking(node, move |node| delete_while_no_loss(node, first_page, saved)).await;
+        return deleted.context("spare copies of items can't be deleted from the store");
     }
     // A node that still catches up may give up more items.
     if !has_caught_up {
@@ -72,12 +79,15 @@ async fn reconcile(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
     }
 
     if !first_page.is_empty() {
-        let tables = portable::tables(api).await.map_err(|error| anyhow!("{}", error.message()))?;
+        let unsaved = "items that this node has given up can't be saved yet, and stay in its store";
+        let tables = portable::tables(api).await.map_err(|error| anyhow!("{}", error.message())).context(unsaved)?;
         // The items leave the store only when their exports are durable.
-        blocking(node, |node| delete_items(node, export_all(node, tables)?)).await?;
+        blocking(node, |node| delete_items(node, export_all(node, tables)?)).await.context(unsaved)?;
     } else if trusted_all && accepted > saved {
         let value = Some(Bytes::copy_from_slice(&accepted.to_be_bytes()));
-        blocking(node, |node| write_meta(node, [(SAVED_KEY.into(), value)])).await?;
+        blocking(node, |node| write_meta(node, [(SAVED_KEY.into(), value)]))
+            .await
+            .context("the store can't be written")?;
     }
     Ok(())
 }

@@ -60,7 +60,13 @@ fn sync(shared: &Shared) -> Result<(), StoreError> {
         }
         Err(error) => {
             // The next commit finds the engine broken, too, and the applying thread then reopens it.
-            error!(%error, "the disk could not be synced");
+            if !matches!(error, dynamo_engine::EngineError::Broken) {
+                error!(
+                    %error,
+                    "the disk could not be synced: this node has not acknowledged the writes that waited for it, and \
+                     refuses writes until it can open its files again; look at the disk"
+                );
+            }
             shared.update_high_water(|state| state.sync_failed = true);
             Err(StoreError::in_doubt(&error))
         }

@@ -161,6 +161,10 @@ def timelines():
         line = rf'"PutItem" dataset="things" partition=\d+ .*request_id="({"|".join(requests)})" trace_id="{trace}"'
         return re.search(line, log("node-1"))
 
+    def scan_is_logged():
+        db.scan(**THINGS, ConsistentRead=True, FilterExpression="attribute_not_exists(v)")
+        return re.search(r'"Scan" dataset="things" .* scanned=[1-9]\d* .*units=[1-9]', log("node-1"))
+
     def http_is_logged(bucket):
         url = f"http://{NODES[0]['endpoint']}/v1/buckets/{bucket}/keys/{secret}"
         put = urllib.request.Request(url, b"x" * 900_000, {"traceparent": parent}, method="PUT")
@@ -172,6 +176,7 @@ def timelines():
     parent = f"00-{trace}-0123456789abcdef-01"
     db.meta.events.register("before-sign", lambda request, **_: request.headers.add_header("traceparent", parent))
     until("the call has its line", call_is_logged)
+    until("the scan has its line", scan_is_logged)
     dynamo("bucket", "create", "newest", "--mode=last-write-wins")
     for bucket in ["newest", "jobs"]:
         until("the request over HTTP has its line", functools.partial(http_is_logged, bucket))

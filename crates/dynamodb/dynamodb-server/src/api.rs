@@ -123,8 +123,21 @@ pub struct Report {
     pub is_audited: bool,
     /// The error of a part that has failed, in a batch that has succeeded. A denial goes before other errors.
     pub failed_part: Option<&'static str>,
+    /// Set for a `Query`, a `Scan` and a `SELECT` of a range.
+    pub page: Option<PageReport>,
     /// The least units of the writes that it has tried.
     attempted: Vec<Usage>,
+}
+
+/// What a call has done for its page.
+#[derive(Debug, Clone, Default)]
+pub struct PageReport {
+    /// The name of the index that it has read, local or global.
+    pub index: Option<Bytes>,
+    /// The items before the filter. `None` if the call has failed.
+    pub scanned: Option<usize>,
+    /// The time for which the items have kept a thread busy, if the call has a filter.
+    pub filter_ms: u64,
 }
 
 impl CallOutcome {

@@ -49,7 +49,7 @@ pub mod table_status;
 mod tables;
 mod value;
 
-pub use api::{Api, Call, CallEnvironment, CallOutcome, Declarations, Report};
+pub use api::{Api, Call, CallEnvironment, CallOutcome, Declarations, PageReport, Report};
 pub use arn::DEFAULT_ACCOUNT;
 pub use definition::Database;
 pub use dynamo_admission::Rights;

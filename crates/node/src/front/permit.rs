@@ -5,7 +5,7 @@ use std::{borrow::Cow, sync::Arc};
 use dynamo_admission::{
     Caller, Cost, Demand, Direction, Intent, Kind, Limit, LimitId, QueuePermit, Reservation, Rights,
 };
-use dynamo_dynamodb_server::{CallOutcome, LimitKind, Meter, TableLimits};
+use dynamo_dynamodb_server::{CallOutcome, LimitKind, Meter, PageReport, TableLimits};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 
@@ -53,6 +53,9 @@ struct Notes {
     /// The units that the call has reserved from limits, until they are settled.
     reservation: Reservation,
     ids: Option<RequestIds>,
+    /// The halves of capacity units that a DynamoDB call has used.
+    half_units: Option<u32>,
+    page: Option<PageReport>,
     /// Its slowest request, if the call is slow.
     slow: Option<Box<SlowPart>>,
     /// What the audit log takes it for. `None` gives no line.
@@ -95,7 +98,7 @@ impl Notes {
     }
 }
 
-/// The work that a DynamoDB call has made, judged by its requests and its capacity units.
+/// The work that a DynamoDB call has made, judged by its requests, its capacity units and its filter.
 fn cost_of(outcome: &CallOutcome, requests: usize) -> Cost {
     let half_units = |direction| -> usize {
         let usages = outcome.report.usage.iter().filter(|usage| usage.direction == direction);
@@ -103,7 +106,8 @@ fn cost_of(outcome: &CallOutcome, requests: usize) -> Cost {
     };
     let read_bytes = half_units(Direction::Read) * READ_BYTES_PER_HALF_UNIT;
     let written_bytes = half_units(Direction::Write) * WRITTEN_BYTES_PER_HALF_UNIT;
-    Cost::of(requests, read_bytes, written_bytes)
+    let filter_ms = outcome.report.page.as_ref().map_or(0, |page| page.filter_ms);
+    Cost::of(requests, read_bytes, written_bytes).with_busy_ms(filter_ms)
 }
 
 impl Permit {
@@ -203,6 +207,8 @@ impl Permit {
         notes.set_dataset_of(outcome);
         notes.set_result_of(outcome);
         notes.cost = cost_of(outcome, requests);
+        notes.half_units = Some(report.usage.iter().map(|usage| usage.halves).sum());
+        notes.page.clone_from(&report.page);
         let reservation = std::mem::take(&mut notes.reservation);
         drop(notes);
 
@@ -318,6 +324,8 @@ impl Drop for Admitted {
                 dataset: notes.dataset(),
                 took_us,
                 waited_us: notes.waited_us,
+                half_units: notes.half_units,
+                page: notes.page.as_ref(),
                 part,
                 ids,
             };

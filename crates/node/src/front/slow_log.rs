@@ -3,6 +3,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use dynamo_dynamodb_server::PageReport;
 use dynamo_ring::NodeId;
 use http::{HeaderMap, HeaderValue};
 use metrics::{Counter, counter, describe_counter};
@@ -22,6 +23,10 @@ pub(super) struct SlowCall<'a> {
     pub took_us: u64,
     /// The part of that in which it has waited for its turn.
     pub waited_us: u64,
+    /// For a DynamoDB call: halves of its capacity units.
+    pub half_units: Option<u32>,
+    /// For a call that reads a range.
+    pub page: Option<&'a PageReport>,
     pub part: Option<&'a SlowPart>,
     /// For a request over HTTP.
     pub ids: Option<&'a RequestIds>,
@@ -78,7 +83,11 @@ impl SlowLog {
     #[cold]
     pub fn note(&self, node: &LocalNode, call: &SlowCall<'_>) {
         let Some(skipped) = self.admit(node.clock.now_us()) else { return };
-        let &SlowCall { operation, caller, dataset, took_us, waited_us, part, ids } = call;
+        let &SlowCall { operation, caller, dataset, took_us, waited_us, half_units, page, part, ids } = call;
+        let index = page.and_then(|page| str::from_utf8(page.index.as_ref()?).ok());
+        let scanned = page.and_then(|page| page.scanned);
+        let filter_ms = page.map(|page| page.filter_ms).filter(|ms| *ms > 0);
+        let units = half_units.map(|halves| f64::from(halves) / 2.0);
         let request_id = ids.and_then(|ids| ids.request.to_str().ok());
         let trace_id = ids.and_then(|ids| ids.trace.as_deref());
         // A request that took less than a quarter of the call's time does not explain it.
@@ -92,6 +101,7 @@ impl SlowLog {
         tracing::info!(
             target: "dynamo_node::slow",
             operation, dataset, partition, took_ms, late, request_id, trace_id, skipped, caller, waited_ms,
+            index, scanned, filter_ms, units,
             "a request was slow"
         );
     }

@@ -14,7 +14,7 @@ use super::{
     input::{Clauses, Input},
 };
 use crate::{
-    api::Context,
+    api::{Context, PageReport},
     definition::Table,
     error::{ApiError, Result, ensure, refuse},
     expression::{Condition, Placeholders, Projection},
@@ -128,8 +128,10 @@ pub(super) struct Page<'a> {
     consumed: Consumed,
     /// The item that has filled the page.
     last: Option<Document>,
-    /// The time that items have taken since the page last let other work run.
+    /// The time that the items have taken.
     busy_ms: u64,
+    /// How much of it had passed when the page last let other work run.
+    yielded_at_ms: u64,
 }
 
 impl<'a> Page<'a> {
@@ -158,13 +160,20 @@ impl<'a> Page<'a> {
             consumed: Consumed::default(),
             last: None,
             busy_ms: 0,
+            yielded_at_ms: 0,
         })
     }
 
     /// Reserves the units of a page. Call it before the first request.
     pub fn take_units(&self, context: &Context<'_>) -> Result<()> {
+        // A call that fails is reported with its index, too.
+        context.report.lock().page = Some(PageReport { index: self.index_name(), ..PageReport::default() });
         let global = self.global.map(|global| global.consumer.index);
         context.reserve_units(&[Need { table: self.table, global, direction: Direction::Read, demand: Demand::Page }])
+    }
+
+    fn index_name(&self) -> Option<Bytes> {
+        self.index.map(|index| &index.name).or(self.global.map(|global| &global.index.name)).cloned()
     }
 
     /// The table that has the items to read.
@@ -220,18 +229,18 @@ impl<'a> Page<'a> {
             } else {
                 self.evaluate(&item, &item)?;
             }
+            let now_ms = backend.now_ms();
+            self.busy_ms += now_ms - before_ms;
+            before_ms = now_ms;
+
             let is_large = self.read_size >= SIZE_MAX || self.json.written_bytes() >= JSON_BYTES_MAX;
             if is_large || self.scanned == self.selection.limit {
                 self.last = Some(item);
                 break;
             }
-
-            let now_ms = backend.now_ms();
-            self.busy_ms += now_ms - before_ms;
-            before_ms = now_ms;
-            if self.busy_ms >= YIELD_AFTER_MS {
+            if self.busy_ms >= self.yielded_at_ms + YIELD_AFTER_MS {
                 backend.sleep(0).await;
-                self.busy_ms = 0;
+                self.yielded_at_ms = self.busy_ms;
                 before_ms = backend.now_ms();
             }
         }
@@ -276,6 +285,11 @@ impl<'a> Page<'a> {
         let last_key = self.last.as_ref().map(|last| Projection::of_attributes(self.key_names()).apply(last));
         add(&mut self.json, last_key);
         self.charge();
+
+        // Without a filter, the bytes tell the work. The time would only add what other processes have taken.
+        let filter_ms = if self.selection.filter.0.is_empty() { 0 } else { self.busy_ms };
+        let report = PageReport { index: self.index_name(), scanned: Some(self.scanned), filter_ms };
+        context.report.lock().page = Some(report);
         self.consumed.finish(context, self.table, self.selection.detail, self.json)
     }
 

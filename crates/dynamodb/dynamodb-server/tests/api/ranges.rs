@@ -153,6 +153,25 @@ fn a_page_whose_items_take_long_lets_other_calls_run() {
 }
 
 #[test]
+fn a_page_reports_its_index_its_scanned_items_and_the_time_of_its_filter() {
+    let node = Node::with_table("N");
+    for number in 0..10 {
+        node.put(with(key("a", number), json!({"i": {"N": "5"}})));
+    }
+    node.state().step_ms = 1;
+    let report = |input: Json| {
+        let body = with(input, json!({"TableName": "things"})).to_string();
+        let page = node.outcome(dynamo_dynamodb_server::Operation::Scan, body.into()).report.page.unwrap();
+        (page.index, page.scanned, page.filter_ms)
+    };
+    assert_eq!(report(json!({})), (None, Some(10), 0));
+    let filtered = json!({"IndexName": "by_i", "FilterExpression": "attribute_exists(v)", "Limit": 7});
+    assert_eq!(report(filtered.clone()), (Some("by_i".into()), Some(7), 7));
+    node.fail("a", dynamo_item::Error::TimedOut);
+    assert_eq!(report(filtered), (Some("by_i".into()), None, 0));
+}
+
+#[test]
 fn an_index_shows_its_projection_unless_the_query_asks_for_more() {
     let node = Node::with_table("N");
     let query = with(whole_partition(), json!({"IndexName": "by_i"}));

@@ -117,7 +117,12 @@ impl Node {
     }
 
     pub fn raw(&self, operation: &str, body: Vec<u8>) -> Result<Json, ApiError> {
-        let operation = operation_named(operation)?;
+        let outcome = self.outcome(operation_named(operation)?, body);
+        outcome.result.map(|response| serde_json::from_slice(&response).unwrap())
+    }
+
+    /// The result of a call, and its report.
+    pub fn outcome(&self, operation: Operation, body: Vec<u8>) -> dynamo_dynamodb_server::CallOutcome {
         let setting = &CallEnvironment {
             host: "node:1",
             may_relay: self.signed_for.is_some(),
@@ -127,8 +132,6 @@ impl Node {
         let meter = self.meter.as_ref().map(|meter| meter as _);
         let call = Call { operation, body: body.into(), rights: &self.rights, meter, setting };
         finish(&self.memory, self.api.call(&*self.memory, call))
-            .result
-            .map(|response| serde_json::from_slice(&response).unwrap())
     }
 
     /// Runs work that is no call of the API.

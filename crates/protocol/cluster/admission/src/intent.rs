@@ -1,8 +1,11 @@
 //! What a call wants, as far as a listener can tell before the call runs.
 
 use crate::Right;
+
 const READ_BYTES_PER_UNIT: usize = 16 << 10;
 const WRITTEN_BYTES_PER_UNIT: usize = 2 << 10;
+/// A consistent get takes about 50 µs of all nodes together (docs/BENCHMARKS.md).
+const UNITS_PER_BUSY_MS: u64 = 20;
 /// No call counts as more, so sums and averages of costs can't overflow.
 const COST_MAX: usize = 1 << 20;
 
@@ -80,5 +83,12 @@ impl Cost {
     pub fn of(requests: usize, read_bytes: usize, written_bytes: usize) -> Self {
         let units = requests.max(1) + read_bytes / READ_BYTES_PER_UNIT + written_bytes / WRITTEN_BYTES_PER_UNIT;
         Self(units.min(COST_MAX) as u32)
+    }
+
+    /// The same for a call that has also kept a thread busy for so long.
+    #[must_use]
+    pub fn with_busy_ms(self, busy_ms: u64) -> Self {
+        let units = busy_ms.saturating_mul(UNITS_PER_BUSY_MS).saturating_add(self.0.into());
+        Self(units.min(COST_MAX as u64) as u32)
     }
 }

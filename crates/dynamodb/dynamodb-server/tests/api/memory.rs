@@ -8,7 +8,7 @@ use dynamo_item::{
     Action, Ballot, Count, Draft, Error, IfDamaged, Item, Key, Leadership, LogPosition, PageSize, Query, Request,
     Response, TableId, WallClock,
     log::{self, Logged},
-    transaction::Locked,
+    transaction::{Locked, WriteTurns},
 };
 use dynamo_ring::PartitionCount;
 use dynamo_table_layer::{DatabaseError, backend::Feature, streams::StreamLimits, tasks::TaskBackend};
@@ -61,6 +61,7 @@ pub struct State {
     pub is_awaited: bool,
     /// The ballot under which the node leads all partitions.
     pub ballot: Ballot,
+    turns: Mutex<WriteTurns>,
     /// Counts the writes.
     counter: u64,
     draws: u64,
@@ -96,6 +97,10 @@ impl Draft for MemoryDraft<'_> {
     fn set(&mut self, table: TableId, key: &Key, item: Option<Item>) -> Result<(), Error> {
         self.changes.insert((table, key.clone()), item);
         Ok(())
+    }
+
+    fn with_turns<T>(&mut self, change: impl FnOnce(&mut WriteTurns) -> T) -> T {
+        change(&mut self.state.turns.lock())
     }
 }
 

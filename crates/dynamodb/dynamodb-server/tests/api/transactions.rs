@@ -359,3 +359,79 @@ fn the_further_items_of_a_long_answer_become_json_only_when_it_is_sent() {
     let reasons = serde_json::from_slice::<Json>(&whole).unwrap()["CancellationReasons"].take();
     assert!(reasons[1]["Item"] == node.get(key("b", 0)) && reasons[2]["Item"] == node.get(key("c", 0)));
 }
+
+/// One item, and the requests of a transaction and of a plain write for it, as its leader gets them.
+struct Contended {
+    node: Node,
+    lock: Request,
+    unlock: Request,
+    write: Request,
+}
+
+impl Contended {
+    /// A lock has blocked the write, and has ended.
+    fn after_a_blocked_write() -> Self {
+        let node = Node::with_table("N");
+        node.ok(WRITE, transfer("first"));
+        node.put(key("a", 0));
+        let requests = node.state().requests.clone();
+        let write = requests.last().unwrap().clone();
+        let step = |is_meant: fn(&Step) -> bool| {
+            let is_found =
+                |request: &&Request| request.partition == write.partition && step_of(request).is_some_and(is_meant);
+            requests.iter().find(is_found).unwrap().clone()
+        };
+        let lock = step(|step| matches!(step, Step::Lock { .. }));
+        let unlock = step(|step| matches!(step, Step::Unlock { .. }));
+        let mut item = Self { node, lock, unlock, write };
+
+        let locked = item.try_lock().unwrap();
+        assert!(!item.try_write());
+        assert_eq!(item.try_lock(), Some(locked), "a repeated request keeps its lock");
+        let Action::Transact(step) = &mut item.unlock.action else { unreachable!() };
+        let Step::Unlock { number, .. } = &mut **step else { unreachable!() };
+        *number = locked;
+        assert!(matches!(item.node.state().serve(item.unlock.clone()), Ok(Response::Unlocked { ended: 1.., .. })));
+        item
+    }
+
+    fn try_lock(&self) -> Option<dynamo_item::LogPosition> {
+        let Ok(Response::Locked { number, .. }) = self.node.state().serve(self.lock.clone()) else { unreachable!() };
+        number
+    }
+
+    fn try_write(&self) -> bool {
+        matches!(self.node.state().serve(self.write.clone()), Ok(Response::Written { .. }))
+    }
+}
+
+#[test]
+fn a_blocked_write_passes_before_the_next_lock_and_further_writes_do_not_keep_that_out() {
+    let item = Contended::after_a_blocked_write();
+    item.node.state().now_ms += 100;
+    assert_eq!(item.try_lock(), None);
+    for _ in 0..3 {
+        assert!(item.try_write() && item.try_lock().is_none());
+        item.node.state().now_ms += 1;
+    }
+    assert!(item.try_write() && item.try_lock().is_some());
+}
+
+#[test]
+fn a_blocked_write_that_never_returns_only_delays_a_transaction() {
+    let item = Contended::after_a_blocked_write();
+    let began_ms = item.node.state().now_ms;
+    item.node.ok(WRITE, transfer("second"));
+    assert!((250..300).contains(&(item.node.state().now_ms - began_ms)));
+}
+
+#[test]
+fn a_clock_that_goes_back_ends_the_turn_of_a_write() {
+    let item = Contended::after_a_blocked_write();
+    item.node.state().clock_error_ms = 60_000;
+    assert!(item.try_lock().is_some() && !item.try_write());
+    item.node.state().items.retain(|(_, table), _| !table.is_locks());
+    assert_eq!(item.try_lock(), None);
+    item.node.state().clock_error_ms = 0;
+    assert!(item.try_lock().is_some());
+}

@@ -3,7 +3,10 @@
 
 use bytes::Bytes;
 
-use crate::{Count, Error, IndexKey, Item, Key, LogPosition, TableId, WallClock, codec::Codec, log::decode};
+use crate::{
+    Count, Error, IndexKey, Item, Key, LogPosition, TableId, WallClock, codec::Codec, log::decode,
+    transaction::WriteTurns,
+};
 
 /// A write that the leader is making: its newest records, with the changes so far. After a failure the leader drops
 /// the draft, so nothing is written.
@@ -25,6 +28,9 @@ pub trait Draft {
 
     /// Replaces an item. `None` deletes it.
     fn set(&mut self, table: TableId, key: &Key, item: Option<Item>) -> Result<(), Self::Failure>;
+
+    /// Uses the partition's turns. They are only in memory, and a change of them stays even if the write fails.
+    fn with_turns<T>(&mut self, change: impl FnOnce(&mut WriteTurns) -> T) -> T;
 }
 
 /// What a write does about a damaged record.

@@ -8,7 +8,7 @@ use crate::{
     log::{self, Change, write::Appender},
     region::{self, WriteTimestamp},
     stream,
-    transaction::{self, write::lock_on},
+    transaction::{self, write::lock_blocking_write},
 };
 
 /// Carries out an action that writes, except for a purge.
@@ -75,7 +75,7 @@ fn mutate<D: Draft>(
     mutation: &Mutation,
     evaluate: Evaluate,
 ) -> Result<(Response, usize), D::Failure> {
-    if let Some(lock) = lock_on(draft, table, key)? {
+    if let Some(lock) = lock_blocking_write(draft, table, key)? {
         return Ok((Response::Blocked { locks: vec![lock], is_all: true }, 0));
     }
     if let Some(log) = &log {

@@ -11,7 +11,9 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_engine::{EngineError, EngineReader, Scan, Space};
-use dynamo_item::{Ballot, Count, Error, LogPosition, PartitionRun, Request, TableId, codec::Codec};
+use dynamo_item::{
+    Ballot, Count, Error, LogPosition, PartitionRun, Request, TableId, codec::Codec, transaction::WriteTurns,
+};
 use dynamo_ring::Partition;
 use parking_lot::{Mutex, MutexGuard};
 use xxhash_rust::xxh3::xxh3_64;
@@ -64,6 +66,7 @@ pub(crate) struct PartitionTables {
     pub counts: BTreeMap<TableId, Count>,
     /// The last [batch](TableStates::batch) that has ended all locks of a table.
     pub unlocked_in: Option<u64>,
+    pub turns: WriteTurns,
 }
 
 pub(crate) struct TableStates {

@@ -10,7 +10,7 @@ use crate::{
         CURSORS, Copying, Cursor, HEAD, LogState,
         write::{Appender, advance, load_state},
     },
-    transaction::write::lock_on,
+    transaction::write::lock_blocking_write,
     write::{Cause, ItemChange, apply_change},
 };
 
@@ -219,7 +219,7 @@ fn receive<D: Draft>(
     let mut bytes = 0;
     for (version, index_keys) in versions {
         let key = &version.key;
-        match lock_on(draft, table, key)? {
+        match lock_blocking_write(draft, table, key)? {
             // Without any progress, the sender has to wait for the lock.
             Some(lock) if taken == 0 => return Ok(Response::Blocked { locks: vec![lock], is_all: true }),
             None if bytes < RECEIVE_BYTES => taken += 1,

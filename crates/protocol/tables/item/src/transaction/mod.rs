@@ -3,10 +3,12 @@
 //! A [`Lock`] is an item of the table [`TableId::locks`], under the key of the item that it locks. The item itself does
 //! not change until the unlock. A transaction's [`Decided`] is an item of [`TableId::DECISIONS`], under its name.
 
+mod turns;
 pub(crate) mod write;
 
 use bytes::Bytes;
 
+pub use self::turns::WriteTurns;
 use crate::{Error, IndexKey, Item, Key, LogPosition, Mutation, TableId, enum_codec, log::decode, struct_codec};
 
 /// The most bytes of keys and mutations in one transaction, and of new values and responses in one of its partitions.
@@ -85,7 +87,7 @@ pub enum Finding {
     Fine(Bytes),
     /// The mutation refuses, with this response.
     Refused(Bytes),
-    /// Another attempt has the item.
+    /// Another attempt has the item, or the writes that its lock has blocked have [their turn](WriteTurns).
     Taken(Locked),
 }
 

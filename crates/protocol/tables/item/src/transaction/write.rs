@@ -22,10 +22,18 @@ struct LockId {
     number: LogPosition,
 }
 
+/// How long locks are held.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Span {
+    /// They end in the write that takes them, so they block nothing.
+    OneWrite,
+    SeveralWrites,
+}
+
 /// Carries out a step.
 pub(crate) fn execute<D: Draft>(draft: &mut D, step: &Step, evaluate: Evaluate) -> Result<Response, D::Failure> {
     match step {
-        Step::Lock { attempt, intents } => lock(draft, attempt, intents, evaluate),
+        Step::Lock { attempt, intents } => lock(draft, attempt, intents, evaluate, Span::SeveralWrites),
         Step::Decide(request) => Ok(Response::Decided(decide(draft, request)?.map(Box::new))),
         Step::Unlock { attempt, number, commit, time_us, items } => {
             unlock(draft, LockId { attempt: *attempt, number: *number }, commit.then_some(*time_us), items)
@@ -38,8 +46,23 @@ pub(crate) fn execute<D: Draft>(draft: &mut D, step: &Step, evaluate: Evaluate) 
     }
 }
 
+/// The lock that blocks a plain write. The write then gets its turn before the next lock (rule 5).
+pub(crate) fn lock_blocking_write<D: Draft>(
+    draft: &mut D,
+    table: TableId,
+    key: &Key,
+) -> Result<Option<Locked>, D::Failure> {
+    let lock = lock_on(draft, table, key)?;
+    let now_us = draft.clock().us;
+    draft.with_turns(|turns| match &lock {
+        Some(lock) => turns.note_blocked(lock, now_us),
+        None => turns.note_passed(table, key, now_us),
+    });
+    Ok(lock)
+}
+
 /// The item's lock. While its table has none in the partition, this costs one lookup in memory.
-pub(crate) fn lock_on<D: Draft>(draft: &mut D, table: TableId, key: &Key) -> Result<Option<Locked>, D::Failure> {
+fn lock_on<D: Draft>(draft: &mut D, table: TableId, key: &Key) -> Result<Option<Locked>, D::Failure> {
     if !table.is_dynamodb() || !draft.has_items(table.locks()) {
         return Ok(None);
     }
@@ -54,6 +77,7 @@ fn lock<D: Draft>(
     attempt: &Attempt,
     intents: &[Intent],
     evaluate: Evaluate,
+    span: Span,
 ) -> Result<Response, D::Failure> {
     let mut locks = Vec::with_capacity(intents.len());
     for intent in intents {
@@ -63,6 +87,12 @@ fn lock<D: Draft>(
     let own_number = number_if_all_own(&locks, attempt);
     if own_number.is_some() {
         locks.fill(None);
+    } else if span == Span::SeveralWrites {
+        // Only after the search for its own locks: an ended lock may be one that this attempt has given back.
+        let now_us = draft.clock().us;
+        for (lock, Intent { table, key, .. }) in locks.iter_mut().zip(intents).filter(|(lock, _)| lock.is_none()) {
+            *lock = draft.with_turns(|turns| turns.ended_lock(*table, key, now_us));
+        }
     }
 
     let Evaluation { findings, pendings } = evaluate_intents(draft, intents, locks, evaluate)?;
@@ -266,7 +296,7 @@ fn commit_at_once<D: Draft>(
         return Ok(Response::Decided(decide(draft, &commit_at(0))?.map(Box::new)));
     }
 
-    let locked = lock(draft, attempt, intents, evaluate)?;
+    let locked = lock(draft, attempt, intents, evaluate, Span::OneWrite)?;
     let Response::Locked { number: Some(number), time_us, .. } = locked else { return Ok(locked) };
     decide(draft, &commit_at(time_us))?;
     let items: Vec<_> = intents.iter().map(|intent| (intent.table, intent.key.clone())).collect();

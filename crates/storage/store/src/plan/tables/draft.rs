@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, btree_map::Entry};
 
 use bytes::Bytes;
 use dynamo_engine::Space;
-use dynamo_item::{Count, Draft, IfDamaged, Item, Key, LogPosition, TableId, WallClock};
+use dynamo_item::{Count, Draft, IfDamaged, Item, Key, LogPosition, TableId, WallClock, transaction::WriteTurns};
 
 use crate::{
     plan::Planner,
@@ -102,5 +102,9 @@ impl Draft for StoreDraft<'_, '_> {
     fn set(&mut self, table: TableId, key: &Key, item: Option<Item>) -> Result<(), Failure> {
         self.open(layout::storage_key(self.partition, table, key))?.changed_to = Some(item);
         Ok(())
+    }
+
+    fn with_turns<T>(&mut self, change: impl FnOnce(&mut WriteTurns) -> T) -> T {
+        change(&mut self.planner.live.tables.lock(self.partition).turns)
     }
 }

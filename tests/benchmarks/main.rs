@@ -95,6 +95,12 @@ fn neighbours_serves_a_quiet_table_beside_each_load() {
 }
 
 #[test]
+fn contention_measures_plain_calls_beside_each_kind_of_rival() {
+    let rows = rows(&mut bench("contention --rounds 1 --seconds 1"));
+    assert!(rows.len() == 2 && rows.iter().all(|row| positive(&row["p99_ms"])), "{rows:?}");
+}
+
+#[test]
 fn writes_measures_each_kind() {
     let rows = like_published("writes", &mut bench("writes --rounds 1 --seconds 1"));
     assert!(rows.iter().all(|row| positive(&row["us_per_call"])), "{rows:?}");

@@ -1,5 +1,5 @@
-//! Limits the memory or the CPU of each node with a control group, v1 or v2. As in a pod, a limit of memory includes the
-//! page cache.
+//! Limits the memory or the CPU of each node with a control group, v1 or v2. As in a pod, a limit of memory includes
+//! the page cache.
 //!
 //! A node must enter its group before it starts: the kernel does not move pages that a process has already.
 

@@ -1,5 +1,6 @@
 //! Commands that each measure one feature on a running cluster. They share [`testbed`], and the loads of [`items`].
 
+mod contention;
 mod deep;
 mod features;
 mod grey;
@@ -25,6 +26,8 @@ use crate::{
 /// Each appends its rows to OUT/COMMAND.jsonl.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
+    /// The latency of plain calls beside transactions on their item, and beside costly filters
+    Contention(Subject<contention::Flags>),
     /// CPU for each item of a large table: import, restarts, a lost disk, a join, backup, deletion, restore and index
     Deep(Subject<deep::Flags>),
     /// CPU of global indexes and transactions, and an index's lag
@@ -73,6 +76,7 @@ impl Command {
     /// The store failed, or gave a wrong answer. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
         match self {
+            Self::Contention(subject) => subject.run("contention", contention::measure).await,
             Self::Deep(subject) => subject.run("deep", deep::measure).await,
             Self::Features(subject) => subject.run("features", features::measure).await,
             Self::Grey(subject) => grey::run(subject).await,

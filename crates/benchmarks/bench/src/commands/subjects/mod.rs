@@ -1,7 +1,9 @@
 //! Commands that each measure one feature on a running cluster. They share [`testbed`], and the loads of [`items`].
 
+mod contention;
 mod deep;
 mod features;
+mod grey;
 mod items;
 mod neighbours;
 mod small_scans;
@@ -24,10 +26,14 @@ use crate::{
 /// Each appends its rows to OUT/COMMAND.jsonl.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
+    /// The latency of plain calls beside transactions on their item, and beside costly filters
+    Contention(Subject<contention::Flags>),
     /// CPU for each item of a large table: import, restarts, a lost disk, a join, backup, deletion, restore and index
     Deep(Subject<deep::Flags>),
     /// CPU of global indexes and transactions, and an index's lag
     Features(Subject<features::Flags>),
+    /// What clients get while a node, a link or all disks are sick. It needs root
+    Grey(Subject<grey::Flags>),
     /// The latency of a quiet table beside a busy one
     Neighbours(Subject<neighbours::Flags>),
     /// CPU of a Scan of ten items beside that of a GetItem
@@ -70,8 +76,10 @@ impl Command {
     /// The store failed, or gave a wrong answer. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
         match self {
+            Self::Contention(subject) => subject.run("contention", contention::measure).await,
             Self::Deep(subject) => subject.run("deep", deep::measure).await,
             Self::Features(subject) => subject.run("features", features::measure).await,
+            Self::Grey(subject) => grey::run(subject).await,
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
             Self::SmallScans(subject) => subject.run("small-scans", small_scans::measure).await,
             Self::Writes(subject) => subject.run("writes", writes::measure).await,

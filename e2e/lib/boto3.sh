@@ -64,6 +64,16 @@ stranger_is_refused() {
 
 client_is_told() { k exec "deployment/$app" -- python -c "import os, signal; os.kill(1, signal.$1)"; } # SIGNAL
 
+# These wait for default_client.py, which logs its count of writes.
+app_wrote() {
+  (k logs "deployment/$app" --tail=1 2>/dev/null || true) | awk '$2 == "writes," { n = $1 } END { print n + 0 }'
+}
+app_has() { [ "$(app_wrote)" -ge "$1" ] || { k logs "deployment/$app" --tail=1; return 1; }; } # WRITES
+both_write() {
+  wait_for 180 "$app has 20 more writes acknowledged" app_has $(($(app_wrote) + 20))
+  client_writes 100
+}
+
 # Stops the program's writers. The program then checks the table, and logs its verdict as the last line.
 verdict_is_good() {
   local verdict

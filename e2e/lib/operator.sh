@@ -138,10 +138,10 @@ has_nodes() {
   k wait pods -l "dynamo-k8s.io/cluster=$1" --for=condition=Ready --timeout=0 2>&1 >/dev/null
 }
 
-# has_another_disk NODE CLAIM: the node has a new claim, and shop has three healthy nodes. For wait_for.
+# has_another_disk NODE CLAIM [NODES]: the node has a new claim, and shop has that many healthy nodes, or three.
 has_another_disk() {
   [ "$(claim_of "$1")" != "$2" ] || { echo "$1 has the claim that it had; $(kd why | tr '\n' ' ')"; return 1; }
-  has_nodes shop 3
+  has_nodes shop "${3:-3}"
 }
 
 # degraded_for NAME REASON [WORDS]: whether the cluster is Degraded for REASON, with WORDS in the message. For wait_for.

@@ -25,15 +25,6 @@ unchanged() {
 admits_all() { k get networkpolicy shop -o json | jq 'any(.spec.ingress[]; .from == null)'; }
 closed_says() { k get dynamocluster shop -o 'jsonpath={.status.conditions[?(@.type=="Closed")].message}'; }
 
-app_wrote() {
-  (k logs "deployment/$app" --tail=1 2>/dev/null || true) | awk '$2 == "writes," { n = $1 } END { print n + 0 }'
-}
-app_has() { [ "$(app_wrote)" -ge "$1" ] || { k logs "deployment/$app" --tail=1; return 1; }; } # WRITES
-both_write() {
-  wait_for 180 "$app has 20 more writes acknowledged" app_has $(($(app_wrote) + 20))
-  client_writes 100
-}
-
 no_call_has_failed() {
   verdict_is_good
   k delete deployment "$app" >/dev/null

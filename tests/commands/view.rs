@@ -63,7 +63,7 @@ fn who_reaches_no_majority_says_so_and_what_it_knows() {
     nodes.until("two of three are a majority", || view(&nodes, "node-1", true).confirmed);
     nodes.kill("node-3");
     let seen = view(&nodes, "node-1", true);
-    assert!(!seen.confirmed && seen.unconfirmed.starts_with("1 of 3 members answered"), "{}", seen.unconfirmed);
+    assert!(!seen.confirmed && seen.unconfirmed.starts_with("1 of 3 voters answered"), "{}", seen.unconfirmed);
     assert_eq!(seen.nodes.iter().filter(|node| node.member).count(), 3);
     nodes.until("they are known to be down", || node(&view(&nodes, "node-1", false), "node-3").state == "down");
     nodes.restart("node-3");

@@ -127,6 +127,28 @@ fn two_lost_disks_of_three_are_reported_until_a_person_accepts_that_and_one_is_n
 }
 
 #[test]
+fn the_zone_with_two_of_four_nodes_loses_its_disks_and_heals_by_itself() {
+    let nodes = Nodes::start(4);
+    let ring = || nodes.json(&["ring", "status"]).unwrap_or_default();
+    nodes.until("one node of that zone has no vote", || ring()["non_voters"] == json!(["node-4"]));
+    nodes.ok(&["bucket", "create", "ledger", "--mode", "table"]);
+    write(&nodes, 0..20);
+
+    let zone = ["node-1", "node-4"];
+    zone.iter().for_each(|name| nodes.kill(name));
+    nodes.until("the other zones create a bucket", || nodes.run(&["bucket", "create", "carts"]).status.success());
+    zone.iter().for_each(|name| nodes.wipe(name));
+    zone.iter().for_each(|name| nodes.launch_with(name, &[]));
+    nodes.until("the zone serves", || zone.iter().all(|name| nodes.is_ready(name)));
+    let is_admitted = |name: &&str| http::gauge(&nodes.http_address(name), "dynamo_ring_votes") == 1;
+    nodes.until("the new disks are admitted", || zone.iter().all(is_admitted));
+
+    until_caught_up(&nodes);
+    assert_nothing_is_reported(&nodes);
+    assert_eq!((counts(&nodes), &ring()["non_voters"]), ([20, 20], &json!(["node-4"])));
+}
+
+#[test]
 fn nodes_that_know_when_their_cluster_was_founded_report_the_loss_of_all_disks() {
     let nodes = start();
     let founded = format!("cluster.founded_ms={}", ALL.map(|name| nodes.incarnation(name)).iter().max().unwrap());

@@ -120,8 +120,15 @@ fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_
             release.ok("backup create --to backups --id mixed");
             sample::export(&release);
         });
+        let has_non_voters = |names: &[&str]| {
+            let status = nodes.json(&["ring", "status", "--via-endpoint", "--endpoint", &nodes.endpoint("node-3")]);
+            status.is_some_and(|status| status["non_voters"] == json!(names))
+        };
+        assert!(has_non_voters(&[]), "all members vote beside the release");
+        take(&[("node-2", new), ("node-4", new)]);
+        nodes.until("the zone with two nodes has one voter", || has_non_voters(&["node-4"]));
         // The way back stays open after the last node.
-        take(&[("node-2", new), ("node-4", new), ("node-1", old), ("node-1", new)]);
+        take(&[("node-1", old), ("node-1", new)]);
     });
     load.end(&nodes);
     sample::check(&release, &api);

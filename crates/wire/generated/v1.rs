@@ -74,7 +74,7 @@ pub struct PossibleLoss {
     /// took may be missing in all other partitions, too.
     #[prost(uint32, repeated, tag = "4")]
     pub partitions: ::prost::alloc::vec::Vec<u32>,
-    /// Most members have lost their vote, so the ring can't change until the loss is accepted.
+    /// Half of the voters or more have lost their disks, so the ring can't change until the loss is accepted.
     #[prost(bool, tag = "5")]
     pub ring_frozen: bool,
     /// The facts in one sentence, for people.
@@ -4520,13 +4520,16 @@ pub struct ProgressResponse {
     /// Partitions that nodes still hold and are no home of any more: they are handed over and dropped.
     #[prost(uint32, tag = "5")]
     pub leftovers: u32,
-    /// Homes that are not filled yet, of nodes that came with an empty disk.
+    /// Homes that are not filled yet, of nodes that came with an empty disk. At least 1 until such a disk is admitted.
     #[prost(uint32, tag = "6")]
     pub refilling: u32,
     /// The names of the nodes that tombstone collection waits for, as far as the answering node knows. They have left and
     /// may still hold data, or do not answer, or hold hints.
     #[prost(string, repeated, tag = "7")]
     pub collecting_waits_for: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The names of the members that do not vote on the ring, so that their zone has fewer than half of the voters.
+    #[prost(string, repeated, tag = "8")]
+    pub non_voters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RingChange {
@@ -4604,7 +4607,7 @@ pub struct ReceiptResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ViewRequest {
-    /// First confirm with a majority of the members that this node's ring is the newest. This takes two seconds at most,
+    /// First confirm with a majority of the voters that this node's ring is the newest. This takes two seconds at most,
     /// and writes nothing.
     #[prost(bool, tag = "1")]
     pub confirm: bool,
@@ -4626,7 +4629,7 @@ pub struct ViewResponse {
     pub n: u32,
     #[prost(uint32, tag = "6")]
     pub partitions: u32,
-    /// A majority of the members confirmed during this call that no newer version is chosen. If false, the view may be
+    /// A majority of the voters confirmed during this call that no newer version is chosen. If false, the view may be
     /// stale.
     #[prost(bool, tag = "7")]
     pub confirmed: bool,
@@ -4733,6 +4736,9 @@ pub struct ViewNode {
     pub certificate_signed_by: ::prost::alloc::string::String,
     #[prost(uint64, tag = "26")]
     pub certificate_until_s: u64,
+    /// A member that does not vote on the ring, so that its zone has fewer than half of the voters.
+    #[prost(bool, tag = "27")]
+    pub non_voter: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ViewChange {
@@ -4784,7 +4790,7 @@ pub mod ring_admin_client {
     /// Only one change runs at a time. Once applied, it continues without the caller, also if nodes restart.
     ///
     /// A refusal has a message that says why and what to do. Its code is FAILED_PRECONDITION (the request does not fit the
-    /// current ring), INVALID_ARGUMENT, NOT_FOUND (no such node), or UNAVAILABLE (no majority of the members answers). With
+    /// current ring), INVALID_ARGUMENT, NOT_FOUND (no such node), or UNAVAILABLE (no majority of the voters answers). With
     /// UNAVAILABLE, the message says whether the ring may have changed.
     #[derive(Debug, Clone)]
     pub struct RingAdminClient<T> {
@@ -4874,7 +4880,7 @@ pub mod ring_admin_client {
             req.extensions_mut().insert(GrpcMethod::new("dynamo.v1.RingAdmin", "Plan"));
             self.inner.unary(req, path, codec).await
         }
-        /// Begins a change. It returns once the change is durable at a majority of the members, not when the data has moved.
+        /// Begins a change. It returns once the change is durable at a majority of the voters, not when the data has moved.
         pub async fn apply(
             &mut self,
             request: impl tonic::IntoRequest<super::ApplyRequest>,
@@ -5007,7 +5013,7 @@ pub mod ring_admin_server {
             &self,
             request: tonic::Request<super::PlanRequest>,
         ) -> std::result::Result<tonic::Response<super::PlanResponse>, tonic::Status>;
-        /// Begins a change. It returns once the change is durable at a majority of the members, not when the data has moved.
+        /// Begins a change. It returns once the change is durable at a majority of the voters, not when the data has moved.
         async fn apply(
             &self,
             request: tonic::Request<super::ApplyRequest>,
@@ -5040,7 +5046,7 @@ pub mod ring_admin_server {
     /// Only one change runs at a time. Once applied, it continues without the caller, also if nodes restart.
     ///
     /// A refusal has a message that says why and what to do. Its code is FAILED_PRECONDITION (the request does not fit the
-    /// current ring), INVALID_ARGUMENT, NOT_FOUND (no such node), or UNAVAILABLE (no majority of the members answers). With
+    /// current ring), INVALID_ARGUMENT, NOT_FOUND (no such node), or UNAVAILABLE (no majority of the voters answers). With
     /// UNAVAILABLE, the message says whether the ring may have changed.
     #[derive(Debug)]
     pub struct RingAdminServer<T> {

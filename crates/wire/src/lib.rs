@@ -18,6 +18,8 @@ pub use types::{DataType, Fetched, Typed};
 pub const PEER_PROTOCOL: u32 = 12;
 /// The first version whose ring configuration may have the buckets and the cluster's id.
 pub const PEER_PROTOCOL_AGREED_BUCKETS: u32 = 12;
+/// The first version that knows members without a vote on the ring.
+pub const PEER_PROTOCOL_NON_VOTERS: u32 = 12;
 /// The oldest version that this release knows. Each release knows the newest version of the release before, so that
 /// nodes can be upgraded one by one.
 pub const PEER_PROTOCOL_LOWEST: u32 = 11;

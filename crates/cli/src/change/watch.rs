@@ -20,7 +20,7 @@ use crate::{
 /// In the place of the number of a change: whichever is under way.
 pub const CURRENT_CHANGE: u64 = 0;
 /// The pause between two requests.
-pub const POLL_INTERVAL: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The command gives up if no node answers for this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The length of the progress bar, which stands for the whole change.

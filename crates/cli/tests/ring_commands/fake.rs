@@ -6,8 +6,7 @@ use dynamo_fake_node::{Node, RingCall, RingReply, RingResponse};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 use dynamo_wire::v1::{
     ApplyRequest, ApplyResponse, CancelRequest, CancelResponse, DescribeRingResponse, NodeStatus, PlanRequest,
-    PlanResponse, PlannedNode, PlannedZone, ProgressResponse, ReceiptResponse, RingChange, RingMember, ViewNode,
-    ViewResponse,
+    PlanResponse, PlannedNode, PlannedZone, ProgressResponse, ReceiptResponse, RingChange, RingMember,
 };
 use tonic::Status;
 
@@ -37,8 +36,6 @@ pub struct State {
     /// The members that are down, and the number of partitions to be filled, one response for each question.
     pub down: Vec<&'static str>,
     pub refilling: Vec<u32>,
-    /// How many views show no vote for the members' present disks.
-    pub views_without_votes: u32,
     /// The nodes that tombstone collection waits for.
     pub waited_for: Vec<&'static str>,
     /// How many plans are refused because the members have not heard of the node yet.
@@ -78,7 +75,6 @@ impl Fake {
             members_after: vec!["node-1", "node-2", "node-3", "node-4"],
             down: Vec::new(),
             refilling: Vec::new(),
-            views_without_votes: 0,
             waited_for: Vec::new(),
             unheard: 0,
             planned: Vec::new(),
@@ -178,24 +174,7 @@ impl State {
             RingCall::Cancel(request) => self.cancel(request).map(RingResponse::Cancel),
             RingCall::Progress => Ok(RingResponse::Progress(self.progress())),
             RingCall::Receipt(request) => self.receipt(request.node).map(RingResponse::Receipt),
-            RingCall::View(_) => Ok(RingResponse::View(Box::new(self.view()))),
-        }
-    }
-
-    fn view(&mut self) -> ViewResponse {
-        let ring_incarnation = if self.views_without_votes > 0 { 1 } else { 2 };
-        self.views_without_votes = self.views_without_votes.saturating_sub(1);
-        let node = |name: &&str| ViewNode {
-            name: (*name).into(),
-            member: true,
-            ring_incarnation,
-            incarnation: 2,
-            ..ViewNode::default()
-        };
-        ViewResponse {
-            version: self.version,
-            nodes: self.members.iter().map(node).collect(),
-            ..ViewResponse::default()
+            RingCall::View(_) => Err(Status::unimplemented("no command asks for it")),
         }
     }
 

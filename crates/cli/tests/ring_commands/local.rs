@@ -198,17 +198,6 @@ fn an_emptied_node_is_waited_for_until_it_is_full() {
 }
 
 #[test]
-fn an_emptied_node_is_waited_for_until_it_votes() {
-    let local = Local::start("done");
-    local.fake.with(|state| {
-        state.members = vec!["node-2", "node-3", "node-4"];
-        state.views_without_votes = 3;
-    });
-    let Ended { code, err, .. } = local.run("replace-node node-4");
-    assert_eq!((code, local.fake.with(|state| state.views_without_votes)), (0, 0), "{err}");
-}
-
-#[test]
 fn one_whose_filling_was_interrupted_is_not_asked_for_conditions_again() {
     let local = Local::start("refilling");
     local.fake.with(|state| {

@@ -180,6 +180,8 @@ pub struct RingView {
     pub confirmed: bool,
     /// The members and their weights.
     pub members: BTreeMap<PodId, u32>,
+    /// The members that do not vote on the ring.
+    pub non_voters: BTreeSet<PodId>,
     /// The distinct preference lists.
     pub replicas: BTreeSet<Vec<PodId>>,
     /// The ring change that is under way.

@@ -31,15 +31,17 @@ pub fn keeps(ring: &RingView, absent: &BTreeSet<PodId>) -> bool {
     ring.replicas.iter().all(|replicas| serving(replicas) >= needed(ring, replicas.len()))
 }
 
-/// The members that do not serve, if the ring would lose its majority with the disk of this node. An empty disk has no
+/// The voters that do not serve, if the ring would lose its majority with the disk of this node. An empty disk has no
 /// vote until a majority admits it, so that ring could not change any more.
 pub fn lacking_voters(observed: &Observed, ring: &RingView, pod: &PodId) -> Option<Vec<PodId>> {
-    let votes = ring.members.contains_key(pod) && ring.is_up(pod);
-    // A node that is being filled counts as absent, because its disk may not be admitted yet.
-    let mut absent = absent(observed);
-    absent.remove(pod);
-    let voters = ring.members.len().saturating_sub(absent.len() + 1);
-    if votes && 2 * voters <= ring.members.len() { Some(absent.into_iter().collect()) } else { None }
+    let voters = Vec::from_iter(ring.members.keys().filter(|member| !ring.non_voters.contains(member)));
+    if !voters.contains(&pod) || !ring.is_up(pod) {
+        return None;
+    }
+    // A node reports that it is being filled until its disk is admitted, so each voter that serves has its vote.
+    let others = voters.iter().copied().filter(|voter| *voter != pod);
+    let (serving, absent): (Vec<PodId>, Vec<PodId>) = others.cloned().partition(|voter| serves(observed, voter));
+    if 2 * serving.len() > voters.len() { None } else { Some(absent) }
 }
 
 /// Whether the other replicas have every acknowledged write of the ranges that a node is a replica of: enough of the

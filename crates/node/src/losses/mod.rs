@@ -179,7 +179,7 @@ fn report_of(loss: &PossibleLoss, nodes: Vec<String>, config: &RingConfig) -> v1
     };
     let effect = match (loss.partitions.len(), config.ring().partitions().get()) {
         (0, _) => {
-            format!("at {noticed:.0}, most members had lost their vote on the ring, but no partition its majority")
+            format!("at {noticed:.0}, the ring had lost the majority of its voters, but no partition its majority")
         }
         (some, all) => format!("writes acknowledged before {noticed:.0} may be missing in {some} of {all} partitions"),
     };

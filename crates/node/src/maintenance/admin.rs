@@ -53,8 +53,10 @@ pub struct MaintenanceStatus {
     pub version: u64,
     /// The ring configuration.
     pub ring_config: Arc<RingConfig>,
-    /// Whether this node may vote on it.
-    pub votes: bool,
+    /// Whether this node's disk is verified and admitted, so that it can vote.
+    pub may_vote: bool,
+    /// The members that are no voters of this version.
+    pub non_voters: Vec<NodeId>,
     /// The progress of the current step of a ring change, as far as this node has asked.
     pub progress: Option<StepProgress>,
     /// The number of handed-off partitions: this node still has their records, and is no longer a replica of them.
@@ -75,12 +77,20 @@ impl MaintenanceStatus {
             version: maintenance.version(),
             progress: maintenance.progress(|id| name(&ring_config, id)),
             ring_config,
-            votes: maintenance.votes(),
+            may_vote: maintenance.may_vote(),
+            non_voters: maintenance.non_voters().collect(),
             handed_off: maintenance.handed_off(),
             refilling: maintenance.refilling(),
             collecting: maintenance.collecting(),
             scrubbing: maintenance.scrub_position(),
         }
+    }
+
+    /// The names of the members that do not vote, sorted.
+    pub fn non_voter_names(&self) -> Vec<String> {
+        let mut names = Vec::from_iter(self.non_voters.iter().map(|id| name(&self.ring_config, *id)));
+        names.sort_unstable();
+        names
     }
 }
 

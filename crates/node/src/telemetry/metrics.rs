@@ -186,8 +186,8 @@ const GAUGES: &[(&str, &str)] = &[
     ("dynamo_ring_changing", "1 while a change of the ring is under way"),
     (
         "dynamo_ring_votes",
-        "1 where this node's disk counts in the majority that ring changes take. 0 after founding until most others \
-         have noted it, and after its disk was emptied until it is filled",
+        "1 where the ring has admitted this node's disk, so that it may vote. 0 after founding until most others have \
+         noted it, and after its disk was emptied until it is filled",
     ),
     (
         "dynamo_leftover_partitions",
@@ -327,7 +327,7 @@ impl NodeMetrics {
     pub fn sample_maintenance(&self, status: &crate::maintenance::MaintenanceStatus) {
         self.ring_epoch.set(status.ring_config.ring().epoch() as f64);
         self.ring_changing.set(if status.ring_config.change().is_some() { 1.0 } else { 0.0 });
-        self.ring_votes.set(if status.votes { 1.0 } else { 0.0 });
+        self.ring_votes.set(if status.may_vote { 1.0 } else { 0.0 });
         self.leftovers.set(status.handed_off as f64);
         self.refilling.set(status.refilling as f64);
         let statistics = &status.collecting.statistics;

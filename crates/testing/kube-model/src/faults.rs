@@ -1,6 +1,6 @@
 //! Faults and manual changes. They never destroy more disks at once than a store with N replicas can survive.
 
-use dynamo_operator_planner::{PARKED, PodId, Reclaim};
+use dynamo_operator_planner::{HostView, PARKED, PodId, Reclaim};
 
 use crate::{OperatorFaults, Store, World, zones};
 
@@ -97,6 +97,23 @@ impl<S: Store> World<S> {
         let Some(host) = self.kube.claims[pod].host.clone() else { return };
         self.kube.hosts.get_mut(&host).expect("it is there").out_of_service = true;
         self.kill(pod);
+    }
+
+    /// Deletes all machines of a zone. The volumes on them are lost.
+    pub fn lose_zone(&mut self, zone: &str) {
+        self.kube.hosts.retain(|_, host| host.zone.as_deref() != Some(zone));
+        let set = format!("{}-{zone}", self.wanted.cluster);
+        for pod in Vec::from_iter(self.kube.pods.keys().filter(|pod| pod.set == set).cloned()) {
+            self.kill(&pod);
+        }
+    }
+
+    /// Gives a zone three new machines.
+    pub fn add_machines(&mut self, zone: &str) {
+        for number in 0..3 {
+            let host = HostView { zone: Some(zone.to_owned()), ..HostView::default() };
+            self.kube.hosts.insert(format!("{zone}{number}-{}", self.now), host);
+        }
     }
 
     /// A user runs `kubectl scale statefulset` and ignores the ring.

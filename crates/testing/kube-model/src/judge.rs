@@ -74,19 +74,16 @@ impl<S: Store> World<S> {
         }
     }
 
-    /// Checks that the ring keeps a majority without the disk of a running member.
+    /// Checks that the ring keeps a majority without the disk of a running voter.
     fn judge_lost_vote(&self, pod: &PodId) {
-        let members = self.nodes.members();
-        if !members.contains(pod) || !self.nodes.is_up(pod) || self.came_up_unseen(pod) {
+        let voters = self.nodes.voters();
+        if !voters.contains(pod) || !self.nodes.is_up(pod) || self.came_up_unseen(pod) {
             return;
         }
-        let others = members.iter().filter(|other| *other != pod);
-        let voters = others.filter(|other| self.nodes.is_up(other) || self.failed_unseen(other)).count();
-        if 2 * voters <= members.len() {
-            self.fail(
-                Harm::Disruption,
-                &format!("the disk of {pod} is deleted, and of {members:?} only {voters} vote"),
-            );
+        let others = voters.iter().filter(|other| *other != pod);
+        let left = others.filter(|other| self.nodes.is_up(other) || self.failed_unseen(other)).count();
+        if 2 * left <= voters.len() {
+            self.fail(Harm::Disruption, &format!("the disk of {pod} is deleted, and of {voters:?} only {left} vote"));
         }
     }
 

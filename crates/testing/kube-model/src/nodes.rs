@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_operator_planner::{
     ChangeView, Edit, NodeView, PodId, ProofView, RingView, Uid, disruption_slot::NOTICED_S,
 };
-use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
+use dynamo_ring::{Member, NodeId, PartitionCount, Ring, ring_config::non_voters};
 
 use crate::{RingChange, RingReport, SeededRng, Store};
 
@@ -22,6 +22,8 @@ pub struct Nodes {
     pub epoch: u64,
     /// The members, with their weights.
     pub members: BTreeMap<PodId, u32>,
+    /// The members that do not vote on the ring.
+    pub non_voters: BTreeSet<PodId>,
     /// The replicas of each partition.
     pub replicas: Vec<Vec<PodId>>,
     /// The ring change that is under way.
@@ -67,14 +69,13 @@ pub struct Change {
     pub cancelled: bool,
 }
 
+/// A pod as a member of a ring.
+fn member((pod, weight): (&PodId, &u32)) -> Member {
+    Member { id: NodeId::initial("c", &pod.to_string()), name: pod.to_string(), zone: pod.set.clone(), weight: *weight }
+}
+
 /// The replicas of each partition in a ring of these members.
 fn ring_of(n: u32, members: &BTreeMap<PodId, u32>) -> Vec<Vec<PodId>> {
-    let member = |(pod, weight): (&PodId, &u32)| Member {
-        id: NodeId::initial("c", &pod.to_string()),
-        name: pod.to_string(),
-        zone: pod.set.clone(),
-        weight: *weight,
-    };
     let list: Vec<Member> = members.iter().map(member).collect();
     let ring = Ring::bootstrap(n as u8, PartitionCount::try_from(32).unwrap(), list).expect("members that make a ring");
     let named: BTreeMap<NodeId, &PodId> =
@@ -97,7 +98,7 @@ impl Nodes {
     /// Founds the ring. The founders are complete from the start, because there is no data yet.
     pub fn found(&mut self, members: BTreeMap<PodId, u32>) {
         self.replicas = ring_of(self.n, &members);
-        self.members = members;
+        self.set_members(members);
         self.version = 1;
         self.epoch = 1;
     }
@@ -161,8 +162,16 @@ impl Nodes {
     }
 
     fn has_majority(&self) -> bool {
-        let up = self.members.keys().filter(|pod| self.is_up(pod)).count();
-        2 * up > self.members.len()
+        let voters = self.voters();
+        2 * voters.iter().filter(|pod| self.is_up(pod)).count() > voters.len()
+    }
+
+    fn set_members(&mut self, members: BTreeMap<PodId, u32>) {
+        let list: Vec<Member> = members.iter().map(member).collect();
+        let ids = non_voters(&list);
+        let pods = members.keys().zip(&list).filter(|(_, member)| ids.contains(&member.id));
+        self.non_voters = pods.map(|(pod, _)| pod.clone()).collect();
+        self.members = members;
     }
 
     /// Lets one second pass.
@@ -252,7 +261,7 @@ impl Nodes {
                 self.leavers.insert(pod.clone(), now + 3);
             }
         }
-        self.members = change.after.clone();
+        self.set_members(change.after.clone());
         for (partition, replicas) in self.replicas.iter().enumerate() {
             for pod in replicas.iter().filter(|pod| !old[partition].contains(pod)) {
                 if let Some(disk) = self.up.get(pod) {
@@ -380,6 +389,7 @@ impl Nodes {
             epoch: self.epoch,
             confirmed: self.has_majority(),
             members: self.members.clone(),
+            non_voters: self.non_voters.clone(),
             replicas: self.replicas.iter().cloned().collect(),
             change,
             leavers: self.leavers.keys().cloned().collect(),
@@ -441,6 +451,10 @@ impl Store for Nodes {
 
     fn members(&self) -> Vec<PodId> {
         self.members.keys().cloned().collect()
+    }
+
+    fn voters(&self) -> Vec<PodId> {
+        self.members.keys().filter(|pod| !self.non_voters.contains(pod)).cloned().collect()
     }
 
     fn hands_over(&self, pod: &PodId) -> bool {

@@ -105,6 +105,9 @@ pub trait Store {
     /// The true members of the ring, lowest first.
     fn members(&self) -> Vec<PodId>;
 
+    /// Those of them that vote on the ring.
+    fn voters(&self) -> Vec<PodId>;
+
     /// Whether the ring truly involves a node: it is a member, joins, leaves, or hands over.
     fn concerns(&self, pod: &PodId) -> bool;
 

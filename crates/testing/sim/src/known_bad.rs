@@ -44,6 +44,10 @@ pub enum KnownBad {
     LossUnreported,
     /// The first disks of a new cluster count as replaced ones.
     FirstDisksCounted,
+    /// All members vote on the ring, even if one zone has half of them.
+    AllMembersVote,
+    /// A disk that is younger than the cluster gets a founder's vote as easily as a first disk.
+    YoungDisksFound,
     /// Each call begins at once, however long the queues are.
     NoTurns,
     /// A rule of tables is missing.
@@ -265,7 +269,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 127] = [
+    pub const ALL: [(Self, &'static str); 129] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -339,6 +343,8 @@ impl KnownBad {
         (Self::NoTurns, "no-turns"),
         (Self::LossUnreported, "loss-unreported"),
         (Self::FirstDisksCounted, "loss-first-disks-counted"),
+        (Self::AllMembersVote, "loss-all-members-vote"),
+        (Self::YoungDisksFound, "loss-young-disks-found"),
         (Self::Backup(BadBackup::OneReplica), "backup-one-home"),
         (Self::Backup(BadBackup::HintsIgnored), "backup-hints-ignored"),
         (Self::Backup(BadBackup::ReplicasFirst), "backup-homes-first"),

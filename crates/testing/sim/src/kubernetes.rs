@@ -79,6 +79,11 @@ pub enum KubernetesEvent {
         /// The pod's node.
         node: u8,
     },
+    /// All machines of a zone are lost with their disks, and new ones come. It happens only to a settled cluster.
+    LoseZone {
+        /// One of its nodes.
+        node: u8,
+    },
     /// A person scales a StatefulSet without changing the ring.
     ScaleByHand {
         /// One of its nodes.
@@ -119,6 +124,7 @@ impl KubernetesEvent {
             | Self::HoldUp { node, .. }
             | Self::DeleteClaim { node, .. }
             | Self::LoseMachine { node }
+            | Self::LoseZone { node }
             | Self::ScaleByHand { node }
             | Self::EditByHand { node } => *node < nodes,
             Self::OperatorDies { operator, .. } | Self::OperatorSleeps { operator, .. } => *operator < operators,

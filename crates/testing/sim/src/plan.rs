@@ -96,6 +96,9 @@ pub struct ClusterPlan {
     /// How often a node is asked whether its ring is the newest, milliseconds. The nodes take turns. 0: never.
     #[serde(rename = "looks_every_ms", default)]
     pub quorum_read_every_ms: u32,
+    /// Whether the nodes have `cluster.founded_ms`, so that each knows if its disk is younger than the cluster.
+    #[serde(default)]
+    pub knows_founding: bool,
 }
 
 /// The default for plans that do not set it.

@@ -128,6 +128,8 @@ const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("watermark-ignores-logs", "trigger", 2, "watermark"),
     ("loss-unreported", "loss-most-disks", 0, "acknowledged"),
     ("loss-first-disks-counted", "loss-borne", 0, "losses"),
+    ("loss-all-members-vote", "loss-zone", 0, "losses"),
+    ("loss-young-disks-found", "loss-founders-alone", 0, "ring"),
     ("loss-not-set-aside", "loss-old-copy", 1, "losses"),
     ("backup-one-home", "backup-faults", 30, "backup"),
     ("backup-hints-ignored", "backup-hints", 1, "backup"),

@@ -17,6 +17,6 @@ pub fn document(progress: &ProgressResponse) -> Value {
     json!({
         "settled": change.is_none(), "version": progress.version, "epoch": progress.epoch, "change": change,
         "behind": progress.behind, "leftovers": progress.leftovers, "refilling": progress.refilling,
-        "collecting_waits_for": progress.collecting_waits_for,
+        "collecting_waits_for": progress.collecting_waits_for, "non_voters": progress.non_voters,
     })
 }

@@ -10,7 +10,7 @@ use dynamo_local_cluster::{
 use dynamo_text::counted_ungrouped;
 use dynamo_wire::v1::ProgressResponse;
 use indicatif::{ProgressBar, ProgressStyle};
-use tokio::time::{Duration, Instant, sleep};
+use tokio::time::Duration;
 
 use super::{Dir, members::connect};
 use crate::{
@@ -29,8 +29,6 @@ same command goes on where it was.";
 
 /// How long to wait until the other nodes have heard that the node is complete.
 const GOSSIP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait until the ring has admitted the new disk.
-const VOTE_TIMEOUT: Duration = Duration::from_secs(30);
 
 const BAR: &str = "{spinner} {prefix}\n  [{bar:40}] {pos} of {len} partitions";
 
@@ -60,8 +58,6 @@ impl Command {
         let config = Config { tls: layout.caller(), routing: Routing::Server, ..Config::new(vec![row.endpoint]) };
         let own_client = Client::connect(config).await?;
         let partitions = wait_until_filled(&own_client, &id, &layout).await?;
-
-        wait_for_vote(&own_client, &id, &layout).await?;
 
         let others = connect(&layout, &id).await?;
         let version = own_client.ring_changes().progress().await?.version;
@@ -128,7 +124,8 @@ fn with_verb(names: &[&str]) -> String {
     format!("{} {}", names.join(", "), if names.len() == 1 { "is" } else { "are" })
 }
 
-/// Waits until the node is complete. Returns the number of partitions that were filled.
+/// Waits until the node is complete, and the ring has admitted its disk. Returns the number of partitions that were
+/// filled.
 async fn wait_until_filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failure> {
     let style = ProgressStyle::with_template(BAR).expect("the template is valid").progress_chars("=> ");
     // Draws only on a terminal.
@@ -155,30 +152,6 @@ async fn wait_until_filled(client: &Client, id: &str, layout: &Layout) -> Result
         return Err(Failure::Silent(Exit::Unavailable));
     }
     Ok(partitions)
-}
-
-/// Waits until the ring has admitted the new disk. Until then, another replacement could cost the ring its majority.
-async fn wait_for_vote(client: &Client, id: &str, layout: &Layout) -> Result<(), Failure> {
-    let deadline = Instant::now() + VOTE_TIMEOUT;
-    loop {
-        let view = client.ring_changes().view(false).await?;
-        let members = || view.nodes.iter().filter(|node| node.member);
-        let lacks_vote = members().any(|node| node.name == id && node.ring_incarnation != node.incarnation);
-        // One of two members is no majority, so there only an accepted loss gives the vote back.
-        if !lacks_vote || members().count() <= 2 {
-            return Ok(());
-        }
-        if Instant::now() >= deadline {
-            let dynamo = hints::program();
-            let dir = layout.to_copy();
-            return Err(Failure::unavailable(format!(
-                "{id} has its data again, but no vote on the ring yet. Replace no other node now. `{dynamo} status` \
-                 shows nodes that are down, and a loss that has to be accepted. To wait again, run\n  {dynamo} local \
-                 replace-node {id} --dir {dir}"
-            )));
-        }
-        sleep(watch::POLL_INTERVAL).await;
-    }
 }
 
 /// Gives the other nodes a moment to hear that the node is complete, so that `dynamo ring status` shows it. The node

@@ -94,6 +94,10 @@ fn text(progress: &ProgressResponse) -> String {
         let replicas = counted_ungrouped(progress.refilling, "home");
         lines.push(format!("{replicas} to be filled, of nodes that came with an empty disk."));
     }
+    if !progress.non_voters.is_empty() {
+        let non_voters = progress.non_voters.join(", ");
+        lines.push(format!("Members without a vote, so that the ring can bear the loss of their zone: {non_voters}."));
+    }
     if !progress.collecting_waits_for.is_empty() {
         let waited_for = progress.collecting_waits_for.join(", ");
         let remedy = match hints::by_kubectl() {
@@ -143,11 +147,13 @@ mod tests {
         assert_eq!(text(&settled), "The ring is settled at epoch 4, version 9.");
         let trailing = ProgressResponse { behind: vec!["a".into(), "b".into()], leftovers: 1, refilling: 2, ..settled };
         let trailing = ProgressResponse { collecting_waits_for: vec!["c".into()], ..trailing };
+        let trailing = ProgressResponse { non_voters: vec!["d".into()], ..trailing };
         let text = text(&trailing);
         for says in [
             "Not heard of epoch 4 yet: a, b.",
             "1 partition to be handed over",
             "2 homes to be filled",
+            "the loss of their zone: d.",
             "waited for: c. Start",
         ] {
             assert!(text.contains(says), "{text}");

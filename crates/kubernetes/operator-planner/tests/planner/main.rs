@@ -10,5 +10,6 @@ mod memory;
 mod records;
 mod refused;
 mod scenarios;
+mod voters;
 mod world;
 mod zones;

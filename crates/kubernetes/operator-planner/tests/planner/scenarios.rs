@@ -273,9 +273,10 @@ fn a_node_is_drained_at_its_own_number() {
     world.stays_settled();
 }
 
-/// Four nodes, and `c-a-1` stays down. Each partition has two replicas in the other zones.
+/// Four voters in two zones, and `c-a-1` stays down. Each partition has a replica in the other zone.
 fn with_a_node_down() -> (World, PodId) {
-    let mut world = settled(4);
+    let mut world = World::new(7, wanted(4, 2), "ab", 1);
+    world.settle(600);
     let down = PodId::new("c-a", 1);
     world.held.insert(down.clone(), u64::MAX);
     world.kill(&down);

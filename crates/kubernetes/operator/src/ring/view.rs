@@ -46,6 +46,9 @@ pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<Ring
         if node.member {
             ring.members.insert(pod.clone(), node.weight);
         }
+        if node.non_voter {
+            ring.non_voters.insert(pod.clone());
+        }
         if node.leaver {
             ring.leavers.insert(pod.clone());
         }

@@ -288,6 +288,7 @@ impl RingAdmin for RingService {
             behind,
             leftovers: leftovers(ring, &known),
             refilling: members().map(|known| known.info.refilling).sum(),
+            non_voters: status.non_voter_names(),
         }))
     }
 

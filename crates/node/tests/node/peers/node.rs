@@ -195,9 +195,9 @@ impl One {
     /// one.
     pub async fn learns(&self, ring_configs: &[RingConfig]) -> u64 {
         let first = self.first();
-        let mut value = Value::first(first.voters(), first.encode()).unwrap();
+        let mut value = Value::first(first.member_disks(), first.encode()).unwrap();
         for ring_config in ring_configs {
-            value = value.next(ring_config.voters(), ring_config.encode()).unwrap();
+            value = value.next(ring_config.member_disks(), ring_config.encode()).unwrap();
         }
         let epoch = ring_configs.last().unwrap().ring().epoch();
         self.request(&MaintenanceRequest::Announce(value)).await;

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_ring::{NodeId, Ring, ring_config::RingConfig};
+use dynamo_ring::{NodeId, Ring, register::Value, ring_config::RingConfig};
 
 /// This node's state at the moment when a part is called.
 pub(crate) struct NodeView {
@@ -14,6 +14,8 @@ pub(crate) struct NodeView {
     /// The version of the register that this node has adopted.
     pub version: u64,
     pub ring_config: Arc<RingConfig>,
+    /// The register's value of that version. It names the voters.
+    pub known: Value,
     /// Whether a newer ring configuration is on its way to the disk.
     pub adopting: bool,
     /// Whether this node is trying to change the register.

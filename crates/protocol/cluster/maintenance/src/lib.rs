@@ -48,7 +48,10 @@ pub mod store;
 pub mod tombstones;
 pub mod topology;
 
-pub use consensus::buckets::{BucketChange, BucketError, BucketResult};
+pub use consensus::{
+    buckets::{BucketChange, BucketError, BucketResult},
+    voters::VoterSupport,
+};
 pub use effect::{ChangeError, Effect, Effects, StoreDone, StoreRequest};
 pub use input::{DriverContext, Trees, with_tree};
 pub use message::{MaintenanceRequest, MaintenanceResponse};

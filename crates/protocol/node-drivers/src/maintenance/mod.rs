@@ -14,11 +14,13 @@ mod wire;
 use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_bucket_requests::hinted_handoff;
+use dynamo_gossip::Gossip;
 use dynamo_maintenance::{
-    DriverContext, Effect, Effects, Maintenance, MaintenanceRequest, MaintenanceResponse,
+    DriverContext, Effect, Effects, Maintenance, MaintenanceRequest, MaintenanceResponse, VoterSupport,
     start::{Start, Verdict},
 };
 use dynamo_ring::{NodeId, ring_config::RingConfig};
+use dynamo_wire::PEER_PROTOCOL_NON_VOTERS;
 
 use self::calls::OpenCalls;
 pub(crate) use self::wire::call_of;
@@ -104,7 +106,9 @@ impl<ReplyPermit> Driver<ReplyPermit> {
         let reachable = host.reachable();
         let replicas_needed = host.replicas_needed();
         let durable = host.store_status().durable;
+        let support = host.with_gossip(|gossip| voter_support(gossip, self.machine.ring_config()));
         self.step(host, |machine, context, effects| {
+            machine.on_voter_support(support);
             machine.on_durable(durable);
             machine.on_reachable(reachable, replicas_needed, context, effects);
             machine.on_time(context, effects);
@@ -318,4 +322,17 @@ impl<ReplyPermit> Driver<ReplyPermit> {
 fn set_view(version: u64, ring_config: &Arc<RingConfig>, host: &mut impl Host) {
     let peers = host.with_gossip(|gossip| gossip.peers_for(version, ring_config).collect());
     host.set_view(version, ring_config, peers);
+}
+
+/// What gossip says about the members' releases. A member that was not heard of has protocol version 0.
+fn voter_support(gossip: &Gossip, ring_config: &RingConfig) -> VoterSupport {
+    let mut support = VoterSupport::Complete;
+    for member in ring_config.ring().members() {
+        match gossip.info(member.id).map_or(0, |info| info.protocol) {
+            0 => support = VoterSupport::Unknown,
+            1..PEER_PROTOCOL_NON_VOTERS => return VoterSupport::Lacking,
+            PEER_PROTOCOL_NON_VOTERS.. => {}
+        }
+    }
+    support
 }

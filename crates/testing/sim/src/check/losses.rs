@@ -2,6 +2,7 @@
 //!
 //! - A node reports a partition only if a majority of its replicas had lost their disks at the same time, or if an old
 //!   copy of a disk has served. The disk of a node whose join is forgotten counts as lost.
+//! - With three zones, the loss of one zone's disks does not cost the register its majority.
 //! - The other checkers excuse a write only if it began before a loss that covers it, and an administrator has seen
 //!   that loss. So they notice each lost write that no report covers.
 //! - If an old copy has cost an item its last write, a replica has set that write aside.
@@ -15,12 +16,16 @@ use dynamo_history::tables::{Command, Operation, TableCallOutcome};
 use dynamo_maintenance::loss::PossibleLoss;
 use dynamo_ring::Partition;
 
+use super::voters::has_three_zones;
 use crate::{
     coverage::cover,
     history::{Ending, Evidence, Guarantee, WriteOutcome, lost},
     table_client::partition_of,
-    world::{EPOCH_MS, Kernel, View},
+    world::{EPOCH_MS, Kernel, Shape, View},
 };
+
+/// Without faults, a new cluster has chosen its voters in this time, microseconds.
+const FOUNDING_US: u64 = 3_000_000;
 
 /// What has happened to the disks, and what administrators have accepted.
 #[derive(Default)]
@@ -42,6 +47,8 @@ pub struct Losses {
     forgotten: Vec<ForgottenRing>,
     /// How many faults are under way.
     faults: u32,
+    /// Whether a fault may have kept the new cluster from choosing its voters.
+    was_founding_disturbed: bool,
     /// For each accepted partition, the time before which its writes may be missing, microseconds.
     excused: BTreeMap<u16, u64>,
     last_accepted: Option<PossibleLoss>,
@@ -97,7 +104,8 @@ impl Losses {
     }
 
     /// Notes that a fault begins or ends.
-    pub fn fault(&mut self, begins: bool) {
+    pub fn fault(&mut self, begins: bool, now_us: u64) {
+        self.was_founding_disturbed |= now_us < FOUNDING_US;
         self.faults = if begins { self.faults + 1 } else { self.faults - 1 };
     }
 
@@ -118,10 +126,30 @@ impl Losses {
         self.votes_lost = false;
     }
 
-    /// Whether half of the members of any of these rings had lost their disks at the same time.
-    pub fn has_lost_half_of_any<'a>(&self, mut views: impl Iterator<Item = &'a Rc<View>>) -> bool {
-        let has_lost_half = |members: &[u8]| self.lost_at_least(members, members.len().div_ceil(2));
-        views.any(|view| has_lost_half(view.walk(Partition(0))))
+    /// Whether half of the voters of any of these rings may have lost their disks at the same time.
+    pub fn has_lost_half_of_any<'a>(&self, views: impl Iterator<Item = &'a Rc<View>>) -> bool {
+        let mut groups = views.flat_map(|view| view.possible_voters());
+        groups.any(|voters| self.lost_at_least(&voters, voters.len().div_ceil(2)))
+    }
+
+    /// Whether a node is a founder, and still has its first disk.
+    pub fn is_intact_founder(&self, node: u8, shape: &Shape) -> bool {
+        usize::from(node) < shape.ring.members().len() && !self.lost_together.iter().any(|lost| lost.contains(&node))
+    }
+
+    /// Whether emptied founders may have chosen other values than those up to `view`. If they know when the cluster was
+    /// founded, one intact founder prevents that.
+    pub fn may_have_forked(&self, view: &View, shape: &Shape) -> bool {
+        let has_witness = shape.plan.cluster.knows_founding
+            && self.old_copies.is_empty()
+            && (0..shape.nodes()).any(|node| self.is_intact_founder(node, shape));
+        !has_witness && view.possible_voters().iter().any(|voters| self.lost_majority_of(voters))
+    }
+
+    /// Whether the disks that were lost together were always of one zone, in a cluster that had chosen its voters.
+    fn lost_one_zone_at_most(&self, zones: u8) -> bool {
+        let is_one_zone = |lost: &BTreeSet<u8>| BTreeSet::from_iter(lost.iter().map(|node| node % zones)).len() == 1;
+        !self.was_founding_disturbed && self.old_copies.is_empty() && self.lost_together.iter().all(is_one_zone)
     }
 
     pub fn rings_forgotten<'a>(&mut self, recovered: &Rc<View>, forgotten: impl Iterator<Item = &'a Rc<View>>) {
@@ -172,6 +200,9 @@ pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
         loss.partitions.iter().find(|partition| !is_lost(partition) && !losses.forgot_most_of(Partition(**partition)));
 
     let has_votes = loss.ring && !losses.has_lost_half_of_any(kernel.views());
+    let has_other_zones = loss.ring
+        && losses.lost_one_zone_at_most(kernel.shape.plan.cluster.zones)
+        && kernel.views().all(|view| has_three_zones(view.ring()));
 
     match survived {
         Some(_) if losses.old_copy_served => cover!("loss.old_copy"),
@@ -184,6 +215,9 @@ pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
             "losses",
             format!("node-{node} reports the ring, and a majority of its voters has survived"),
         );
+    }
+    if has_other_zones {
+        kernel.report_violation("losses", format!("node-{node} reports the ring, and only one zone has lost disks"));
     }
     kernel.losses.votes_lost |= loss.ring;
 }

@@ -11,6 +11,7 @@ mod losses;
 mod seals;
 mod stream;
 pub mod types;
+mod voters;
 
 pub use self::{
     archive::check_archive,
@@ -21,5 +22,6 @@ pub use self::{
     losses::{Losses, check_losses, check_report},
     seals::Seals,
     stream::check_stream,
+    voters::{Voters, check_voters},
 };
 pub use distance::Distance;

@@ -145,6 +145,7 @@ impl Node {
             epoch: ring_config.ring().epoch(),
             confirmed,
             members: ring_config.ring().members().iter().map(|member| (pod(member.id), member.weight)).collect(),
+            non_voters: maintenance.non_voters().map(pod).collect(),
             replicas: view.replicas().iter().map(|replicas| replicas.iter().map(|id| pod(*id)).collect()).collect(),
             change,
             leavers: ring_config.leavers().iter().map(|id| pod(*id)).collect(),

@@ -81,7 +81,7 @@ impl Node {
         let is_replaced =
             matches!(self.maintenance.machine().provenance(), Provenance::Refilling | Provenance::Refilled);
         let incarnation = self.maintenance.start.started.incarnation;
-        let had_vote = before.ring_config.voter(self.id()).is_some_and(|voter| voter.incarnation == incarnation);
+        let had_vote = before.ring_config.disk_of(self.id()).is_some_and(|voter| voter.incarnation == incarnation);
         if !is_replaced || had_vote || !before.ring_config.has_tables() {
             return;
         }

@@ -59,7 +59,7 @@ impl Node {
         }
         let machine = self.maintenance.machine();
         let is_refilled =
-            machine.provenance() != Provenance::Unknown && self.partitions_to_fill() == 0 && machine.votes();
+            machine.provenance() != Provenance::Unknown && self.partitions_to_fill() == 0 && machine.may_vote();
         let had_time = kernel.losses.is_calm() && kernel.calm_for(REFILL_US);
         is_refilled || had_time || !self.view.ring_config.takes_from(self.id())
     }

@@ -19,11 +19,13 @@ use dynamo_node_drivers::{
 use dynamo_peer_link::Lost;
 use dynamo_ring::NodeId;
 use dynamo_store::{DiskState, Op, OpOutcome, Read};
+use dynamo_wire::{PEER_PROTOCOL, PEER_PROTOCOL_NON_VOTERS};
 
 use super::{Done, Identity, Node, store::Store};
 use crate::{
     coverage::cover,
     fault::Fault,
+    known_bad::KnownBad,
     world::{EPOCH_MS, Kernel, Shape, View, id_of, index_of, say},
 };
 
@@ -84,18 +86,16 @@ pub fn initial_buckets(shape: &Shape) -> Batch {
 }
 
 /// The driver of a node that starts, with the buckets that its disk has.
-pub fn driver(
-    me: u8,
-    host_number: u8,
-    identity: &Identity,
-    shape: &Shape,
-    store: &Store,
-    view: &View,
-    silence_us: u64,
-) -> Driver {
+pub fn driver(me: u8, identity: &Identity, store: &Store, view: &View, silence_us: u64, kernel: &Kernel) -> Driver {
+    let shape = &*kernel.shape;
+    // In this variant each node passes for one of a release in which all members vote.
+    let all_vote = kernel.known_bad == Some(KnownBad::AllMembersVote);
     let info = NodeInfo {
-        peer_addr: address(host_number),
+        peer_addr: address(kernel.addresses[usize::from(me)]),
+        protocol: if all_vote { PEER_PROTOCOL_NON_VOTERS - 1 } else { PEER_PROTOCOL },
         incarnation: identity.incarnation,
+        // The founders' first disks have buckets already, like those of an earlier release.
+        has_new_disk: !kernel.losses.is_intact_founder(me, shape),
         ring_epoch: view.epoch(),
         ring_version: view.version,
         ..configured(me, shape)

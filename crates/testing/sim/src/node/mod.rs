@@ -217,11 +217,15 @@ impl Node {
         let Identity { incarnation, boot, .. } = *identity;
         let started =
             Started { incarnation, boot, nonce: temporary_incarnation, found: opened.commit, durable: opened.commit };
-        let replaces = kernel.known_bad == Some(KnownBad::FirstDisksCounted);
-        let wall_ms = kernel.wall_ms(me);
-        let start = Start { started, temporary_incarnation, born, empty: opened.new, replaces, wall_ms };
         let is_member = kernel.views().last().is_some_and(|view| view.walk(dynamo_ring::Partition(0)).contains(&me));
         kernel.losses.started(me, incarnation, is_member);
+        let replaces = match kernel.known_bad {
+            Some(KnownBad::FirstDisksCounted) => true,
+            Some(KnownBad::YoungDisksFound) => false,
+            _ => plan.cluster.knows_founding && !kernel.losses.is_intact_founder(me, &shape),
+        };
+        let wall_ms = kernel.wall_ms(me);
+        let start = Start { started, temporary_incarnation, born, empty: opened.new, replaces, wall_ms };
         let maintenance = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
 
         let version = maintenance.machine().version();
@@ -231,9 +235,8 @@ impl Node {
         }
 
         let view = kernel.view_of(version, &ring_config);
-        let address = kernel.addresses[usize::from(me)];
         let requests = Requests::new(plan.cluster.durability);
-        let membership = membership::driver(me, address, identity, &shape, &store, &view, requests.settings.replica_us);
+        let membership = membership::driver(me, identity, &store, &view, requests.settings.replica_us, kernel);
         let mut node = Self {
             me,
             boot: process_number,
@@ -499,9 +502,9 @@ impl Node {
         self.is_quarantined
     }
 
-    /// Whether the node has a vote on the ring.
-    pub fn votes(&self) -> bool {
-        self.maintenance.machine().votes()
+    /// Whether the node's disk is verified and admitted.
+    pub fn may_vote(&self) -> bool {
+        self.maintenance.machine().may_vote()
     }
 
     /// What the node reports about the step under way.

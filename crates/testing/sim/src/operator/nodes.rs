@@ -50,6 +50,7 @@ pub struct Nodes {
     pub version: u64,
     pub replicas: Vec<Vec<PodId>>,
     pub members: BTreeSet<PodId>,
+    pub voters: Vec<PodId>,
     /// The members, and the nodes that join, leave or hand over.
     pub concerned: BTreeSet<PodId>,
     pub leavers: BTreeSet<PodId>,
@@ -156,6 +157,10 @@ impl Store for Nodes {
 
     fn members(&self) -> Vec<PodId> {
         self.members.iter().cloned().collect()
+    }
+
+    fn voters(&self) -> Vec<PodId> {
+        self.voters.clone()
     }
 
     fn concerns(&self, pod: &PodId) -> bool {

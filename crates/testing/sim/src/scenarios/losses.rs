@@ -142,3 +142,65 @@ pub fn borne(seed: u64, shape: &mut Rng) -> Plan {
     }
     plan
 }
+
+/// One of three zones loses all its disks, before, during or after a ring change. Zone 0 mostly has half of the
+/// members by then, or more.
+pub fn zone(seed: u64, shape: &mut Rng) -> Plan {
+    const SHAPES: &[(u8, &[Edit])] = &[
+        (4, &[]),
+        (4, &[Edit::Leave { node: 0 }]),
+        (4, &[Edit::Join { node: 4 }]),
+        (3, &[Edit::Join { node: 3 }]),
+        (5, &[Edit::Leave { node: 4 }]),
+        (4, &[Edit::Join { node: 6 }]),
+        (7, &[Edit::Leave { node: 4 }, Edit::Leave { node: 5 }]),
+    ];
+    let (founders, edits) = *shape.pick(SHAPES);
+    let nodes = if edits.contains(&Edit::Join { node: 6 }) { 7 } else { founders + 1 };
+    let mut plan = cluster(seed, shape, &[3], nodes, 0);
+    plan.cluster.zones = 3;
+    plan.cluster.spares = plan.cluster.nodes - founders;
+    plan.cluster.knows_founding = shape.permille(500);
+    plan.cluster.quorum_read_every_ms = 700;
+    let mut plan = with_buckets(plan, shape);
+
+    let rng = &mut faults(seed);
+    for (number, what) in (0..).zip(edits) {
+        edit(&mut plan, 4_000 + 3_000 * number, 1, *what);
+    }
+    let at = if rng.permille(400) { rng.between(3_500, 6_000) } else { rng.between(10_000, 14_000) };
+    let away_ms = *rng.pick(&[20, 2_000, 8_000]);
+    for node in (*rng.pick(&[0, 0, 0, 0, 1, 2])..plan.cluster.nodes).step_by(3) {
+        add(&mut plan, at + rng.below(100), away_ms + rng.below(away_ms), Fault::Wipe { node });
+    }
+    // A node that starts now has never heard of the lost zone.
+    if rng.permille(300) {
+        add(&mut plan, at + 1_000, 200, Fault::Crash { node: 1, power: false });
+    }
+    edit(&mut plan, at + rng.below(8_000), 2, Edit::CreateBucket { name: 0, last_write_wins: false });
+    plan
+}
+
+/// After a join, all founders but one lose their disks. They reach no other node for a while, and an administrator
+/// asks them for another change of the ring. They know when the cluster was founded.
+pub fn founders_alone(seed: u64, shape: &mut Rng) -> Plan {
+    let mut plan = cluster(seed, shape, &[1, 2, 3, 3], 5, 1);
+    plan.cluster.knows_founding = true;
+    plan.run_ms = 36_000;
+    let mut plan = with_buckets(plan, shape);
+    let rng = &mut faults(seed);
+    let spare = plan.cluster.nodes - 1;
+    let roles = rng.some_of(spare, spare.into());
+    let (survivor, lost) = (roles[0], &roles[1..]);
+    edit(&mut plan, 5_000, survivor, Edit::Join { node: spare });
+
+    let at = rng.between(7_000, 12_000);
+    let apart_ms = rng.between(8_000, 14_000);
+    add(&mut plan, at, apart_ms, cut(vec![survivor, spare], lost.to_vec(), true));
+    for node in lost.iter().copied() {
+        add(&mut plan, at, rng.between(20, 1_000), Fault::Wipe { node });
+    }
+    edit(&mut plan, at + rng.between(3_000, 7_000), lost[0], Edit::Leave { node: lost[1] });
+    edit(&mut plan, at + apart_ms + rng.between(2_000, 5_000), survivor, Edit::AcceptLoss);
+    plan
+}

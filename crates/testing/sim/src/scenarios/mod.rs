@@ -217,6 +217,11 @@ pub const ALL: &[Scenario] = &[
         plan: operator::replace,
     },
     Scenario {
+        name: "operator-zone",
+        about: "in Kubernetes: a zone loses all its machines and volumes",
+        plan: operator::zone,
+    },
+    Scenario {
         name: "operator-rollout",
         about: "in Kubernetes: pods are recreated, sometimes from a template that does not start",
         plan: operator::rollout,
@@ -372,6 +377,16 @@ pub const ALL: &[Scenario] = &[
         name: "loss-borne",
         about: "a zone's disks are lost, or all disks one after the other: nothing may be reported",
         plan: losses::borne,
+    },
+    Scenario {
+        name: "loss-zone",
+        about: "one of three zones loses all disks, also with half of the members: the cluster heals by itself",
+        plan: losses::zone,
+    },
+    Scenario {
+        name: "loss-founders-alone",
+        about: "most founders are emptied and reach no other node, while an administrator changes their ring",
+        plan: losses::founders_alone,
     },
     Scenario {
         name: "types-faults",

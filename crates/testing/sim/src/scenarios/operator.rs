@@ -137,6 +137,24 @@ pub fn replace(seed: u64, shape: &mut Rng) -> Plan {
     plan
 }
 
+/// A zone loses its machines and volumes. Mostly that is the zone with two of four nodes.
+pub fn zone(seed: u64, shape: &mut Rng) -> Plan {
+    let mut plan = in_kubernetes(seed, shape, 90_000, 1);
+    let mut rng = faults(seed);
+    let cluster = &mut plan.cluster;
+    cluster.zones = 3;
+    cluster.nodes = 9;
+    cluster.spares = cluster.nodes - *shape.pick(&[3, 4, 4, 4, 5, 7]);
+    cluster.knows_founding = true;
+    let at = rng.between(20_000, 30_000);
+    add_event(&mut plan, at, KubernetesEvent::LoseZone { node: *rng.pick(&[0, 0, 0, 1, 2]) });
+    if rng.permille(400) {
+        let delay_ms = rng.below(60_000);
+        operator_dies(&mut plan, &mut rng, at + delay_ms);
+    }
+    plan
+}
+
 /// Rolls out a new pod template, sometimes before all pods have the last one.
 pub fn rollout(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = in_kubernetes(seed, shape, 120_000, 1);

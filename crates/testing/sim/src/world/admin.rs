@@ -2,12 +2,10 @@
 //! another one.
 
 use dynamo_maintenance::ChangeError;
-use dynamo_ring::Partition;
 
 use super::{
     World,
     event::Event,
-    index_of,
     kernel::{Kernel, say},
 };
 use crate::{coverage::cover, edit::Edit};
@@ -72,7 +70,7 @@ impl Kernel {
         match &result {
             Ok(version) => {
                 cover!("admin.begun");
-                let voters = self.newest().walk(Partition(0));
+                let voters = &self.voters.nodes;
                 let others = voters.iter().filter(|voter| **voter != node && self.is_on(**voter)).count();
                 if voters.contains(&node) && 2 * others <= voters.len() {
                     cover!("ring.own_vote_needed");
@@ -121,14 +119,13 @@ impl Kernel {
         }
     }
 
-    /// A node finds no majority. That is a violation if it has reached most members for some time.
+    /// A node finds no majority. That is a violation if it has reached most voters for some time.
     fn check_no_majority(&mut self, node: u8) {
-        let members: Vec<u8> = self.newest().ring().members().iter().map(|member| index_of(member.id)).collect();
-        let reaches =
-            |member: &&u8| self.is_on(**member) && (**member == node || self.network.connected(node, **member));
-        let reached = members.iter().filter(reaches).count();
-        if self.calm_for(CALM_US) && !self.losses.has_lost_votes() && reached > members.len() / 2 {
-            let what = format!("node-{node} reaches {reached} of {} members, and finds no majority", members.len());
+        let voters = &self.voters.nodes;
+        let reaches = |voter: &&u8| self.is_on(**voter) && (**voter == node || self.network.connected(node, **voter));
+        let reached = voters.iter().filter(reaches).count();
+        if self.calm_for(CALM_US) && !self.losses.has_lost_votes() && reached > voters.len() / 2 {
+            let what = format!("node-{node} reaches {reached} of {} voters, and finds no majority", voters.len());
             self.report_violation("register", what);
         }
     }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     api_client::ApiClients,
-    check::{Buckets, Distance, Losses, Seals, types::TypedKey},
+    check::{Buckets, Distance, Losses, Seals, Voters, types::TypedKey},
     coverage::cover,
     fault::Fault,
     history::{History, Violation, WriteId, void_guarantees},
@@ -87,6 +87,8 @@ pub struct Kernel {
     pub buckets: Buckets,
     pub seals: Seals,
     pub losses: Losses,
+    /// The voters of the newest version.
+    pub voters: Voters,
     /// For each partition: the last epoch in which a leader has handed it over.
     pub handed_over: BTreeMap<u16, u64>,
     pub distance: Distance,
@@ -113,6 +115,7 @@ impl Kernel {
             now: 0,
             table_clients: TableClients::new(shape.plan.seed),
             api_clients: ApiClients::new(shape.plan.seed),
+            voters: Voters::of_first(&shape.ring),
             shape,
             network,
             history: History::default(),
@@ -153,7 +156,7 @@ impl Kernel {
         }
 
         // A register that has lost most of its voters may forget a value.
-        if self.losses.lost_majority_of(known.walk(dynamo_ring::Partition(0))) {
+        if self.losses.may_have_forked(&known, &self.shape) {
             cover!("loss.version_forgotten");
         } else {
             self.report_violation("ring", format!("there are two values of version {version} of the register"));
@@ -174,7 +177,7 @@ impl Kernel {
         let other = self.views.values().find(|other| other.epoch() == view.epoch() && other.ring() != view.ring());
         match other {
             // So may emptied founders that have attested each other.
-            Some(other) if self.losses.lost_majority_of(other.walk(dynamo_ring::Partition(0))) => {
+            Some(other) if self.losses.may_have_forked(other, &self.shape) => {
                 cover!("loss.epoch_forgotten");
                 self.forget_rings_beside(&view);
             }
@@ -228,13 +231,13 @@ impl Kernel {
             cover!("ring.life_admitted");
         }
         let Some(change) = old.change() else { return };
-        if change.cancelled && new.voters().iter().any(|voter| old.voter(voter.id).is_none()) {
+        if change.cancelled && new.member_disks().iter().any(|voter| old.disk_of(voter.id).is_none()) {
             cover!("ring.leaver_returned");
         }
         let Some(same) = new.change().filter(|same| same.id == change.id && view.epoch() == before.epoch()) else {
             return;
         };
-        if new.voters() != old.voters() {
+        if new.member_disks() != old.member_disks() {
             cover!("ring.admitted_in_change");
         } else if same.incarnations != change.incarnations {
             cover!("ring.joiner_replaced");
@@ -318,7 +321,7 @@ impl Kernel {
     pub fn disturbed(&mut self, fault: &Fault, begins: bool) {
         self.changed();
         self.seals.fault(begins, self.now);
-        self.losses.fault(begins);
+        self.losses.fault(begins, self.now);
 
         // During a crash or a lasting cut it is still clear which nodes can be reached.
         let steady = matches!(fault, Fault::Crash { .. } | Fault::Cut { flap_ms: 0, .. });

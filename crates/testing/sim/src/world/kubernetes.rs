@@ -178,6 +178,7 @@ impl World {
             nodes.replicas =
                 newest.ring().partitions().iter().map(|partition| pods(newest.replicas(partition))).collect();
             nodes.members = newest.ring().members().iter().map(|member| shape.pod(index_of(member.id))).collect();
+            nodes.voters = pods(&self.kernel.voters.nodes);
             nodes.leavers = ring_config.leavers().iter().map(|id| shape.pod(index_of(*id))).collect();
             nodes.quiet = ring_config.change().is_none() && ring_config.leavers().is_empty();
             let moving = ring_config
@@ -506,6 +507,12 @@ fn perform(world: &mut model::World<Nodes>, event: &KubernetesEvent, shape: &Sha
         KubernetesEvent::LoseMachine { node } if has_no_hints && world.may_lose_a_disk(&pod(node)) => {
             world.lose_machine(&pod(node))
         }
+        KubernetesEvent::LoseZone { node } if has_no_hints && world.is_settled().is_ok() => {
+            cover!("operator.zone_lost");
+            let zone = zone_letter(node % shape.plan.cluster.zones).to_string();
+            world.lose_zone(&zone);
+            world.add_machines(&zone);
+        }
         KubernetesEvent::ScaleByHand { node } => world.scale_by_hand(&pod(node)),
         KubernetesEvent::EditByHand { node } => world.edit_by_hand(&pod(node)),
         KubernetesEvent::OperatorDies { operator, for_s } => world.dies((*operator).into(), (*for_s).into()),
@@ -516,7 +523,9 @@ fn perform(world: &mut model::World<Nodes>, event: &KubernetesEvent, shape: &Sha
             world.operator_faults.rough = true;
             world.operator_faults.until = now + u64::from(*for_s);
         }
-        KubernetesEvent::DeleteClaim { .. } | KubernetesEvent::LoseMachine { .. } => {}
+        KubernetesEvent::DeleteClaim { .. }
+        | KubernetesEvent::LoseMachine { .. }
+        | KubernetesEvent::LoseZone { .. } => {}
     }
 }
 

@@ -7,7 +7,12 @@ use dynamo_version::SiblingSet;
 use smallvec::SmallVec;
 
 use super::World;
-use crate::{coverage::cover, history::Violation, node::Node, world::id_of};
+use crate::{
+    coverage::cover,
+    history::Violation,
+    node::Node,
+    world::{id_of, index_of},
+};
 
 /// How often this is checked, microseconds.
 const STEP_US: u64 = 250_000;
@@ -111,8 +116,8 @@ impl World {
             if node.is_quarantined() {
                 return Some(format!("node-{number}'s disk is in doubt"));
             }
-            if !node.votes() {
-                return Some(format!("node-{number} has no vote on the ring"));
+            if !node.may_vote() {
+                return Some(format!("node-{number} has a disk that is not admitted"));
             }
         }
         if !node.believes_all_up(present) {
@@ -130,6 +135,11 @@ impl World {
         };
         if network.streams().any(|stream| leads_to_ended_process(&stream)) {
             return Some("a stream is open to a node's former life".into());
+        }
+
+        let has_all_members = newest.ring().members().iter().all(|member| !self.is_away(index_of(member.id)));
+        if let Some(zone) = self.kernel.voters.ruling_zone.as_ref().filter(|_| has_all_members) {
+            return Some(format!("{zone} has half of the voters"));
         }
 
         let has_table = self.kernel.shape.plan.table.is_some();

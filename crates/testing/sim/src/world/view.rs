@@ -45,6 +45,12 @@ impl View {
         self.replicas(partition).contains(&node)
     }
 
+    /// The two groups of which one votes on the next version: all members, and those that should.
+    pub fn possible_voters(&self) -> [Vec<u8>; 2] {
+        let groups = [self.ring_config.member_disks(), self.ring_config.balanced_voters()];
+        groups.map(|disks| disks.iter().map(|disk| index_of(disk.id)).collect())
+    }
+
     pub fn is_member(&self, node: u8) -> bool {
         self.ring().members().iter().any(|member| index_of(member.id) == node)
     }

@@ -36,7 +36,8 @@ impl Admission {
             Some(incarnation) => {
                 // The other voters may be emptied founders, which have not heard yet what this node has heard. Their
                 // votes end in a moment, but an admission would stay. The wait has an end, because no founder is known
-                // to be intact while another one has never started.
+                // to be intact while another one has never started. Only a cluster without `cluster.founded_ms` relies
+                // on this wait: with it, emptied founders have no votes while a founder remembers their first disks.
                 let ready_since = *self.ready_since.get_or_insert(now);
                 if !voters_are_intact && now < ready_since.saturating_add(INTACT_WAIT_US) {
                     return None;

@@ -65,7 +65,7 @@ pub enum BucketError {
     Full,
     /// The ring configuration has no buckets yet, and the cluster is not new.
     NotImported,
-    /// No majority of the members has voted.
+    /// No majority of the voters has answered.
     NoMajority,
     /// This node can't propose, for this reason.
     Unable(String),
@@ -314,7 +314,7 @@ impl BucketChanges {
 
 /// Without a majority that answers, a request is refused before any proposal. So it is certain that nothing changes.
 fn has_majority(node: &NodeView, peers: &Peers) -> bool {
-    let members = node.ring_config.ring().members();
-    let alive = members.iter().filter(|member| member.id == node.me || peers.reachable().contains(&member.id));
-    2 * alive.count() > members.len()
+    let voters = node.known.voters();
+    let alive = voters.iter().filter(|voter| voter.id == node.me || peers.reachable().contains(&voter.id));
+    2 * alive.count() > voters.len()
 }

@@ -9,6 +9,7 @@
 //! | `spread` | pushes and pulls chosen values |
 //! | `adoption` | fences, and stores a chosen value before the node uses it |
 //! | `admission` | gives an emptied disk its vote back |
+//! | `voters` | chooses the members that vote |
 //! | `buckets` | creates and deletes buckets |
 
 pub(crate) mod admission;
@@ -17,3 +18,4 @@ pub(crate) mod buckets;
 mod quorum_read;
 pub mod registry;
 pub(crate) mod spread;
+pub(crate) mod voters;

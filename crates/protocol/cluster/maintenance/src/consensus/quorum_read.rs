@@ -126,7 +126,7 @@ impl PendingRead {
             }
             ReadOutcome::Waiting { answered, needed, of } => {
                 format!(
-                    "{answered} of {of} members answered, and {needed} are needed: what this node knows of the ring \
+                    "{answered} of {of} voters answered, and {needed} are needed: what this node knows of the ring \
                      may be old"
                 )
             }

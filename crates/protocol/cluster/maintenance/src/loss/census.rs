@@ -54,6 +54,8 @@ impl DiskReport {
 /// The reports of one round, with this node's own. All these disks existed when the round began.
 pub(super) struct Census<'a> {
     pub config: &'a RingConfig,
+    /// The voters of the register's value that has this configuration.
+    pub voters: &'a [Voter],
     pub reports: &'a BTreeMap<NodeId, DiskReport>,
 }
 
@@ -87,26 +89,27 @@ impl Census<'_> {
         (disks.len() >= self.majority()).then_some(disks)
     }
 
-    /// Case 2: the replaced disks without a vote, if they are so many that the other members are no majority.
+    /// Case 2: the replaced disks of all members that are not admitted, if half of the voters or more are among them.
     pub fn lost_voters(&self) -> Option<Vec<DiskId>> {
-        let voters = self.config.voters();
-        let lost = voters.iter().filter_map(|voter| {
-            let report = self.reports.get(&voter.id)?;
+        let replacement = |recorded: &Voter| {
+            let report = self.reports.get(&recorded.id)?;
             let replaced = matches!(report.provenance, Provenance::Refilling | Provenance::Refilled);
-            (replaced && report.voter != voter.incarnation)
-                .then_some(DiskId { node: voter.id, incarnation: report.incarnation })
-        });
-        let disks: Vec<DiskId> = lost.collect();
-        (2 * disks.len() >= voters.len()).then_some(disks)
+            (replaced && report.voter != recorded.incarnation)
+                .then_some(DiskId { node: recorded.id, incarnation: report.incarnation })
+        };
+        if 2 * self.voters.iter().filter_map(replacement).count() < self.voters.len() {
+            return None;
+        }
+        // A recovery needs the promise of each member, so it has to admit the disks of non-voters too.
+        Some(self.config.member_disks().iter().filter_map(replacement).collect())
     }
 
     /// Whether most voters have answered from intact disks.
     pub fn has_intact_majority(&self) -> bool {
-        let voters = self.config.voters();
         let is_intact = |voter: &&Voter| {
             self.reports.get(&voter.id).is_some_and(|report| report.is_intact() && report.voter == voter.incarnation)
         };
-        2 * voters.iter().filter(is_intact).count() > voters.len()
+        2 * self.voters.iter().filter(is_intact).count() > self.voters.len()
     }
 
     /// What the ledger has to record. The replicas in the `earlier` ring configurations count, too.
@@ -118,7 +121,7 @@ impl Census<'_> {
         let mut found = BTreeMap::new();
         let blank = Entry { noticed_ms: now_ms, ..Entry::default() };
         for config in earlier.chain([self.config]) {
-            let census = Census { config, reports: self.reports };
+            let census = Census { config, ..*self };
             for partition in config.ring().partitions().iter() {
                 for disk in census.lost_replicas(partition).into_iter().flatten() {
                     found.entry(disk).or_insert_with(|| blank.clone()).partitions.push(partition.0);

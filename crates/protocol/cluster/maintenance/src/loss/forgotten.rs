@@ -39,13 +39,13 @@ impl Forgotten {
 /// Whether a `later` configuration can't follow from this node's. Along one chain, a member stays a member, or is
 /// listed as gone. A founder may go unlisted, because no node has to know its incarnation.
 pub(crate) fn is_on_other_chain(node: &NodeView, later: &RingConfig) -> bool {
-    node.ring_config.voter(node.me).is_some_and(|disk| disk.incarnation != 0 && !later.remembers(disk))
+    node.ring_config.disk_of(node.me).is_some_and(|disk| disk.incarnation != 0 && !later.remembers(disk))
 }
 
 /// Whether this node's disk may hold something of a ring that the `recovered` one does not follow from.
 fn is_forgotten(node: &NodeView, recovered: &RingConfig) -> bool {
     let config = &node.ring_config;
-    let voter = config.voter(node.me);
+    let voter = config.disk_of(node.me);
     let disk = voter.unwrap_or(Voter { id: node.me, incarnation: node.incarnation });
 
     // The disk matters if it is a member's, takes part in a change that the recovery has dropped, or has a later epoch.
@@ -64,7 +64,7 @@ fn lost_partitions(node: &NodeView, recovered: &RingConfig) -> Vec<u16> {
     let ring = node.ring_config.ring();
     let is_lost = |partition: &Partition| {
         let replicas = ring.preference_list(*partition);
-        let lost = replicas.iter().filter(|id| config.voter(**id) != recovered.voter(**id)).count();
+        let lost = replicas.iter().filter(|id| config.disk_of(**id) != recovered.disk_of(**id)).count();
         replicas.contains(&node.me) && 2 * lost > replicas.len()
     };
     ring.partitions().iter().filter(is_lost).map(|partition| partition.0).collect()

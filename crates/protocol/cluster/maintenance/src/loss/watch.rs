@@ -209,7 +209,7 @@ impl LossWatch {
     pub(crate) fn on_next_ring(&mut self, node: &NodeView, next: &Ring, now: u64, out: &mut Outbox) {
         let config = &node.ring_config;
         let replaced = matches!(self.stored.provenance, Provenance::Refilling | Provenance::Refilled);
-        let admitted = config.voter(node.me).is_some_and(|voter| voter.incarnation == node.incarnation);
+        let admitted = config.disk_of(node.me).is_some_and(|voter| voter.incarnation == node.incarnation);
         if !replaced || admitted || !config.has_tables() {
             return;
         }
@@ -268,7 +268,7 @@ impl LossWatch {
         let config = &node.ring_config;
         if matches!(self.stored.provenance, Provenance::Original | Provenance::Refilled) {
             self.served.clear();
-        } else if config.has_tables() && config.voter(node.me).is_some() {
+        } else if config.has_tables() && config.disk_of(node.me).is_some() {
             self.served.entry(config.ring().epoch()).or_insert_with(|| config.clone());
         }
     }
@@ -395,11 +395,11 @@ impl LossWatch {
 
     fn next_provenance(&self, node: &NodeView, facts: &DiskFacts<'_>) -> Provenance {
         let replaced = self.had_other || facts.registry.to_admit().is_some();
-        match (self.stored.provenance, node.ring_config.voter(node.me)) {
+        match (self.stored.provenance, node.ring_config.disk_of(node.me)) {
             // A node that joins again under its old name owes nothing.
             (Provenance::Refilling, None) => Provenance::Unknown,
             (known @ (Provenance::Refilling | Provenance::Refilled), _) | (known, None) => known,
-            // The register has this very disk as the member's voter.
+            // The register has this very disk as the member's.
             (_, Some(voter)) if voter.incarnation == node.incarnation => Provenance::Original,
             _ if replaced => Provenance::Refilling,
             // No member remembers another disk of this node.
@@ -474,7 +474,7 @@ impl LossWatch {
         }
 
         reports.insert(node.me, self.report(node, facts));
-        let census = Census { config: &node.ring_config, reports: &reports };
+        let census = Census { config: &node.ring_config, voters: node.known.voters(), reports: &reports };
         self.has_intact_majority = census.has_intact_majority();
         if census.is_current(version) {
             self.was_current = true;

@@ -8,7 +8,7 @@ use dynamo_gossip::Founding;
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 
 use crate::{
-    BucketChange, TableReport,
+    BucketChange, TableReport, VoterSupport,
     consensus::spread,
     effect::{Effect, Effects, StoreDone},
     input::DriverContext,
@@ -58,6 +58,7 @@ impl Maintenance {
         self.release.ask_to_be_released(&self.view(), &self.handed_off, context, &mut self.outbox);
         let renewal = self.adoption.recover_fenced_ring(&self.view(), context.now);
         self.propose_own(renewal, context);
+        self.review_voters(context);
         self.bucket_changes.poll(&self.view(), &self.peers, &mut self.outbox);
 
         self.advance(context);
@@ -95,7 +96,11 @@ impl Maintenance {
             }
             MaintenanceRequest::Boot(started) => self.rollback.on_peer_boot(from, call, started, &mut self.outbox),
             MaintenanceRequest::Vote(request) => self.registry.on_vote(call, request, &mut out),
-            MaintenanceRequest::Attest { incarnation } => self.registry.on_attest(from, call, incarnation, &mut out),
+            MaintenanceRequest::Attest { incarnation } => {
+                // A founder stops asking once it is attested, so only its boots may have told this node its first disk.
+                let first = self.rollback.other_incarnation(from, incarnation).unwrap_or(incarnation);
+                self.registry.on_attest(from, call, first, &mut out)
+            }
             MaintenanceRequest::Pull { version } => {
                 let newer = (self.version() > version).then(|| self.known().clone());
                 self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Newer(newer) });
@@ -320,6 +325,11 @@ impl Maintenance {
     /// Gossip says whether the first change founds a new cluster.
     pub fn on_founding(&mut self, founding: Founding) {
         self.founding = founding;
+    }
+
+    /// Gossip says whether the members' releases allow members without a vote.
+    pub fn on_voter_support(&mut self, support: VoterSupport) {
+        self.voter_choice.set_support(support);
     }
 
     /// Asks whether the ring that this node has adopted is the newest. [`Effect::QuorumRead`] tells the result within

@@ -24,6 +24,7 @@ use crate::{
         buckets::BucketChanges,
         registry::{self, Registry},
         spread::Spread,
+        voters::VoterChoice,
     },
     loss::{LossWatch, Provenance},
     outbox::Outbox,
@@ -67,6 +68,7 @@ pub struct Maintenance {
     adoption: Adoption,
     spread: Spread,
     admission: Admission,
+    voter_choice: VoterChoice,
     bucket_changes: BucketChanges,
     founding: Founding,
 
@@ -120,6 +122,7 @@ impl Maintenance {
             adoption: Adoption::new(&kept.fences),
             spread: Spread::default(),
             admission: Admission::default(),
+            voter_choice: VoterChoice::default(),
             bucket_changes: BucketChanges::default(),
             founding: Founding::default(),
             change_driver: ChangeDriver::new(&settings),
@@ -151,6 +154,7 @@ impl Maintenance {
         self.rollback = RollbackDetector::new(started, found, now)?;
         self.quarantine = Quarantine::of(started.incarnation, found.empty, found.clear, now);
         self.losses = LossWatch::new(self.me, started.incarnation, found, now)?;
+        self.registry.set_younger_than_cluster(found.replaces);
         self.update_vote();
         Ok(())
     }
@@ -162,6 +166,7 @@ impl Maintenance {
             incarnation: self.incarnation,
             version: self.version(),
             ring_config: self.ring_config().clone(),
+            known: self.known().clone(),
             adopting: self.adoption.is_busy(),
             proposing: self.registry.is_changing(),
             verified: self.rollback.is_verified(),
@@ -173,9 +178,9 @@ impl Maintenance {
     fn assert_invariants(&self) {
         let is_verified = self.rollback.is_verified();
         assert!(is_verified || !self.mints(), "only a verified disk mints under its incarnation");
-        assert!(is_verified || !self.votes(), "only a verified disk votes");
+        assert!(is_verified || !self.may_vote(), "only a verified disk votes");
         assert!(!is_verified || self.superseded().is_none(), "an old copy is never verified again");
-        assert!(!self.is_to_be_emptied() || !self.votes(), "a disk that has to be emptied does not vote");
+        assert!(!self.is_to_be_emptied() || !self.may_vote(), "a disk that has to be emptied does not vote");
     }
 
     /// The version of the register that this node knows.
@@ -193,9 +198,17 @@ impl Maintenance {
         self.registry.known()
     }
 
-    /// Whether this node's disk has a vote.
-    pub fn votes(&self) -> bool {
-        self.registry.votes()
+    /// Whether this node's disk is verified and admitted. It then votes, unless it is one of the
+    /// [non-voters](Maintenance::non_voters).
+    pub fn may_vote(&self) -> bool {
+        self.registry.may_vote()
+    }
+
+    /// The members that the present version does not name as voters.
+    pub fn non_voters(&self) -> impl Iterator<Item = NodeId> {
+        let voters = self.known().voters();
+        let members = self.ring_config().ring().members().iter().map(|member| member.id);
+        members.filter(|id| voters.binary_search_by_key(id, |voter| voter.id).is_err())
     }
 
     /// Handed-off partitions: this node has records of them and is no replica of them.
@@ -215,9 +228,19 @@ impl Maintenance {
     }
 
     /// How many of this node's partitions are not filled yet. It stays at 1 or more until a replaced disk counts as
-    /// refilled, because losing another disk before that may lose writes.
+    /// refilled and is admitted. Losing another disk before that may lose writes, or the register's majority.
     pub fn refilling(&self) -> usize {
-        self.completeness.refilling().max((self.provenance() == Provenance::Refilling).into())
+        let is_recovering = self.provenance() == Provenance::Refilling || self.awaits_admission();
+        self.completeness.refilling().max(is_recovering.into())
+    }
+
+    /// Whether this member's disk may be a replacement that is not admitted yet. That is no longer worth waiting for
+    /// once the majority is lost: the possible loss then says what to do.
+    fn awaits_admission(&self) -> bool {
+        self.provenance() != Provenance::Original
+            && !self.registry.is_admitted()
+            && self.ring_config().ring().member(self.me).is_some()
+            && !self.losses.open().is_some_and(|loss| loss.ring)
     }
 
     /// How far the present step has come, from what the nodes reported. `None` if there is no step.

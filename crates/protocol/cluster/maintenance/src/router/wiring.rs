@@ -8,7 +8,7 @@ use crate::{
     consensus::{adoption::Learning, registry::RegistryEffect, spread},
     effect::{ChangeError, Effect, StoreRequest},
     input::DriverContext,
-    loss::is_on_other_chain,
+    loss::{Provenance, is_on_other_chain},
     message::{MaintenanceRequest, MaintenanceResponse},
     outbox::{PendingIo, PendingRequest},
     repair::{
@@ -84,9 +84,20 @@ impl Maintenance {
             Err(_) => ring_config,
         };
 
+        let voters = self.voter_choice.voters(&self.view(), &ring_config);
         let mut out = Vec::new();
-        self.registry.change(request, expected, ring_config, context.now, &mut out);
+        self.registry.change(request, expected, ring_config, voters, context.now, &mut out);
         self.carry_out_registry(out, context);
+    }
+
+    /// Proposes other voters if that is due. Only a node that is sure of its past does, because emptied founders that
+    /// attest each other must not begin a second chain of values by themselves.
+    pub(super) fn review_voters(&mut self, context: &DriverContext<'_>) {
+        let is_intact = matches!(self.provenance(), Provenance::Original | Provenance::Refilled);
+        if is_intact && self.may_vote() && self.losses.open().is_none() {
+            let proposal = self.voter_choice.proposal(&self.view(), &self.peers, context.now);
+            self.propose_own(proposal, context);
+        }
     }
 
     /// The first change of a new cluster also founds it, whatever that change is.

@@ -85,6 +85,6 @@ fn retired(ring_config: &RingConfig) -> Arc<[(u128, u64)]> {
     let incarnations = ring_config
         .gone()
         .iter()
-        .filter(|gone| ring_config.voter(gone.id).is_none_or(|voter| voter.incarnation != gone.incarnation));
+        .filter(|gone| ring_config.disk_of(gone.id).is_none_or(|voter| voter.incarnation != gone.incarnation));
     incarnations.map(|gone| (gone.id.0, gone.incarnation)).collect()
 }

@@ -14,4 +14,5 @@ mod step_tracker;
 mod store;
 mod throttle;
 mod tombstones;
+mod voters;
 mod world;

@@ -18,7 +18,9 @@ fn opened(seed: u64, nodes: u128) -> World {
 fn all_clear(world: &World) -> bool {
     let members = world.newest().ring().members().to_vec();
     members.iter().all(|member| {
-        world.maintenance(member.id.0).is_some_and(|maintenance| !maintenance.is_quarantined() && maintenance.votes())
+        world
+            .maintenance(member.id.0)
+            .is_some_and(|maintenance| !maintenance.is_quarantined() && maintenance.may_vote())
     })
 }
 
@@ -141,7 +143,7 @@ fn a_quarantined_node_makes_no_promise_and_serves_no_records() {
     world.run_until(30 * S, "it is found out", |world| !world.superseded.is_empty());
     world.run_for(20 * S);
     let maintenance = world.maintenance(2).unwrap();
-    assert!(maintenance.is_verified() && maintenance.is_quarantined() && !maintenance.votes());
+    assert!(maintenance.is_verified() && maintenance.is_quarantined() && !maintenance.may_vote());
     let lacks = |world: &World| world.maintenance(1).unwrap().collecting().statistics.rounds;
     assert_eq!(lacks(&world), 0);
     world.cut.clear();

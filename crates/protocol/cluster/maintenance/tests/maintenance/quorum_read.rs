@@ -74,7 +74,7 @@ fn a_partitioned_node_fails_its_quorum_read_and_catches_up_later() {
     let (result, took) = quorum_read(&mut world, 5, 1);
     assert_eq!(
         result.unwrap_err(),
-        "1 of 5 members answered, and 3 are needed: what this node knows of the ring may be old"
+        "1 of 5 voters answered, and 3 are needed: what this node knows of the ring may be old"
     );
     assert!((2 * S..2200 * MS).contains(&took), "{took}");
     world.change(1, 7, |ring_config, _| Some(ring_config.renew()));

@@ -11,9 +11,25 @@ use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 const S: u64 = 1_000_000;
 
 fn first(nodes: u128) -> RingConfig {
-    let member = |id: u128| Member { id: NodeId(id), name: format!("n{id}"), zone: "z".into(), weight: 1 };
-    let members = (1..=nodes).map(member).collect();
+    first_in_zones(&"z".repeat(nodes as usize))
+}
+
+/// One founder for each letter, which is its zone.
+fn first_in_zones(zones: &str) -> RingConfig {
+    let member =
+        |(id, zone): (u128, char)| Member { id: NodeId(id), name: format!("n{id}"), zone: zone.into(), weight: 1 };
+    let members = (1..).zip(zones.chars()).map(member).collect();
     RingConfig::first(Ring::bootstrap(3, PartitionCount::try_from(8).unwrap(), members).unwrap())
+}
+
+/// How many of the other founders have attested the first one, in order, when it takes its vote.
+fn attestations_needed(mut registry: Registry) -> Option<usize> {
+    let others = Vec::from_iter(registry.ring_config().member_disks().into_iter().skip(1));
+    let last = others.iter().position(|other| {
+        effects(|effects| registry.on_attested(other.id, 70, effects));
+        registry.may_vote()
+    });
+    last.map(|last| last + 1)
 }
 
 fn registry(nodes: u128, kept: &StoredRegister) -> Registry {
@@ -49,21 +65,21 @@ fn a_first_member_votes_once_a_majority_of_the_others_noted_its_disk_first() {
     let mut registry = registry(5, &StoredRegister::default());
     let asked = effects(|effects| registry.on_time(S, 1, effects));
     let asked: Vec<_> = asked.iter().filter(|effect| matches!(effect, RegistryEffect::Attest(_))).collect();
-    assert_eq!((asked.len(), registry.votes()), (4, false));
+    assert_eq!((asked.len(), registry.may_vote()), (4, false));
     for id in [2, 3] {
         let emitted = effects(|effects| registry.on_attested(NodeId(id), 70, effects));
-        assert!(emitted.is_empty() && !registry.votes());
+        assert!(emitted.is_empty() && !registry.may_vote());
     }
     // Two responses of one node count as one.
     effects(|effects| registry.on_attested(NodeId(3), 70, effects));
     effects(|effects| registry.on_attested(NodeId(99), 70, effects));
-    assert!(!registry.votes());
+    assert!(!registry.may_vote());
     let emitted = effects(|effects| registry.on_attested(NodeId(4), 70, effects));
-    assert!(registry.votes());
+    assert!(registry.may_vote());
     // The node finds this on its disk after a restart.
     let incarnations = put(&emitted, INCARNATIONS_KEY).map(|(_, value)| value);
     let again = self::registry(5, &StoredRegister { incarnations, ..StoredRegister::default() });
-    assert!(again.votes() && again.to_admit().is_none());
+    assert!(again.may_vote() && again.to_admit().is_none());
 }
 
 #[test]
@@ -75,9 +91,9 @@ fn a_new_incarnation_of_a_disk_has_neither_the_vote_nor_the_promises_of_the_old_
     let state =
         put(&effects(|effects| old.on_vote(1, prepare(FOUNDER, 9), effects)), STATE_KEY).map(|(_, value)| value);
     let kept = StoredRegister { incarnations, state, ..StoredRegister::default() };
-    assert!(registry(3, &kept).votes());
+    assert!(registry(3, &kept).may_vote());
     let mut new = Registry::new(NodeId(1), 71, &first(3), &kept).unwrap();
-    assert!(!new.votes());
+    assert!(!new.may_vote());
     // The nodes that noted the old incarnation say so, and the new one has to be admitted.
     effects(|effects| new.on_attested(NodeId(2), 70, effects));
     assert_eq!((new.first_incarnation(), new.to_admit()), (Some(70), Some(71)));
@@ -101,7 +117,7 @@ fn a_later_incarnation_never_votes_as_the_first_and_asks_to_be_admitted() {
     effects(|effects| registry.on_attested(NodeId(2), 70, effects));
     effects(|effects| registry.on_attested(NodeId(3), 69, effects));
     effects(|effects| registry.on_attested(NodeId(2), 70, effects));
-    assert!(!registry.votes());
+    assert!(!registry.may_vote());
     assert_eq!((registry.to_admit(), registry.first_incarnation()), (Some(70), Some(69)));
     let emitted = effects(|effects| registry.on_vote(5, prepare(FOUNDER, 3), effects));
     let [RegistryEffect::Voted { call: 5, reply }] = &emitted[..] else { panic!("{emitted:?}") };
@@ -114,11 +130,11 @@ fn an_objection_that_comes_after_the_majority_takes_the_vote_away() {
     for id in [2, 3, 4] {
         effects(|effects| registry.on_attested(NodeId(id), 70, effects));
     }
-    assert!(registry.votes());
+    assert!(registry.may_vote());
     let emitted = effects(|effects| registry.on_attested(NodeId(5), 69, effects));
-    assert_eq!((registry.votes(), registry.to_admit()), (false, Some(70)));
+    assert_eq!((registry.may_vote(), registry.to_admit()), (false, Some(70)));
     let incarnations = put(&emitted, INCARNATIONS_KEY).map(|(_, value)| value);
-    assert!(!self::registry(5, &StoredRegister { incarnations, ..StoredRegister::default() }).votes());
+    assert!(!self::registry(5, &StoredRegister { incarnations, ..StoredRegister::default() }).may_vote());
 }
 
 #[test]
@@ -139,10 +155,25 @@ fn a_node_notes_one_incarnation_of_another_and_says_so_once_its_disk_does() {
 }
 
 #[test]
+fn one_of_three_zones_cannot_attest_its_own_disks() {
+    let needed = |zones| {
+        attestations_needed(Registry::new(NodeId(1), 70, &first_in_zones(zones), &StoredRegister::default()).unwrap())
+    };
+    assert_eq!(["aaaabc", "aaaabb", "abcaaa"].map(needed), [Some(4), Some(3), Some(3)]);
+}
+
+#[test]
+fn a_disk_that_is_younger_than_its_cluster_needs_the_attestation_of_each_founder() {
+    let mut registry = registry(5, &StoredRegister::default());
+    registry.set_younger_than_cluster(true);
+    assert_eq!(attestations_needed(registry), Some(4));
+}
+
+#[test]
 fn a_single_node_needs_no_attestation() {
     let mut registry = registry(1, &StoredRegister::default());
     effects(|effects| registry.on_time(S, 1, effects));
-    assert!(registry.votes());
+    assert!(registry.may_vote());
 }
 
 #[test]
@@ -165,12 +196,13 @@ fn a_promise_is_sent_only_once_it_is_durable() {
 fn a_change_ends_with_a_reason_when_the_disk_or_the_others_fail() {
     let mut registry = registry(3, &StoredRegister::default());
     let ring_config = first(3).admit(NodeId(2), None, 9).unwrap();
-    let emitted = effects(|effects| registry.change(4, 1, ring_config.clone(), S, effects));
+    let voters = ring_config.member_disks();
+    let emitted = effects(|effects| registry.change(4, 1, ring_config.clone(), voters.clone(), S, effects));
     let (write, _) = put(&emitted, STATE_KEY).unwrap();
     let emitted = effects(|effects| registry.on_stored(write, false, S, effects));
     assert!(matches!(&emitted[..], [RegistryEffect::Done { request: 4, result: Err(ChangeError::Unable(_)) }]));
     // No voter answers.
-    let emitted = effects(|effects| registry.change(5, 1, ring_config, S, effects));
+    let emitted = effects(|effects| registry.change(5, 1, ring_config, voters, S, effects));
     let (mut write, _) = put(&emitted, STATE_KEY).unwrap();
     for second in 1..40 {
         let mut emitted = effects(|effects| registry.on_stored(write, true, second * S, effects));

@@ -15,7 +15,7 @@ fn a_founded_cluster_votes_and_is_complete() {
     let mut world = World::new(1, 3);
     world.run_until(10 * S, "all vote and are complete", |world| {
         (1..=3).all(|number| {
-            world.maintenance(number).is_some_and(|maintenance| maintenance.votes() && maintenance.refilling() == 0)
+            world.maintenance(number).is_some_and(|maintenance| maintenance.may_vote() && maintenance.refilling() == 0)
         })
     });
     world.run_for(S);
@@ -38,7 +38,7 @@ fn a_node_joins_in_steps_and_the_old_replicas_delete_what_they_handed_off() {
     assert_eq!(world.newest().ring().epoch(), 1 + steps);
     world.run_for(2 * S);
     world.check_nothing_lost();
-    assert!(world.maintenance(5).is_some_and(|maintenance| maintenance.votes()));
+    assert!(world.maintenance(5).is_some_and(|maintenance| maintenance.may_vote()));
 }
 
 #[long]
@@ -173,7 +173,7 @@ fn a_loss_that_was_accepted_is_not_waited_for() {
         world.settled() && world.newest().ring().member(id(4)).is_none()
     });
     world.run_until(20 * S, "the empty disk was filled, and votes again", |world| {
-        world.settled() && world.maintenance(2).is_some_and(dynamo_maintenance::Maintenance::votes)
+        world.settled() && world.maintenance(2).is_some_and(dynamo_maintenance::Maintenance::may_vote)
     });
 }
 
@@ -255,14 +255,31 @@ fn an_emptied_disk_is_filled_and_votes_again_under_its_new_incarnation() {
     world.run_for(3 * S);
     world.wipe(2, S);
     world.run_for(S + S / 400);
-    assert!(world.maintenance(2).is_some_and(|maintenance| !maintenance.votes() && maintenance.refilling() > 0));
+    assert!(world.maintenance(2).is_some_and(|maintenance| !maintenance.may_vote() && maintenance.refilling() > 0));
     world.run_until(60 * S, "it is complete and votes", |world| {
         world.settled()
-            && world.maintenance(2).is_some_and(|maintenance| maintenance.votes() && maintenance.refilling() == 0)
+            && world.maintenance(2).is_some_and(|maintenance| maintenance.may_vote() && maintenance.refilling() == 0)
     });
     assert_eq!(world.newest().gone().len(), 1);
     world.run_for(S);
     world.check_nothing_lost();
+}
+
+#[test]
+fn an_emptied_disk_counts_as_being_filled_until_it_is_admitted() {
+    for seed in 0..5 {
+        let mut world = World::new(seed, 3);
+        world.clients = false;
+        world.run_for(3 * S);
+        // On a slow network the admission takes longer than the search for losses.
+        world.faults = Weather { lost_percent: 0, slow_us: 150_000 };
+        world.wipe(2, S);
+        world.run_for(S + S / 400);
+        world.run_until(60 * S, "it reports nothing to fill", |world| {
+            world.maintenance(2).is_some_and(|maintenance| maintenance.refilling() == 0)
+        });
+        assert!(world.maintenance(2).is_some_and(|maintenance| maintenance.may_vote()), "seed {seed}");
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ fn settle(world: &mut World) {
         world.newest().ring().members().iter().all(|member| {
             world
                 .maintenance(member.id.0)
-                .is_some_and(|maintenance| maintenance.votes() && maintenance.refilling() == 0)
+                .is_some_and(|maintenance| maintenance.may_vote() && maintenance.refilling() == 0)
         })
     });
 }
@@ -45,7 +45,7 @@ fn nodes_that_start_together_are_verified_soon() {
     }
     world.run_for(2 * S);
     assert!((1..=5).all(|number| {
-        world.maintenance(number).is_some_and(|maintenance| maintenance.is_verified() && maintenance.votes())
+        world.maintenance(number).is_some_and(|maintenance| maintenance.is_verified() && maintenance.may_vote())
     }));
     assert!(world.superseded.is_empty());
 }
@@ -61,11 +61,11 @@ fn an_isolated_node_gives_no_vote_and_one_answer_is_enough_after_a_while() {
     let known = |world: &World| world.maintenance(1).is_some_and(|maintenance| maintenance.is_verified());
     assert!(
         !known(&world)
-            && world.maintenance(1).is_some_and(|maintenance| !maintenance.votes() && !maintenance.complete()[0])
+            && world.maintenance(1).is_some_and(|maintenance| !maintenance.may_vote() && !maintenance.complete()[0])
     );
     world.start_again(2);
     world.run_for(S);
-    assert!(known(&world) && world.maintenance(1).is_some_and(|maintenance| maintenance.votes()));
+    assert!(known(&world) && world.maintenance(1).is_some_and(|maintenance| maintenance.may_vote()));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_disk_that_was_started_since_the_copy_was_made_takes_a_new_incarnation() {
     assert!(superseded.to_string().contains("old copy"), "{superseded}");
     settle(&mut world);
     assert!(world.incarnation(2) > incarnation);
-    assert_eq!(world.newest().voter(id(2)).map(|voter| voter.incarnation), Some(world.incarnation(2)));
+    assert_eq!(world.newest().disk_of(id(2)).map(|voter| voter.incarnation), Some(world.incarnation(2)));
     world.run_for(S);
     world.check_nothing_lost();
 }
@@ -163,11 +163,9 @@ fn an_old_copy_that_wakes_up_alone_does_nothing_of_its_old_incarnation_until_the
     world.roll_back(2, copy, S / 10);
     // The node takes clients' writes meanwhile. The world checks that no write gets a name that was given before.
     world.run_for(20 * S);
-    assert!(
-        world.maintenance(2).is_some_and(|maintenance| !maintenance.is_verified()
-            && !maintenance.votes()
-            && !maintenance.complete()[0])
-    );
+    assert!(world.maintenance(2).is_some_and(|maintenance| !maintenance.is_verified()
+        && !maintenance.may_vote()
+        && !maintenance.complete()[0]));
     world.cut.clear();
     found_out(&mut world);
     settle(&mut world);

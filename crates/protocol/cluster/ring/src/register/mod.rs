@@ -12,7 +12,8 @@
 //! # What is chosen
 //! A value has a version, its voters, and the voters of the value before it (*previous voters*). It is *chosen* once a
 //! majority of its previous voters and a majority of its voters accepted it under one [`Ballot`]. Version 1 is chosen
-//! by configuration, before any ballot. Each voter is one incarnation of one disk ([`Voter`]).
+//! by configuration, before any ballot. Each voter is one incarnation of one disk ([`Voter`]). A change may name any
+//! voters, and its proposer need not be one. So the proof also holds if only some members of the ring vote.
 //!
 //! An attempt at ballot b, by a proposer that knows the chosen value K, proposes at most one value:
 //! 1. It asks the voters of K to promise b. Of all values that they report as accepted, let X be the one with the

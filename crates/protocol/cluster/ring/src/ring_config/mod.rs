@@ -1,5 +1,5 @@
-//! The ring configuration, which the register holds (§4.9): the settled ring, the members that vote on the next value,
-//! the change under way, the cluster's id and its buckets.
+//! The ring configuration, which the register holds (§4.9): the settled ring, the disks of its members, the change
+//! under way, the cluster's id and its buckets.
 //!
 //! A change is a list of steps. Each step moves a few tokens at once. It ends with an *epoch switch*, which replaces
 //! the settled ring by that of the next epoch. A [`RingConfig`] is an immutable value: each method returns the one that
@@ -9,6 +9,7 @@
 mod encode;
 mod encode_buckets;
 mod error;
+mod voters;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,6 +18,7 @@ use std::{
 
 pub use encode::RING_CONFIG_FORMAT;
 pub use error::RingConfigError;
+pub use voters::{ZONES_MIN, non_voters};
 
 use crate::{
     buckets::BucketTable,
@@ -288,8 +290,8 @@ impl RingConfig {
         (next != *self).then_some(next)
     }
 
-    /// The incarnation under which a node votes, if it is a member.
-    pub fn voter(&self, id: NodeId) -> Option<Voter> {
+    /// The disk that is recorded for a member, whether that member votes or not. A founder's first has incarnation 0.
+    pub fn disk_of(&self, id: NodeId) -> Option<Voter> {
         self.ring.member(id).map(|_| Voter { id, incarnation: self.incarnations.get(&id).copied().unwrap_or(0) })
     }
 
@@ -302,11 +304,6 @@ impl RingConfig {
         self.ring.member(id).is_some()
             || self.change.as_ref().is_some_and(was_member)
             || self.gone.iter().any(|gone| gone.id == id && gone.incarnation >= incarnation)
-    }
-
-    /// The voters on the next version: the members of the settled ring.
-    pub fn voters(&self) -> Vec<Voter> {
-        self.ring.members().iter().filter_map(|member| self.voter(member.id)).collect()
     }
 
     /// The ring that the next step makes, at the next epoch. None without a change.

@@ -19,3 +19,4 @@ mod register_examples;
 mod register_responses;
 mod register_world;
 mod ring_config;
+mod voters;

@@ -43,12 +43,12 @@ fn kept(ring_config: &RingConfig) -> RingConfig {
 fn a_join_switches_step_by_step_and_the_newcomer_votes_once_it_owns_a_token() {
     let begun = first(4).begin(2, join(&first(4), &[3, 9, 20], 2)).unwrap();
     assert_eq!(begun.ring().epoch(), 1);
-    assert!(begun.voter(NodeId(99)).is_none());
+    assert!(begun.disk_of(NodeId(99)).is_none());
     let switched = kept(&begun).switch_epoch().unwrap();
     assert_eq!(switched.ring(), &begun.next_ring().unwrap());
     assert_eq!((switched.ring().epoch(), switched.ring().owner(Partition(9)).id), (2, NodeId(99)));
-    assert_eq!(switched.voter(NodeId(99)), Some(Voter { id: NodeId(99), incarnation: 70 }));
-    assert_eq!(switched.voter(NodeId(1)), Some(Voter { id: NodeId(1), incarnation: 0 }));
+    assert_eq!(switched.disk_of(NodeId(99)), Some(Voter { id: NodeId(99), incarnation: 70 }));
+    assert_eq!(switched.disk_of(NodeId(1)), Some(Voter { id: NodeId(1), incarnation: 0 }));
     let done = kept(&switched).switch_epoch().unwrap();
     assert!(done.change().is_none() && done.gone().is_empty());
     assert_eq!((done.ring().epoch(), done.ring().members().len()), (3, 5));
@@ -71,7 +71,7 @@ fn a_leave_ends_with_the_incarnation_of_the_node_among_those_gone_and_it_may_not
         incarnations,
     };
     let gone = ring_config.begin(2, proposed).unwrap().switch_epoch().unwrap();
-    assert!(gone.gone().contains(&Gone { id: leaves, incarnation: 44 }) && gone.voter(leaves).is_none());
+    assert!(gone.gone().contains(&Gone { id: leaves, incarnation: 44 }) && gone.disk_of(leaves).is_none());
     let mut back = join(&gone, &[1], 1);
     back.members.pop();
     back.members.push(member(4));
@@ -79,7 +79,7 @@ fn a_leave_ends_with_the_incarnation_of_the_node_among_those_gone_and_it_may_not
     back.incarnations = BTreeMap::from([(leaves, 44)]);
     assert_eq!(gone.begin(4, back.clone()), Err(RingConfigError::Returned("node-4".into())));
     back.incarnations = BTreeMap::from([(leaves, 45)]);
-    assert_eq!(gone.begin(4, back).unwrap().switch_epoch().unwrap().voter(leaves).unwrap().incarnation, 45);
+    assert_eq!(gone.begin(4, back).unwrap().switch_epoch().unwrap().disk_of(leaves).unwrap().incarnation, 45);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn a_node_is_remembered_from_its_first_token_on_and_also_when_its_join_is_taken_
     assert!(!first(4).remembers(disk) && !begun.remembers(disk) && !begun.cancel().unwrap().remembers(disk));
     let member = begun.switch_epoch().unwrap();
     let out = member.cancel().unwrap().switch_epoch().unwrap();
-    assert!(member.remembers(disk) && out.voter(disk.id).is_none() && out.remembers(disk));
+    assert!(member.remembers(disk) && out.disk_of(disk.id).is_none() && out.remembers(disk));
     assert!(!out.remembers(Voter { incarnation: 71, ..disk }), "a later disk has never joined");
 }
 
@@ -113,11 +113,15 @@ fn a_node_that_owned_nothing_for_a_while_votes_under_its_old_incarnation_when_it
             .begin(2, Proposed { description: what, members, steps, lost: vec![], accept_loss: false, incarnations })
             .unwrap();
         let between = kept(&begun.switch_epoch().unwrap());
-        assert!(between.change().is_some() && between.voter(leaves).is_none());
+        assert!(between.change().is_some() && between.disk_of(leaves).is_none());
         let disk = Voter { id: leaves, incarnation };
         assert!(between.remembers(disk) && between.cancel().unwrap().remembers(disk));
         let back = kept(&between.cancel().unwrap().switch_epoch().unwrap());
-        assert_eq!((back.change(), back.voters()), (None, ring_config.voters()), "incarnation {incarnation}");
+        assert_eq!(
+            (back.change(), back.member_disks()),
+            (None, ring_config.member_disks()),
+            "incarnation {incarnation}"
+        );
         assert_eq!(back.gone(), ring_config.gone());
     }
 }
@@ -142,7 +146,7 @@ fn disks_that_are_emptied_during_a_change_vote_under_their_new_incarnations() {
 
     let admitted = kept(&begun.with_joiner(joins, 31).unwrap().admit(leaves, Some(20), 21).unwrap());
     let done = kept(&admitted.switch_epoch().unwrap());
-    assert_eq!(done.voter(joins).unwrap().incarnation, 31);
+    assert_eq!(done.disk_of(joins).unwrap().incarnation, 31);
     let gone = Vec::from_iter(done.gone().iter().map(|gone| (gone.id, gone.incarnation)));
     assert_eq!(gone, [(leaves, 20), (leaves, 21), (joins, 30)]);
 }
@@ -185,7 +189,10 @@ fn incarnations_that_the_planner_does_not_know_are_filled_in_or_the_change_is_re
     back.incarnations = BTreeMap::from([(leaves, 0)]);
     let back = gone.begin(4, back).unwrap();
     assert_eq!(back.clone().with_incarnations(|_| 44), Err(RingConfigError::Returned("node-4".into())));
-    assert_eq!(back.with_incarnations(|_| 45).unwrap().switch_epoch().unwrap().voter(leaves).unwrap().incarnation, 45);
+    assert_eq!(
+        back.with_incarnations(|_| 45).unwrap().switch_epoch().unwrap().disk_of(leaves).unwrap().incarnation,
+        45
+    );
 }
 
 #[test]
@@ -207,7 +214,7 @@ fn one_change_at_a_time_and_each_must_make_rings() {
 #[test]
 fn an_emptied_disk_votes_under_its_new_incarnation_and_the_old_one_is_gone() {
     let admitted = first(3).admit(NodeId(2), Some(11), 12).unwrap();
-    assert_eq!(admitted.voter(NodeId(2)).unwrap().incarnation, 12);
+    assert_eq!(admitted.disk_of(NodeId(2)).unwrap().incarnation, 12);
     assert!(admitted.gone().contains(&Gone { id: NodeId(2), incarnation: 11 }));
     assert!(matches!(admitted.admit(NodeId(2), None, 11), Err(RingConfigError::Returned(_))));
     let again = kept(&admitted.admit(NodeId(2), None, 13).unwrap());

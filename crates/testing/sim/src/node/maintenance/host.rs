@@ -20,6 +20,7 @@ use dynamo_transfer::Watch;
 
 use super::Unchecked;
 use crate::{
+    check::check_voters,
     coverage::cover,
     known_bad::KnownBad,
     message::{About, PeerRequest, ReplyStream},
@@ -188,6 +189,9 @@ impl Host for MaintenanceHost<'_> {
             Observation::BadRequest { error, .. } => panic!("a node has sent a request that can't be decoded: {error}"),
             Observation::Response(MaintenanceResponse::Disk(report)) if maintenance.possible_loss().is_some() => {
                 self.node.count_missed_join(report, self.kernel);
+            }
+            Observation::Adopted { ring_config, .. } => {
+                check_voters(self.kernel, maintenance.known(), ring_config.ring());
             }
             Observation::CallTimedOut => cover!("maintenance.answer_late"),
             Observation::Damaged(_) => cover!("maintenance.damage_met"),

@@ -4,14 +4,20 @@
 //! under incarnation 0 only when a majority of the other founders has *attested* its disk: each has durably noted that
 //! disk as the first that it heard of. Any two such majorities share a node, and each node notes only one disk.
 //!
+//! Emptied disks have forgotten what they noted. Two further conditions keep them from attesting each other while an
+//! intact founder is out of reach:
+//! - With three zones or more, a disk needs an attestation from another zone.
+//! - A disk that is younger than its cluster needs one from every other member. It gets these if all disks were lost.
+//!
 //! A founder whose disk was emptied before the first change finds its old incarnation noted. It has no vote until a
 //! change admits it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_ring::{
     NodeId,
     register::{Acceptor, Voter},
+    ring_config::ZONES_MIN,
 };
 
 use super::{INCARNATIONS_KEY, Registry, RegistryEffect, Write};
@@ -37,6 +43,11 @@ pub(super) struct StoredIncarnations {
 }
 
 impl Registry {
+    /// Says whether this disk began after `cluster.founded_ms`.
+    pub fn set_younger_than_cluster(&mut self, is_younger: bool) {
+        self.is_younger_than_cluster = is_younger;
+    }
+
     /// Whether this node heard first of another incarnation of a founder.
     pub fn knows_other_disk(&self, founder: NodeId, incarnation: u64) -> bool {
         self.incarnations.get(&founder).is_some_and(|first| *first != incarnation)
@@ -103,15 +114,28 @@ impl Registry {
 
     /// Whether this disk may be a founder's first, and is not attested yet.
     fn may_be_founder(&self) -> bool {
-        let founder = self.ring_config.voter(self.me).is_some_and(|voter| voter.incarnation == 0);
+        let founder = self.ring_config.disk_of(self.me).is_some_and(|voter| voter.incarnation == 0);
         !self.held && founder && !self.attested && self.first_incarnation.is_none()
     }
 
-    /// Takes up the founder's vote if a majority of the others has attested this disk.
+    /// Whether enough of the other members have attested this disk.
+    fn has_attestations(&self) -> bool {
+        let members = self.ring_config.ring().members();
+        let others = members.len() - 1;
+        let attesting = Vec::from_iter(members.iter().filter(|member| self.attestors.contains(&member.id)));
+        if others == 0 || self.is_younger_than_cluster {
+            return attesting.len() == others;
+        }
+
+        let zones = BTreeSet::from_iter(members.iter().map(|member| &member.zone));
+        let own_zone = self.ring_config.ring().member(self.me).map(|member| &member.zone);
+        let has_other_zone = attesting.iter().any(|member| Some(&member.zone) != own_zone);
+        2 * attesting.len() > others && (has_other_zone || zones.len() < ZONES_MIN)
+    }
+
+    /// Takes up the founder's vote if this disk has its attestations.
     fn vote_if_attested(&mut self, effects: &mut Vec<RegistryEffect>) {
-        let others = self.ring_config.ring().members().len() - 1;
-        let needed = if others == 0 { 0 } else { others / 2 + 1 };
-        if !self.may_be_founder() || self.attestors.len() < needed {
+        if !self.may_be_founder() || !self.has_attestations() {
             return;
         }
         self.attested = true;

@@ -120,6 +120,8 @@ pub struct Registry {
     pending_states: BTreeMap<u64, State>,
     /// Whether a majority has attested this disk as a founder's first. It then votes under incarnation 0.
     attested: bool,
+    /// Whether the configuration says that this disk is younger than the cluster.
+    is_younger_than_cluster: bool,
     /// Whether this node's disk may be an old copy. Until that is known, it gives no vote and begins no attempt.
     held: bool,
     /// An earlier incarnation of this node of which another node heard first.
@@ -151,7 +153,7 @@ impl Registry {
         };
         let known = match &kept.known {
             Some(bytes) => Value::decode(bytes).map_err(|error| damaged("the ring's value", &error))?,
-            None => Value::first(first.voters(), first.encode()).map_err(|error| error.to_string())?,
+            None => Value::first(first.member_disks(), first.encode()).map_err(|error| error.to_string())?,
         };
         let ring_config = RingConfig::decode(known.payload()).map_err(|error| damaged("the ring's value", &error))?;
         let state = match &kept.state {
@@ -178,6 +180,7 @@ impl Registry {
             durable: state,
             pending_states: BTreeMap::new(),
             attested,
+            is_younger_than_cluster: false,
             held: false,
             first_incarnation: incarnations.get(&me).copied(),
             attestors: BTreeSet::new(),
@@ -200,9 +203,14 @@ impl Registry {
         &self.ring_config
     }
 
-    /// Whether this node's disk has a vote that counts now.
-    pub fn votes(&self) -> bool {
-        !self.held && self.ring_config.voter(self.me) == Some(self.acceptor.state().me())
+    /// Whether the ring configuration has this very disk as the member's. Only then can the node be a voter.
+    pub fn is_admitted(&self) -> bool {
+        self.ring_config.disk_of(self.me) == Some(self.voter())
+    }
+
+    /// Whether this node's disk gives its vote now, if a value names it as a voter.
+    pub fn may_vote(&self) -> bool {
+        !self.held && self.is_admitted()
     }
 
     /// The voter that answers at this node.
@@ -215,10 +223,10 @@ impl Registry {
         self.held = held;
     }
 
-    /// The incarnation that has to be admitted so that this node can vote. None if the node votes, may still be
+    /// The incarnation that has to be admitted so that this node can vote. None if it is admitted, may still be
     /// attested, or is no member.
     pub fn to_admit(&self) -> Option<u64> {
-        let voter = self.ring_config.voter(self.me)?;
+        let voter = self.ring_config.disk_of(self.me)?;
         let founding = voter.incarnation == 0 && self.first_incarnation.is_none();
         (voter != self.voter() && !founding).then_some(self.voter().incarnation)
     }

@@ -4,7 +4,7 @@
 //! next attempt follows after a random pause, until the proposal's time is up.
 
 use dynamo_ring::{
-    register::{AttemptOutcome, Ballot, Change, Proposer, ProposerEffect, RegisterResponse},
+    register::{AttemptOutcome, Ballot, Change, Proposer, ProposerEffect, RegisterResponse, Voter},
     ring_config::RingConfig,
 };
 
@@ -39,6 +39,8 @@ struct RequestedChange {
     /// The version on which the change was planned.
     expected: u64,
     ring_config: RingConfig,
+    /// They are the same in each attempt, so that a later attempt recognises the value of an earlier one.
+    voters: Vec<Voter>,
     /// Whether the change is a [recovery](Proposer::recover).
     recovers: bool,
 }
@@ -54,23 +56,26 @@ pub(super) enum Attempt {
 }
 
 impl Registry {
-    /// Asks for a change: `ring_config` is to be the value after version `expected`.
+    /// Asks for a change: `ring_config` is to be the value after version `expected`, with these voters.
     pub fn change(
         &mut self,
         request: u64,
         expected: u64,
         ring_config: RingConfig,
+        voters: Vec<Voter>,
         now: u64,
         effects: &mut Vec<RegistryEffect>,
     ) {
-        let change = RequestedChange { request, expected, ring_config, recovers: false };
+        let change = RequestedChange { request, expected, ring_config, voters, recovers: false };
         self.enqueue(Some(change), now.saturating_add(TIMEOUT_US));
         self.advance(now, effects);
     }
 
     /// Asks for a [recovery](Proposer::recover): `ring_config` is to follow the known value, whose majority is lost.
     pub fn recover(&mut self, request: u64, ring_config: RingConfig, now: u64, effects: &mut Vec<RegistryEffect>) {
-        let change = RequestedChange { request, expected: self.known.version(), ring_config, recovers: true };
+        // All members vote, because each may keep a half-accepted value from a time when it was a voter.
+        let voters = ring_config.member_disks();
+        let change = RequestedChange { request, expected: self.known.version(), ring_config, voters, recovers: true };
         self.enqueue(Some(change), now.saturating_add(TIMEOUT_US));
         self.advance(now, effects);
     }
@@ -174,14 +179,14 @@ impl Registry {
         let (Some(Attempt::Minting), Some(proposal)) = (&self.attempt, self.proposals.front()) else { return };
         let proposer = match &proposal.change {
             None => Ok(Proposer::read(ballot, self.known.clone())),
-            Some(RequestedChange { expected, ring_config, recovers: true, .. })
+            Some(RequestedChange { expected, ring_config, voters, recovers: true, .. })
                 if *expected == self.known.version() =>
             {
-                Proposer::recover(ballot, self.known.clone(), ring_config.voters(), ring_config.encode())
+                Proposer::recover(ballot, self.known.clone(), voters.clone(), ring_config.encode())
             }
-            Some(RequestedChange { expected, ring_config, .. }) => {
+            Some(RequestedChange { expected, ring_config, voters, .. }) => {
                 let change =
-                    Change { expected_version: *expected, voters: ring_config.voters(), payload: ring_config.encode() };
+                    Change { expected_version: *expected, voters: voters.clone(), payload: ring_config.encode() };
                 Proposer::change(ballot, self.known.clone(), change)
             }
         };

@@ -112,7 +112,7 @@ impl World {
             let maintenance = node.maintenance().map(|maintenance| {
                 format!(
                     "votes {} surrendered {} refilling {} progress {:?} report {:?}",
-                    maintenance.votes(),
+                    maintenance.may_vote(),
                     maintenance.handed_off(),
                     maintenance.refilling(),
                     maintenance.progress(|id| id.0.to_string()),

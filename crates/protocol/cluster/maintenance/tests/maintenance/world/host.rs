@@ -56,7 +56,7 @@ impl Host for WorldHost<'_> {
     }
 
     fn with_gossip<T>(&self, read: impl FnOnce(&Gossip) -> T) -> T {
-        read(&self.world.lone_gossip)
+        read(&self.world.gossip)
     }
 
     fn replicas_needed(&self) -> usize {

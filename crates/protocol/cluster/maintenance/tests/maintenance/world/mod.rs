@@ -71,6 +71,14 @@ pub fn member(number: u128) -> Member {
     Member { id: id(number), name: format!("n{number}"), zone: format!("z{}", number % 3), weight: 1 }
 }
 
+/// Gossip that has heard of these protocol versions, from node 1 on.
+fn gossip_of(protocols: &[u32]) -> Gossip {
+    let info =
+        |(number, protocol): (u128, &u32)| NodeInfo { id: id(number), protocol: *protocol, ..NodeInfo::default() };
+    let known = (1..).zip(protocols).map(info).collect();
+    Gossip::new(NodeInfo::default(), 1, Vec::new(), known, GossipSettings { down_after_us: 0 })
+}
+
 struct Node {
     disk: Disk,
     /// `None` while the node is down, and during its step.
@@ -133,8 +141,8 @@ pub struct World {
     pub rng: SeededRng,
     pub faults: Weather,
     pub cut: BTreeSet<(NodeId, NodeId)>,
-    /// What the drivers read of gossip: it knows no peer.
-    lone_gossip: Gossip,
+    /// What the drivers read of gossip: at most the protocol versions of the nodes.
+    gossip: Gossip,
     writes: Vec<Write>,
     reads: Vec<Read>,
     acked: BTreeMap<(u16, Vec<u8>), u64>,
@@ -184,13 +192,7 @@ impl World {
             rng: SeededRng(seed),
             faults: Weather { lost_percent: 0, slow_us: 2 * MS },
             cut: BTreeSet::new(),
-            lone_gossip: Gossip::new(
-                NodeInfo::default(),
-                1,
-                Vec::new(),
-                Vec::new(),
-                GossipSettings { down_after_us: 0 },
-            ),
+            gossip: gossip_of(&[]),
             writes: Vec::new(),
             reads: Vec::new(),
             acked: BTreeMap::new(),
@@ -222,6 +224,10 @@ impl World {
         world.at(5 * MS, Event::Gossip);
         world.at(10 * MS, Event::Client);
         world
+    }
+
+    pub fn gossip_protocols(&mut self, protocols: &[u32]) {
+        self.gossip = gossip_of(protocols);
     }
 
     /// A node with an empty disk.

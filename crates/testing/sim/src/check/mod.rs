@@ -12,6 +12,7 @@ mod progress;
 mod seals;
 mod stream;
 pub mod types;
+mod voters;
 
 pub use self::{
     archive::check_archive,
@@ -23,5 +24,6 @@ pub use self::{
     progress::Progress,
     seals::Seals,
     stream::check_stream,
+    voters::{Voters, check_voters},
 };
 pub use distance::Distance;

@@ -20,7 +20,7 @@ use dynamo_node_drivers::{
 use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::NodeId;
 use dynamo_store::{DiskState, Op, OpOutcome, Read};
-use dynamo_wire::v1::ReplicaRequest;
+use dynamo_wire::{PEER_PROTOCOL, PEER_PROTOCOL_NON_VOTERS, v1::ReplicaRequest};
 
 use super::{Done, Identity, Node, store::Store};
 use crate::{
@@ -88,21 +88,18 @@ pub fn initial_buckets(shape: &Shape) -> Batch {
 }
 
 /// The driver of a node that starts, with the buckets that its disk has.
-pub fn driver(
-    me: u8,
-    host_number: u8,
-    identity: &Identity,
-    shape: &Shape,
-    store: &Store,
-    view: &View,
-    intervals: membership::Settings,
-) -> Driver {
+pub fn driver(me: u8, identity: &Identity, store: &Store, view: &View, silence_us: u64, kernel: &Kernel) -> Driver {
+    let shape = &*kernel.shape;
+    // In this variant each node passes for one of a release in which all members vote.
+    let all_vote = kernel.known_bad == Some(KnownBad::AllMembersVote);
     let info = NodeInfo {
-        peer_addr: address(host_number),
+        peer_addr: address(kernel.addresses[usize::from(me)]),
+        protocol: if all_vote { PEER_PROTOCOL_NON_VOTERS - 1 } else { PEER_PROTOCOL },
         incarnation: identity.incarnation,
+        // The founders' first disks have buckets already, like those of an earlier release.
+        has_new_disk: !kernel.losses.is_intact_founder(me, shape),
         ring_epoch: view.epoch(),
         ring_version: view.version,
-        protocol: dynamo_wire::PEER_PROTOCOL,
         ..configured(me, shape)
     };
     let founders = shape.nodes() - shape.plan.cluster.spares;
@@ -123,11 +120,11 @@ pub fn driver(
     let stored = |name: &str| names.split(|byte| *byte == b'\n').any(|known| known == name.as_bytes());
     let on_disk = (0..shape.buckets.len()).filter(|at| stored(&shape.buckets[*at].name));
     let restored = on_disk.map(|at| as_gossip(at, shape)).collect();
-    Driver::new(gossip, restored, &view.ring_config, intervals)
+    Driver::new(gossip, restored, &view.ring_config, intervals(silence_us, kernel.known_bad))
 }
 
 /// The intervals of a real node.
-pub fn settings(silence_us: u64, known_bad: Option<KnownBad>) -> membership::Settings {
+fn intervals(silence_us: u64, known_bad: Option<KnownBad>) -> membership::Settings {
     let probation_max_us = if known_bad == Some(KnownBad::NoRelapses) { 10_000_000 } else { PROBATION_MAX_US };
     membership::Settings { round_us: ROUND_US, silence_us, probation_max_us }
 }

@@ -26,6 +26,12 @@ boto3_begins() {
         | .volumes += [{name: "program", configMap: {name: "\($app)-program"}}])' | applies
 }
 
+# Starts a program that has the SDK's default retries. `verdict_is_good` then checks that none of its calls has failed.
+default_client_begins() {
+  boto3_begins shop-admin-key "$e2e/lib/default_client.py"
+  wait_for 180 "the application writes" tells " writes, 0 failed" k logs "deployment/$app" --tail=1
+}
+
 # stranger_begins CLUSTER: starts a pod that has the cluster's connection Secret, and so no credentials.
 stranger_begins() {
   local image machine=$DYNAMO_E2E_CLUSTER-control-plane

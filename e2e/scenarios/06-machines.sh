@@ -6,10 +6,12 @@ begins "three nodes, and a test client"
 # Kubernetes evicts the pods of a lost machine sooner than by default, to keep tests short.
 cluster_begins shop 3 <<'Y'
 storage: {size: 1Gi}
+dynamodb: {}
 replaceAfterSeconds: 20
 podTemplate:
   tolerations: [{key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}]
 Y
+default_client_begins
 b=$(worker_of b) c=$(worker_of c)
 held() { echo "$(life_of shop-b-0) $(claim_of shop-b-0) $(k get pod shop-b-0 -o jsonpath='{.spec.nodeName}')"; }
 is_going() { [ -n "$(k get pod shop-b-0 -o jsonpath='{.metadata.deletionTimestamp}')" ] || { echo "shop-b-0 is not told to go"; return 1; }; }
@@ -18,6 +20,7 @@ begins "the machine of zone c is killed"
 claim=$(claim_of shop-c-0)
 machine_dies "$c"
 wait_for 180 "Kubernetes has noticed" machine_is_not_ready "$c"
+wait_for 30 "why names the machine, and what helps" tells "kubectl taint node $c node.kubernetes.io/out-of-service" kd why
 is "$(claim_of shop-c-0)" "$claim" "the claim of shop-c-0, whose machine may return"
 client_writes 100
 
@@ -75,5 +78,6 @@ figure machine-gone-to-settled-s $((SECONDS - began))
 is "$(k get pod shop-b-0 -o jsonpath='{.spec.nodeName}')" "$c" "where shop-b-0 is"
 client_writes 100
 
+verdict_is_good
 client_ends
 sloppy_holds 8 2

@@ -1,9 +1,10 @@
 # shellcheck shell=bash disable=SC2154
-# Two workers are drained at once: one pod is evicted at a time, and no quorum is lost.
+# Two workers are drained at once, and no quorum is lost. Then one is retired: its nodes hand their data over first.
 # subject: crates/kubernetes/operator-planner/src/pdb.rs crates/kubernetes/operator/src/render/budget.rs
 
 begins "six nodes, and a test client"
-cluster_begins shop 6 <<<'storage: {size: 1Gi}'
+cluster_begins shop 6 <<<$'storage: {size: 1Gi}\ndynamodb: {}'
+default_client_begins
 b=$(worker_of b) c=$(worker_of c)
 
 begins "the workers of zones b and c are drained at once"
@@ -38,5 +39,20 @@ begins "both are uncordoned"
 wait_for 300 "six nodes serve, and nothing is left to do" has_nodes shop 6
 figure drained-to-settled-s $((SECONDS - began))
 
+begins "the machine of zone c is retired, at first without another one"
+zone_c() { k get pods -l dynamo-k8s.io/cluster=shop,dynamo-k8s.io/zone=c -o jsonpath='{range .items[*]}{.metadata.name} {.spec.nodeName}, {end}'; }
+is_retired() { tells "shop-c-2 $control, shop-c-3 $control, " zone_c && has_nodes shop 6; }
+control=$("$kubectl" get nodes -l node-role.kubernetes.io/control-plane -o jsonpath='{.items[0].metadata.name}')
+"$kubectl" cordon "$c" >/dev/null
+kd drain "$c" --yes >/dev/null
+wait_for 60 "why says what the drain waits for" tells "kubectl describe pod shop-c-2" kd why
+wait_for 30 "all keys have all their copies" has_condition shop DataSafe True
+undoes "machine_is_no_zone $control"
+began=$SECONDS
+machine_is_of_zone "$control" c
+wait_for 600 "its nodes have successors on the other machine" is_retired
+figure drained-machine-s $((SECONDS - began))
+
+verdict_is_good
 client_ends
 sloppy_holds 8 0

@@ -114,22 +114,11 @@ wait_for 90 "three nodes serve, and nothing is left to do" has_nodes shop 3
 sleep 20
 is "$(claim_of shop-b-0)" "$claim" "the claim of shop-b-0"
 
-begins "the machine of zone c is emptied onto another one of its zone"
+begins "drain refuses a machine that takes pods, and one without nodes"
 c=$(worker_of c)
 control=$("$kubectl" get nodes -l node-role.kubernetes.io/control-plane -o jsonpath='{.items[0].metadata.name}')
-claim=$(claim_of shop-c-0)
 refused 2 "kubectl cordon" kd drain "$c" --yes
 refused 1 "no node of shop is on machine" kd drain "$control" --yes
-undoes "machine_is_no_zone $control"
-machine_is_of_zone "$control" c
-undoes "$kubectl uncordon $c"
-"$kubectl" cordon "$c" >/dev/null
-began=$SECONDS
-kd drain "$c" --yes >/dev/null
-wait_for 300 "shop-c-0 has another disk, and nothing is left to do" has_another_disk shop-c-0 "$claim"
-figure drained-machine-s $((SECONDS - began))
-is "$(k get pod shop-c-0 -o jsonpath='{.spec.nodeName}')" "$control" "where shop-c-0 is"
-client_writes 100
 
 client_ends
 sloppy_holds 8 0

@@ -12,6 +12,7 @@ spec:
     # Take a class that allows expansion, and has `reclaimPolicy: Retain`.
     storageClassName: your-class
     size: 20Gi
+    maxSize: 200Gi
   resources:
     requests: {cpu: "1", memory: 2Gi}
     limits: {memory: 2Gi}

@@ -52,6 +52,15 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: a change of the ring does not go on"
           description: >-
             Nodes join or leave, and one that is needed for it does not answer. `kubectl dynamo why` names it.
+      - alert: DynamoVolumesDoNotGrow
+        expr: dynamo_cluster_waits{reason=~"VolumesAtLimit|VolumesCannotGrow|VolumesResize"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamovolumesdonotgrow
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: volumes should grow, and do not"
+          description: >-
+            A full volume refuses writes. `kubectl dynamo why` names the volumes, and what keeps them from growing.
       - alert: DynamoRotationBlocked
         expr: dynamo_cluster_waits{reason="CertificatesNotLoaded"} == 1
         for: 30m

@@ -103,6 +103,22 @@ tests:
                 prod/shop: a change of the ring does not go on
               description: >-
                 Nodes join or leave, and one that is needed for it does not answer. `kubectl dynamo why` names it.
+  - name: DynamoVolumesDoNotGrow
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_cluster_waits{namespace="prod", cluster="shop", reason="VolumesAtLimit"}', values: '1x120'}
+      - {series: 'dynamo_cluster_waits{namespace="test", cluster="shop", reason="VolumesResize"}', values: '1x3 stale'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: DynamoVolumesDoNotGrow
+        exp_alerts:
+          - exp_labels: {namespace: prod, cluster: shop, reason: VolumesAtLimit, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamovolumesdonotgrow
+              summary: >-
+                prod/shop: volumes should grow, and do not
+              description: >-
+                A full volume refuses writes. `kubectl dynamo why` names the volumes, and what keeps them from growing.
   - name: DynamoRotationBlocked
     interval: 1m
     input_series:

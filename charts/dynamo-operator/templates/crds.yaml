@@ -865,6 +865,35 @@ spec:
                       If true, the operator finishes the work under way and stops all pods. The volumes stay. Set it to false to wake
                       the cluster. Other edits take effect after it has woken. Default false.
                     type: boolean
+                  move:
+                    description: |-
+                      Nodes to move, up to 16. A new node of the same zone joins with a new volume, and then the old one leaves. The
+                      zone's nodes with lower numbers move first. An entry acts once, and you may remove it afterwards.
+                    items:
+                      description: A node, and the disk that it has now.
+                      properties:
+                        claimUid:
+                          description: |-
+                            The uid of the node's current volume claim (kubectl get pvc data-NODE -o jsonpath={.metadata.uid}). The new
+                            claim has another uid, so the request acts only once.
+                          maxLength: 36
+                          minLength: 36
+                          pattern: ^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$
+                          type: string
+                        node:
+                          description: The name of the node and of its pod.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                      required:
+                      - claimUid
+                      - node
+                      type: object
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - node
+                    x-kubernetes-list-type: map
                   pause:
                     default: false
                     description: |-
@@ -882,7 +911,7 @@ spec:
                       Disks to replace, up to 16. Each node keeps its name, gets an empty disk, and is filled from the other replicas.
                       The operator waits as long as that would lose keys. An entry acts once, and you may remove it afterwards.
                     items:
-                      description: A disk to replace.
+                      description: A node, and the disk that it has now.
                       properties:
                         claimUid:
                           description: |-
@@ -3780,6 +3809,17 @@ spec:
                     description: Labels of the volume claims, beside the operator's own. Existing claims follow a change, and no node restarts.
                     maxProperties: 64
                     type: object
+                  maxSize:
+                    description: |-
+                      The size up to which volumes grow by themselves, such as 500Gi. A zone's volumes grow by half when one of them
+                      has less than a quarter free, beside the space that its node keeps. A node whose volume is larger moves to a
+                      smaller one. Default: volumes do not grow by themselves.
+                    maxLength: 20
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'a volume''s size must be a number with a unit, 512Mi or more: write it like 20Gi'
+                      rule: isQuantity(self) && quantity(self).compareTo(quantity('512Mi')) >= 0
                   reclaim:
                     default:
                       onDelete: Retain
@@ -3810,8 +3850,8 @@ spec:
                     default: 10Gi
                     description: |-
                       The size of each node's volume, such as 20Gi. At least 512Mi, default 10Gi. You can raise it if the storage
-                      class allows expansion. The volumes then grow while the nodes serve. They never shrink. A node with a full
-                      volume refuses writes until it has grown, and still serves reads.
+                      class allows expansion. The volumes then grow while the nodes serve. To lower it, also set maxSize. A node with
+                      a full volume refuses writes until it has grown, and still serves reads.
                     maxLength: 20
                     minLength: 1
                     type: string
@@ -3820,8 +3860,8 @@ spec:
                       rule: isQuantity(self) && quantity(self).compareTo(quantity('512Mi')) >= 0
                   storageClassName:
                     description: |-
-                      The storage class of the volumes. Default: the default class of the Kubernetes cluster. Fixed when the cluster
-                      is created.
+                      The storage class of the volumes. A node whose volume has another class moves to a new volume. Default: new
+                      volumes get the default class of the Kubernetes cluster, and no node moves.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -4009,7 +4049,7 @@ spec:
                       description: Volumes of this zone that differ from the cluster's.
                       properties:
                         size:
-                          description: 'The size of the volumes in this zone; default: storage.size. It may grow and never shrinks.'
+                          description: 'The size of the volumes in this zone; default: storage.size. To lower it, also set storage.maxSize.'
                           maxLength: 20
                           minLength: 1
                           type: string
@@ -4017,7 +4057,7 @@ spec:
                           - message: 'a volume''s size must be a number with a unit, 512Mi or more: write it like 20Gi'
                             rule: isQuantity(self) && quantity(self).compareTo(quantity('512Mi')) >= 0
                         storageClassName:
-                          description: 'The storage class of the volumes in this zone; default: storage.storageClassName. Fixed once the zone is there.'
+                          description: 'The storage class of the volumes in this zone; default: storage.storageClassName. Changing it moves the nodes.'
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -4081,14 +4121,9 @@ spec:
             - fieldPath: .config
               message: 'config has a key that the operator sets: leave out cluster.*, node.* and storage.engine. Use spec.tls instead of tls.*, spec.durability instead of storage.durability, spec.slo.p99Ms instead of background.p99_target_ms, and spec.dynamodb for the port, keys and certificate of the DynamoDB API'
               rule: '!has(self.config) || self.config.all(k, !k.startsWith(''cluster.'') && !k.startsWith(''node.'') && !k.startsWith(''tls.'') && !(k in [''storage.engine'', ''storage.durability'', ''background.p99_target_ms'', ''dynamodb.listen'', ''dynamodb.auth'', ''dynamodb.keys_dir'', ''dynamodb.certificate_file'', ''dynamodb.key_file'']))'
-            - fieldPath: .storage.storageClassName
-              message: 'volumes keep their storage class: set storage.storageClassName back, or remove it if it was not set. For another class, add a zone with a storage.storageClassName of its own, and remove the old zone'
-              reason: FieldValueForbidden
-              rule: '(has(self.storage.storageClassName) ? self.storage.storageClassName : '''') == (has(oldSelf.storage.storageClassName) ? oldSelf.storage.storageClassName : '''')'
-            - fieldPath: .zones
-              message: 'the volumes of a zone keep their storage class: set its storage.storageClassName back, or remove it if it was not set. For another class, add a zone with another name. If spec.zones was not set before, first list the existing zones in a separate edit'
-              reason: FieldValueForbidden
-              rule: 'has(self.zones) ? (has(oldSelf.zones) ? self.zones.all(z, oldSelf.zones.all(o, o.name != z.name || (has(z.storage) && has(z.storage.storageClassName) ? z.storage.storageClassName : '''') == (has(o.storage) && has(o.storage.storageClassName) ? o.storage.storageClassName : ''''))) : self.zones.all(z, !has(z.storage) || !has(z.storage.storageClassName))) : (!has(oldSelf.zones) || oldSelf.zones.all(o, !has(o.storage) || !has(o.storage.storageClassName)))'
+            - fieldPath: .storage.maxSize
+              message: 'storage.maxSize is less than storage.size or a zone''s size, and no volume may exceed it: raise storage.maxSize, or lower that size'
+              rule: '!has(self.storage.maxSize) || !isQuantity(self.storage.maxSize) || !isQuantity(self.storage.size) || (quantity(self.storage.size).compareTo(quantity(self.storage.maxSize)) <= 0 && (!has(self.zones) || self.zones.all(z, !has(z.storage) || !has(z.storage.size) || quantity(z.storage.size).compareTo(quantity(self.storage.maxSize)) <= 0)))'
             - fieldPath: .tls.mode
               message: 'tls.mode cannot change to or from Plaintext, because nodes with and without TLS cannot talk to each other during a rolling restart: set tls.mode back, or create another cluster with the mode that you want and copy the data'
               reason: FieldValueForbidden
@@ -4575,13 +4610,13 @@ spec:
         - message: 'metadata.name ends with -nodes, so it could clash with the headless Service of another cluster: choose another name'
           rule: '!self.metadata.name.endsWith(''-nodes'')'
         - fieldPath: .spec.storage.size
-          message: 'a volume cannot shrink: set storage.size to at least status.volumeSize, the size that all volumes have. For smaller volumes, add a zone with a smaller storage.size of its own, and remove the old zone'
+          message: 'a volume cannot shrink: set storage.size to at least status.volumeSize, the size that all volumes have. To move the nodes to smaller volumes, also set storage.maxSize to the new size'
           reason: FieldValueForbidden
-          rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0)
+          rule: has(self.spec.storage.maxSize) || quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0)
         - fieldPath: .spec.zones
-          message: 'the volumes of a zone cannot shrink: set its storage.size to at least status.volumeSize, the size that all volumes have. For smaller volumes, add a zone with another name. If spec.zones was not set before, first list the existing zones in a separate edit'
+          message: 'the volumes of a zone cannot shrink: set its storage.size to at least status.volumeSize, the size that all volumes have. To move the nodes to smaller volumes, also set storage.maxSize. If spec.zones was not set before, first list the existing zones in a separate edit'
           reason: FieldValueForbidden
-          rule: '(has(self.spec.zones) ? (has(oldSelf.spec.zones) ? self.spec.zones.all(z, oldSelf.spec.zones.all(o, o.name != z.name || quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(has(o.storage) && has(o.storage.size) ? o.storage.size : oldSelf.spec.storage.size)) >= 0)) : self.spec.zones.all(z, quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0)) : (!has(oldSelf.spec.zones) || oldSelf.spec.zones.all(o, quantity(self.spec.storage.size).compareTo(quantity(has(o.storage) && has(o.storage.size) ? o.storage.size : oldSelf.spec.storage.size)) >= 0))) || (has(self.status) && has(self.status.volumeSize) && (has(self.spec.zones) ? self.spec.zones.all(z, quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) : quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0))'
+          rule: 'has(self.spec.storage.maxSize) || (has(self.spec.zones) ? (has(oldSelf.spec.zones) ? self.spec.zones.all(z, oldSelf.spec.zones.all(o, o.name != z.name || quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(has(o.storage) && has(o.storage.size) ? o.storage.size : oldSelf.spec.storage.size)) >= 0)) : self.spec.zones.all(z, quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0)) : (!has(oldSelf.spec.zones) || oldSelf.spec.zones.all(o, quantity(self.spec.storage.size).compareTo(quantity(has(o.storage) && has(o.storage.size) ? o.storage.size : oldSelf.spec.storage.size)) >= 0))) || (has(self.status) && has(self.status.volumeSize) && (has(self.spec.zones) ? self.spec.zones.all(z, quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) : quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0))'
         - fieldPath: .spec.bootstrap
           message: 'bootstrap fills only a new cluster: create another DynamoCluster with it, or restore into this one with dynamo backup restore'
           reason: FieldValueForbidden

@@ -33,7 +33,19 @@ const GROUPS: &help::Groups = &[
     ("Move and protect data", &["backup", "backups", "import", "export"]),
     (
         "Ask the operator",
-        &["restart", "replace", "drain", "cancel", "rotate", "pause", "resume", "hibernate", "wake", "accept-loss"],
+        &[
+            "restart",
+            "replace",
+            "move",
+            "drain",
+            "cancel",
+            "rotate",
+            "pause",
+            "resume",
+            "hibernate",
+            "wake",
+            "accept-loss",
+        ],
     ),
     ("Set up this machine", &["forward", "completion"]),
 ];
@@ -140,7 +152,15 @@ pub enum Command {
         #[command(flatten)]
         sure: Sure,
     },
-    /// Moves all nodes off a cordoned machine. Each gets an empty disk elsewhere
+    /// Hands the data of nodes to new ones, which get new volumes and the next pod numbers
+    Move {
+        /// The nodes, which are called as their pods
+        #[arg(required = true, value_name = "NODE")]
+        nodes: Vec<String>,
+        #[command(flatten)]
+        sure: Sure,
+    },
+    /// Moves all nodes off a cordoned machine. A node that is down gets an empty disk elsewhere
     Drain {
         /// The machine
         machine: String,
@@ -154,7 +174,7 @@ pub enum Command {
         #[command(flatten)]
         sure: Sure,
     },
-    /// Takes back a replace, drain or restart --anyway that has not begun
+    /// Takes back a replace, move, drain or restart --anyway that has not begun
     Cancel,
     /// Gives all nodes certificates of a new authority, without a restart
     Rotate {

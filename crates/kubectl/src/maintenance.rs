@@ -3,7 +3,10 @@
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
-use dynamo_crd::{DynamoCluster, Replacement, TlsMode, names, status::NodeStatus};
+use dynamo_crd::{
+    DynamoCluster, Replacement, TlsMode, names,
+    status::{NodeState, NodeStatus},
+};
 use k8s_openapi::{
     api::core::v1::{Node, PersistentVolumeClaim},
     apimachinery::pkg::apis::meta::v1::Time,
@@ -24,7 +27,7 @@ use crate::{
 const MANAGER: &str = "kubectl-dynamo";
 /// How often to try an edit. Others may edit the resource at the same time.
 const ATTEMPTS: u32 = 4;
-/// The most replacements that the resource accepts.
+/// The most replacements, or moves, that the resource accepts.
 const REPLACED_MAX: usize = 16;
 
 pub async fn restart(target: &Target, anyway: bool, sure: &Sure) -> Result<(), Failure> {
@@ -43,8 +46,43 @@ pub async fn restart(target: &Target, anyway: bool, sure: &Sure) -> Result<(), F
     print_line(&format!("{} restarts, {how}: `{} plan` says how far it is", target.name, target.command_line))
 }
 
-/// Gives up the present disks of these nodes.
-pub async fn replace(target: &Target, nodes: &[String], sure: &Sure) -> Result<(), Failure> {
+/// Asks for empty disks for the nodes in `replaced`, and for successors of those in `moved`.
+pub async fn give_up(target: &Target, replaced: &[String], moved: &[String], sure: &Sure) -> Result<(), Failure> {
+    let replace = disks_of(target, replaced).await?;
+    let moves = disks_of(target, moved).await?;
+    let mut warnings = Vec::new();
+    if !replaced.is_empty() {
+        warnings.push(format!(
+            "{} will get empty disks, one at a time and while enough other replicas have everything; what is on the \
+             present ones is deleted",
+            replaced.join(", ")
+        ));
+    }
+    if !moved.is_empty() {
+        warnings.push(format!(
+            "{} and the nodes with lower numbers in the same zone will hand their data to new nodes, and then leave",
+            moved.join(", ")
+        ));
+    }
+    confirm(sure, &warnings.join("; "))?;
+
+    edit_maintenance(target, |cluster| {
+        let maintenance = &cluster.spec.maintenance;
+        let mut patch = json!({});
+        if !replace.is_empty() {
+            patch["replace"] = merged_requests(cluster, &maintenance.replace, &replace)?;
+        }
+        if !moves.is_empty() {
+            patch["move"] = merged_requests(cluster, &maintenance.moves, &moves)?;
+        }
+        Ok(patch)
+    })
+    .await?;
+    print_line(&format!("asked for; `{} why` says what it waits for", target.command_line))
+}
+
+/// The disks that these nodes have now.
+async fn disks_of(target: &Target, nodes: &[String]) -> Result<Vec<Replacement>, Failure> {
     let known = known_nodes(target)?;
     let mut wanted = Vec::new();
     for name in nodes {
@@ -58,22 +96,18 @@ pub async fn replace(target: &Target, nodes: &[String], sure: &Sure) -> Result<(
         }
         wanted.push(Replacement { node: name.clone(), claim_uid: claim_uid(target, name).await? });
     }
-
-    let warning = format!(
-        "{} will get empty disks, one at a time and while enough other replicas have everything; what is on the \
-         present ones is deleted",
-        nodes.join(", ")
-    );
-    confirm(sure, &warning)?;
-    edit_maintenance(target, |cluster| merged_replacements(cluster, &wanted)).await?;
-    print_line(&format!("asked for; `{} why` says what it waits for", target.command_line))
+    Ok(wanted)
 }
 
-/// Gives up the disks of all nodes on a machine, so that their pods can run elsewhere.
+/// Moves all nodes off a machine. A node that is down can't hand over, so its disk is given up.
 pub async fn drain(target: &Target, machine: &str, sure: &Sure) -> Result<(), Failure> {
-    let is_on_machine = |node: &&NodeStatus| node.kubernetes_node.as_deref() == Some(machine);
-    let nodes: Vec<String> = known_nodes(target)?.iter().filter(is_on_machine).map(|node| node.name.clone()).collect();
-    if nodes.is_empty() {
+    let mut down = Vec::new();
+    let mut running = Vec::new();
+    for node in known_nodes(target)?.iter().filter(|node| node.kubernetes_node.as_deref() == Some(machine)) {
+        let nodes = if node.state == NodeState::Down { &mut down } else { &mut running };
+        nodes.push(node.name.clone());
+    }
+    if down.is_empty() && running.is_empty() {
         return Err(Failure::NotFound(format!("no node of {} is on machine {machine}", target.name)));
     }
     // If the user may not read machines, the command takes the user's word for it.
@@ -84,7 +118,7 @@ pub async fn drain(target: &Target, machine: &str, sure: &Sure) -> Result<(), Fa
             "machine {machine} still takes pods, so they would come back to it: `kubectl cordon {machine}` first"
         )));
     }
-    replace(target, &nodes, sure).await
+    give_up(target, &down, &running, sure).await
 }
 
 pub async fn accept_loss(target: &Target, id: Option<&str>, sure: &Sure) -> Result<(), Failure> {
@@ -104,10 +138,10 @@ pub async fn accept_loss(target: &Target, id: Option<&str>, sure: &Sure) -> Resu
 
 pub async fn cancel(target: &Target) -> Result<(), Failure> {
     let maintenance = &target.cluster.spec.maintenance;
-    if maintenance.replace.is_empty() && maintenance.restart_anyway.is_none() {
+    if maintenance.replace.is_empty() && maintenance.moves.is_empty() && maintenance.restart_anyway.is_none() {
         return print_line("nothing was asked for that could be taken back");
     }
-    set_maintenance(target, json!({ "replace": null, "restartAnyway": null })).await?;
+    set_maintenance(target, json!({ "replace": null, "move": null, "restartAnyway": null })).await?;
     print_line("taken back; work that has begun still finishes, because stopping halfway would be worse")
 }
 
@@ -196,10 +230,14 @@ async fn claim_uid(target: &Target, node: &str) -> Result<String, Failure> {
     found.and_then(|claim| claim.uid()).ok_or_else(|| Failure::NotFound(format!("{node} has no volume claim {name}")))
 }
 
-/// The present replacement requests together with these. A new request for a node replaces its former one.
-fn merged_replacements(cluster: &DynamoCluster, wanted: &[Replacement]) -> Result<Value, Failure> {
-    let stays = |former: &&Replacement| !wanted.iter().any(|request| request.node == former.node);
-    let earlier = cluster.spec.maintenance.replace.iter().filter(stays);
+/// The listed requests together with these. A new request for a node replaces its former one. Those for nodes that the
+/// cluster no longer has are done, and are dropped.
+fn merged_requests(cluster: &DynamoCluster, listed: &[Replacement], wanted: &[Replacement]) -> Result<Value, Failure> {
+    let stays = |former: &&Replacement| {
+        let mut nodes = cluster.status.iter().flat_map(|status| &status.nodes);
+        nodes.any(|node| node.name == former.node) && !wanted.iter().any(|request| request.node == former.node)
+    };
+    let earlier = listed.iter().filter(stays);
     let all: Vec<&Replacement> = earlier.chain(wanted).collect();
     if all.len() > REPLACED_MAX {
         return Err(Failure::Usage(format!(
@@ -208,7 +246,7 @@ fn merged_replacements(cluster: &DynamoCluster, wanted: &[Replacement]) -> Resul
             all.len()
         )));
     }
-    Ok(json!({ "replace": all }))
+    Ok(json!(all))
 }
 
 /// Sets these keys of `spec.maintenance`. A null removes its key.
@@ -280,10 +318,12 @@ mod tests {
     #[test]
     fn requests_that_stand_stay_and_one_for_a_node_takes_the_place_of_its_former() {
         let mut cluster = DynamoCluster::new("shop", DynamoClusterSpec::default());
-        cluster.spec.maintenance.replace = vec![replacement("shop-a-0", "1"), replacement("shop-b-0", "2")];
-        let all = merged_replacements(&cluster, &[replacement("shop-b-0", "3")]).unwrap();
-        assert_eq!(all, json!({ "replace": [replacement("shop-a-0", "1"), replacement("shop-b-0", "3")] }));
+        let nodes = ["shop-a-1", "shop-b-0"].map(|name| json!({"name": name, "zone": "a", "state": "Serving"}));
+        cluster.status = serde_json::from_value(json!({ "nodes": nodes })).unwrap();
+        let listed = [replacement("shop-a-0", "0"), replacement("shop-a-1", "1"), replacement("shop-b-0", "2")];
+        let all = merged_requests(&cluster, &listed, &[replacement("shop-b-0", "3")]).unwrap();
+        assert_eq!(all, json!([replacement("shop-a-1", "1"), replacement("shop-b-0", "3")]));
         let many: Vec<Replacement> = (0..16).map(|number| replacement(&format!("shop-c-{number}"), "4")).collect();
-        assert!(matches!(merged_replacements(&cluster, &many), Err(Failure::Usage(_))));
+        assert!(matches!(merged_requests(&cluster, &listed, &many), Err(Failure::Usage(_))));
     }
 }

@@ -108,8 +108,7 @@ use crate::{
     validation = rules::CONFIG_OF_OTHERS
 )]
 #[x_kube(
-    validation = rules::CLASS_IS_FIXED,
-    validation = rules::ZONE_CLASS_IS_FIXED,
+    validation = rules::SIZES_WITHIN_MAX,
     validation = rules::PLAINTEXT_IS_FIXED,
     validation = rules::ANONYMOUS_IS_ASKED_FOR,
     validation = rules::CLOSING_IS_ASKED_FOR,

@@ -1,4 +1,5 @@
-//! Maintenance requests to the operator: pause, hibernate, restart, rotate certificates, replace disks, accept a loss.
+//! Maintenance requests to the operator: pause, hibernate, restart, rotate certificates, replace disks, move nodes, and
+//! accept a loss.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
@@ -49,9 +50,15 @@ pub struct Maintenance {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["node".into()]))]
     pub replace: Vec<Replacement>,
+    /// Nodes to move, up to 16. A new node of the same zone joins with a new volume, and then the old one leaves. The
+    /// zone's nodes with lower numbers move first. An entry acts once, and you may remove it afterwards.
+    #[serde(rename = "move", default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["node".into()]))]
+    pub moves: Vec<Replacement>,
 }
 
-/// A disk to replace.
+/// A node, and the disk that it has now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Replacement {

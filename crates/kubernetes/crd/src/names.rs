@@ -72,6 +72,11 @@ pub fn founders(cluster: &str) -> String {
     format!("{cluster}-founders")
 }
 
+/// The ConfigMap that tells new nodes where they find others.
+pub fn seeds(cluster: &str) -> String {
+    format!("{cluster}-seeds")
+}
+
 /// The ConfigMap that tells nodes when their cluster was founded.
 pub fn founded(cluster: &str) -> String {
     format!("{cluster}-founded")
@@ -187,6 +192,7 @@ pub fn objects(cluster: &str, zones: &[&str]) -> BTreeSet<Object> {
         ("ConfigMap", config(cluster)),
         ("ConfigMap", founders(cluster)),
         ("ConfigMap", founded(cluster)),
+        ("ConfigMap", seeds(cluster)),
         ("ConfigMap", trust(cluster)),
         ("Secret", authority(cluster)),
         ("Secret", context_key(cluster)),

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules;
 
-/// Additions to the nodes' pods. Changing any of them starts a rolling restart.
+/// Additions to the nodes' pods. Changing any of them starts a rolling restart. A node moves instead if they exclude
+/// the machine of its volume.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(

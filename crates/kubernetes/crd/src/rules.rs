@@ -84,8 +84,7 @@ pub const ALL: &[Check] = &[
     SIZE_IS_A_SIZE,
     VOLUMES_DO_NOT_SHRINK,
     ZONE_VOLUMES_DO_NOT_SHRINK,
-    CLASS_IS_FIXED,
-    ZONE_CLASS_IS_FIXED,
+    SIZES_WITHIN_MAX,
     IMAGE_OR_VERSION,
     ACCOUNT_NEEDS_ITS_RELEASE,
     SECRET_IS_NAMED,
@@ -249,22 +248,23 @@ pub const CONFIG_OF_OTHERS: Check = always(
 // At the root: changes of volumes. A user may take back a size that not all volumes have yet, and only the status has
 // their actual size.
 
-/// Kubernetes grows volumes and never shrinks them.
+/// A lower size alone would leave the volumes as they are. Only `maxSize` moves nodes to smaller ones.
 pub const VOLUMES_DO_NOT_SHRINK: Check = on_change(
     "volumes do not shrink",
     ".spec.storage.size",
-    "quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || \
+    "has(self.spec.storage.maxSize) || \
+     quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || \
      (has(self.status) && has(self.status.volumeSize) && \
       quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0)",
-    "a volume cannot shrink: set storage.size to at least status.volumeSize, the size that all volumes have. For \
-     smaller volumes, add a zone with a smaller storage.size of its own, and remove the old zone",
+    "a volume cannot shrink: set storage.size to at least status.volumeSize, the size that all volumes have. To \
+     move the nodes to smaller volumes, also set storage.maxSize to the new size",
 );
 
 /// The same for the sizes of zones, whether the zones are listed or discovered.
 pub const ZONE_VOLUMES_DO_NOT_SHRINK: Check = on_change(
     "zone volumes do not shrink",
     ".spec.zones",
-    "(has(self.spec.zones) \
+    "has(self.spec.storage.maxSize) || (has(self.spec.zones) \
      ? (has(oldSelf.spec.zones) \
        ? self.spec.zones.all(z, oldSelf.spec.zones.all(o, o.name != z.name || \
          quantity(has(z.storage) && has(z.storage.size) ? z.storage.size : self.spec.storage.size).compareTo(\
@@ -281,36 +281,22 @@ pub const ZONE_VOLUMES_DO_NOT_SHRINK: Check = on_change(
          quantity(self.status.volumeSize)) >= 0) \
        : quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0))",
     "the volumes of a zone cannot shrink: set its storage.size to at least status.volumeSize, the size that all \
-     volumes have. For smaller volumes, add a zone with another name. If spec.zones was not set before, first list the \
-     existing zones in a separate edit",
+     volumes have. To move the nodes to smaller volumes, also set storage.maxSize. If spec.zones was not set before, \
+     first list the existing zones in a separate edit",
 );
 
-// At the spec: storage classes.
+// At the spec: sizes of volumes.
 
-/// A volume keeps its class.
-pub const CLASS_IS_FIXED: Check = on_change(
-    "class is fixed",
-    ".storage.storageClassName",
-    "(has(self.storage.storageClassName) ? self.storage.storageClassName : '') == \
-     (has(oldSelf.storage.storageClassName) ? oldSelf.storage.storageClassName : '')",
-    "volumes keep their storage class: set storage.storageClassName back, or remove it if it was not set. For another \
-     class, add a zone with a storage.storageClassName of its own, and remove the old zone",
-);
-
-/// The same for the storage classes of zones.
-pub const ZONE_CLASS_IS_FIXED: Check = on_change(
-    "zone class is fixed",
-    ".zones",
-    "has(self.zones) \
-     ? (has(oldSelf.zones) \
-       ? self.zones.all(z, oldSelf.zones.all(o, o.name != z.name || \
-         (has(z.storage) && has(z.storage.storageClassName) ? z.storage.storageClassName : '') == \
-         (has(o.storage) && has(o.storage.storageClassName) ? o.storage.storageClassName : ''))) \
-       : self.zones.all(z, !has(z.storage) || !has(z.storage.storageClassName))) \
-     : (!has(oldSelf.zones) || oldSelf.zones.all(o, !has(o.storage) || !has(o.storage.storageClassName)))",
-    "the volumes of a zone keep their storage class: set its storage.storageClassName back, or remove it if it was not \
-     set. For another class, add a zone with another name. If spec.zones was not set before, first list the existing \
-     zones in a separate edit",
+/// A volume above the limit would move to a new one for ever.
+pub const SIZES_WITHIN_MAX: Check = always(
+    "sizes within max",
+    ".storage.maxSize",
+    "!has(self.storage.maxSize) || !isQuantity(self.storage.maxSize) || !isQuantity(self.storage.size) || \
+     (quantity(self.storage.size).compareTo(quantity(self.storage.maxSize)) <= 0 && (!has(self.zones) || \
+     self.zones.all(z, !has(z.storage) || !has(z.storage.size) || \
+     quantity(z.storage.size).compareTo(quantity(self.storage.maxSize)) <= 0)))",
+    "storage.maxSize is less than storage.size or a zone's size, and no volume may exceed it: raise storage.maxSize, \
+     or lower that size",
 );
 
 // At the spec: plaintext and buckets, before and after.

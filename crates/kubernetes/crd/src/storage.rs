@@ -14,14 +14,21 @@ use crate::rules;
 #[x_kube(validation = rules::LABELS_OF_OTHERS, validation = rules::ANNOTATIONS_OF_OTHERS)]
 pub struct Storage {
     /// The size of each node's volume, such as 20Gi. At least 512Mi, default 10Gi. You can raise it if the storage
-    /// class allows expansion. The volumes then grow while the nodes serve. They never shrink. A node with a full
-    /// volume refuses writes until it has grown, and still serves reads.
+    /// class allows expansion. The volumes then grow while the nodes serve. To lower it, also set maxSize. A node with
+    /// a full volume refuses writes until it has grown, and still serves reads.
     #[serde(default = "default_size")]
     #[schemars(length(min = 1, max = 20))]
     #[x_kube(validation = rules::SIZE_IS_A_SIZE)]
     pub size: String,
-    /// The storage class of the volumes. Default: the default class of the Kubernetes cluster. Fixed when the cluster
-    /// is created.
+    /// The size up to which volumes grow by themselves, such as 500Gi. A zone's volumes grow by half when one of them
+    /// has less than a quarter free, beside the space that its node keeps. A node whose volume is larger moves to a
+    /// smaller one. Default: volumes do not grow by themselves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 20))]
+    #[x_kube(validation = rules::SIZE_IS_A_SIZE)]
+    pub max_size: Option<String>,
+    /// The storage class of the volumes. A node whose volume has another class moves to a new volume. Default: new
+    /// volumes get the default class of the Kubernetes cluster, and no node moves.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
@@ -45,12 +52,12 @@ pub struct Storage {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneStorage {
-    /// The size of the volumes in this zone; default: storage.size. It may grow and never shrinks.
+    /// The size of the volumes in this zone; default: storage.size. To lower it, also set storage.maxSize.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 20))]
     #[x_kube(validation = rules::SIZE_IS_A_SIZE)]
     pub size: Option<String>,
-    /// The storage class of the volumes in this zone; default: storage.storageClassName. Fixed once the zone is there.
+    /// The storage class of the volumes in this zone; default: storage.storageClassName. Changing it moves the nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
@@ -102,6 +109,7 @@ impl Default for Storage {
     fn default() -> Self {
         Self {
             size: default_size(),
+            max_size: None,
             storage_class_name: None,
             reclaim: Reclaim::default(),
             labels: BTreeMap::new(),

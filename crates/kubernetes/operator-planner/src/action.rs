@@ -1,6 +1,6 @@
 //! The writes that the planner decides on ([`Action`]), and a plan of them ([`Plan`]).
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use crate::{
     certificates::Step,
@@ -80,28 +80,32 @@ pub enum Action {
         set: String,
         /// The zone in which all its pods run.
         zone: String,
-        /// How many pods it starts with.
-        replicas: u32,
+        /// The numbers of the pods that it starts with.
+        pods: Range<u32>,
         /// The name of the template for its pods.
         template: String,
         /// The size of new volumes.
         storage_bytes: u64,
+        /// The storage class of new volumes. `None`: the default.
+        storage_class: Option<String>,
     },
     /// Adds pods to a StatefulSet.
     RaiseSet {
         /// The StatefulSet's name.
         set: String,
-        /// How many pods it has afterwards.
-        to: u32,
+        /// The numbers of its pods afterwards.
+        to: Range<u32>,
+        /// Its partition afterwards. It is lowered only over the new pods, so that they get the present template.
+        partition: u32,
         /// Precondition.
         version: Version,
     },
-    /// Removes a StatefulSet's highest pods. Each of them has its proof of decommission in `cleared`.
+    /// Removes a StatefulSet's lowest or highest pods. Each of them has its proof of decommission in `cleared`.
     ShrinkSet {
         /// The StatefulSet's name.
         set: String,
-        /// How many stay.
-        to: u32,
+        /// The numbers of the pods that stay.
+        to: Range<u32>,
         /// Precondition.
         version: Version,
         /// One proof for each pod that is removed.
@@ -119,7 +123,7 @@ pub enum Action {
         under: u64,
     },
     /// Deletes a StatefulSet: because its zone is not in use any more, or, with `orphan`, to create it again around
-    /// its pods. That is how it gets larger claims.
+    /// its pods. That is how it gets another claim template.
     DeleteSet {
         /// The StatefulSet's name.
         set: String,
@@ -194,6 +198,17 @@ pub enum Action {
         cleared: DecommissionProof,
         /// The slot's number.
         under: u64,
+    },
+    /// Creates the claim of a new pod, because its StatefulSet's claim template would make another one.
+    CreateClaim {
+        /// The pod that the claim is for.
+        pod: PodId,
+        /// The pod's zone.
+        zone: String,
+        /// The size to ask for.
+        size_bytes: u64,
+        /// The storage class. `None`: the default.
+        storage_class: Option<String>,
     },
     /// Asks for a larger volume.
     GrowClaim {

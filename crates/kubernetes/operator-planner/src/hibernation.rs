@@ -9,13 +9,13 @@
 //! which makes a last round. The nodes stop when its pod is gone.
 
 use crate::{
-    action::{Action, Plan},
+    action::{Action, PARKED, Plan},
     disruption_slot::{DisruptionSlot, QUARANTINE_S, Work},
     inputs::Inputs,
     names::PodId,
     observed::{Archiver, Observed},
     quorum,
-    scale_up::{pod_floor, pods_with_disks},
+    scale_up::{cover, covers, pods_with_disks, ring_pods},
     wanted::Wanted,
     why::Why,
     zones::Shape,
@@ -94,7 +94,7 @@ fn earlier_work(wanted: &Wanted, observed: &Observed, shape: &Shape, is_stopped:
     {
         return Some(slot.work.in_words());
     }
-    // Only its StatefulSet can stop a pod for good. One that gets larger claims is missing for a moment.
+    // Only its StatefulSet can stop a pod for good. One that gets other claims is missing for a moment.
     let orphan = observed.pods.iter().find(|(pod, view)| !view.deleting && !observed.sets.contains_key(&pod.set));
     if let Some((pod, _)) = orphan {
         return Some(format!("recreating StatefulSet {}", pod.set));
@@ -115,7 +115,11 @@ fn unfinished_work(wanted: &Wanted, observed: &Observed, shape: &Shape) -> Optio
     if let Some(change) = &ring.change {
         return Some(format!("the change of the ring ({})", change.in_words()));
     }
-    let has_spare = |set: &String| observed.sets[set].replicas > shape.count(set).max(pod_floor(observed, set));
+    if let Some(zone) = shape.zones.iter().find(|zone| zone.step.is_some()) {
+        return Some(format!("the move of zone {}", zone.name));
+    }
+    let has_spare =
+        |set: &String| !covers(&cover(shape.pods(set), ring_pods(observed, set)), &observed.sets[set].ordinals());
     if !ring.leavers.is_empty() || observed.sets.keys().any(has_spare) {
         return Some("taking away the nodes that have left".to_owned());
     }
@@ -133,11 +137,12 @@ fn wake(observed: &Observed, plan: &mut Plan) -> bool {
     for (set, view) in &observed.sets {
         let to = match founders.zones.get(&view.zone) {
             // If all disks were deleted meanwhile, the founders start empty, and report the loss.
-            Some(count) if observed.claims.is_empty() => *count,
+            Some(count) if observed.claims.is_empty() => 0..*count,
             _ => pods_with_disks(observed, set),
         };
-        if to > 0 {
-            plan.act(Action::RaiseSet { set: set.clone(), to, version: view.version.clone() });
+        if !to.is_empty() {
+            let to = to.start.min(view.start)..to.end;
+            plan.act(Action::RaiseSet { set: set.clone(), to, partition: PARKED, version: view.version.clone() });
         }
     }
     let wakes = plan.actions.len() > before;

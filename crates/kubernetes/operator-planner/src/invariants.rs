@@ -10,8 +10,9 @@ use crate::{
     disruption_slot::QUARANTINE_S,
     inputs::Inputs,
     names::PodId,
-    observed::Observed,
-    scale_up::pod_floor,
+    observed::Misfit,
+    restarts,
+    scale_up::{covers, ring_pods},
 };
 
 /// Panics if the plan breaks an invariant.
@@ -23,7 +24,7 @@ pub fn check(inputs: Inputs<'_>, plan: &Plan) {
         if let Some(id) = action.under() {
             check_slot(inputs, id);
         }
-        check_action(inputs.observed, action);
+        check_action(inputs, action);
     }
 }
 
@@ -33,11 +34,13 @@ fn check_slot(inputs: Inputs<'_>, id: u64) {
     assert!(inputs.slot_age_s(slot) >= QUARANTINE_S, "invariant 1: a disruption waits for the slot's quarantine");
 }
 
-fn check_action(observed: &Observed, action: &Action) {
+fn check_action(inputs: Inputs<'_>, action: &Action) {
+    let observed = inputs.observed;
     match action {
         Action::ShrinkSet { set, to, cleared, .. } => {
-            let removed: Vec<PodId> =
-                (*to..observed.sets[set].replicas).rev().map(|ordinal| PodId::new(set, ordinal)).collect();
+            let before = observed.sets[set].ordinals();
+            assert!(covers(&before, to), "invariant 7: shrinking a StatefulSet adds no pod");
+            let removed: Vec<PodId> = PodId::each(set, before).filter(|pod| !to.contains(&pod.ordinal)).collect();
             assert!(
                 cleared.iter().map(DecommissionProof::pod).eq(&removed),
                 "invariant 2: each pod that is removed has a proof"
@@ -48,11 +51,22 @@ fn check_action(observed: &Observed, action: &Action) {
         Action::DeleteClaim { pod, cleared, .. } => {
             assert_eq!(cleared.pod(), pod, "invariant 2: a disk is deleted only with its own proof");
         }
-        Action::RaiseSet { set, to, .. } => {
-            assert!(*to > observed.sets[set].replicas, "invariant 2: raising a StatefulSet removes no pod");
+        Action::RaiseSet { set, to, partition, .. } => {
+            let view = &observed.sets[set];
+            assert!(covers(to, &view.ordinals()), "invariant 2: raising a StatefulSet removes no pod");
+            let lowest = view.partition.min(view.ordinals().end);
+            assert!(*partition >= lowest, "invariant 8: raising a StatefulSet restarts no pod");
         }
-        Action::CreateSet { set, replicas, .. } => {
-            assert!(*replicas >= pod_floor(observed, set), "invariant 5: a new StatefulSet has a pod for each node");
+        Action::CreateSet { set, pods, .. } => {
+            let has_all = covers(pods, &ring_pods(observed, set));
+            assert!(has_all, "invariant 5: a new StatefulSet has a pod for each node");
+        }
+        Action::LowerPartition { set, to, .. } => {
+            let restarted = restarts::outdated(inputs.wanted, observed, set).into_iter();
+            for pod in restarted.filter(|pod| pod.ordinal >= *to) {
+                let is_stranded = observed.misfit(pod) == Some(Misfit::Volume);
+                assert!(!is_stranded, "invariant 12: no pod restarts that would not reach its volume");
+            }
         }
         Action::CreateFounders(_) => {
             assert!(observed.founders.is_none(), "invariant 6: the founders are decided once");

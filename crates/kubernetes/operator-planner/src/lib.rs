@@ -26,7 +26,9 @@ mod hibernation;
 mod inputs;
 mod invariants;
 mod memory;
+mod moves;
 mod names;
+mod notices;
 mod observed;
 mod pdb;
 mod plan;
@@ -53,8 +55,8 @@ pub use hibernation::suspends_api;
 pub use memory::{Fact, Memory};
 pub use names::{PodId, Uid, Version, listed, pluralize};
 pub use observed::{
-    Archiver, ChangeView, ClaimView, Founders, HostView, LossView, Mark, NodeView, Observed, PodView, ProofView,
-    RingView, SetView,
+    Archiver, ChangeView, ClaimView, Founders, HostView, LossView, Mark, Misfit, NodeView, Observed, PodView,
+    ProofView, RingView, SetView,
 };
 pub use plan::plan;
 pub use status::{

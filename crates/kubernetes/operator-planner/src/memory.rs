@@ -2,9 +2,13 @@
 //!
 //! This memory is lost when the process ends. That is safe: the next operator counts from zero, and so waits longer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{names::PodId, observed::Observed, refused::Refused};
+use crate::{
+    names::{PodId, Uid},
+    observed::Observed,
+    refused::Refused,
+};
 
 /// When each fact was first observed, and which writes were refused.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -22,6 +26,10 @@ pub enum Fact {
     HostGone(String),
     /// A StatefulSet has this pod, but its node is no member of the ring.
     Unjoined(PodId),
+    /// This pod is ready, but the other members do not reach its node.
+    Silent(PodId),
+    /// The volume of this claim has so many bytes.
+    Capacity(Uid, u64),
 }
 
 impl Memory {
@@ -30,7 +38,12 @@ impl Memory {
         let slot = observed.slot.current.iter().map(|slot| Fact::Slot(slot.id));
         let pinned = observed.claims.values().filter_map(|claim| claim.pinned_to.clone());
         let gone = pinned.filter(|host| observed.is_gone(host)).map(Fact::HostGone);
-        let facts: Vec<Fact> = slot.chain(gone).chain(unjoined(observed)).collect();
+        let mut facts: BTreeSet<Fact> = slot.chain(gone).chain(unjoined(observed)).collect();
+        facts.extend(observed.claims.values().map(|claim| Fact::Capacity(claim.uid.clone(), claim.capacity_bytes)));
+        if let Some(ring) = &observed.ring {
+            let silent = ring.members.keys().filter(|pod| !ring.is_up(pod) && observed.is_ready(pod));
+            facts.extend(silent.cloned().map(Fact::Silent));
+        }
         self.since.retain(|fact, _| facts.contains(fact));
         for fact in facts {
             self.since.entry(fact).or_insert(observed.now_s);
@@ -48,7 +61,7 @@ fn unjoined(observed: &Observed) -> Vec<Fact> {
     let Some(ring) = &observed.ring else { return Vec::new() };
     let mut facts = Vec::new();
     for (set, view) in &observed.sets {
-        let pods = (0..view.replicas).map(|ordinal| PodId::new(set, ordinal));
+        let pods = PodId::each(set, view.ordinals());
         facts.extend(pods.filter(|pod| !ring.members.contains_key(pod)).map(Fact::Unjoined));
     }
     facts

@@ -1,6 +1,6 @@
 //! Names of Kubernetes objects, and lists of names in words.
 
-use std::fmt;
+use std::{fmt, ops::Range};
 
 /// A pod, by its StatefulSet and its number there. The pod's node has the same name in the ring, and each claim
 /// belongs to one pod.
@@ -16,6 +16,11 @@ impl PodId {
     /// Names a StatefulSet's pod.
     pub fn new(set: &str, ordinal: u32) -> PodId {
         PodId { set: set.to_owned(), ordinal }
+    }
+
+    /// The pods of a StatefulSet that have these numbers.
+    pub fn each(set: &str, ordinals: Range<u32>) -> impl DoubleEndedIterator<Item = PodId> {
+        ordinals.map(move |ordinal| PodId::new(set, ordinal))
     }
 }
 

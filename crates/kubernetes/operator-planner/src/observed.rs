@@ -3,9 +3,13 @@
 //! The objects of Kubernetes come from watches and may be old. So every write that matters names the version that it
 //! was planned on. The ring is asked for again before each plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use crate::{
+    action::PARKED,
     certificates::Authorities,
     disruption_slot::SlotRecord,
     names::{PodId, Uid, Version, listed},
@@ -31,6 +35,8 @@ pub struct Observed {
     /// stays untied as long as it has one of these pods: tied to the zone, the pod would find no machine that reaches
     /// its volume.
     pub elsewhere: BTreeSet<PodId>,
+    /// The pods that could not simply start again where they are, if they were created from the spec now.
+    pub misfits: BTreeMap<PodId, Misfit>,
     /// Pods.
     pub pods: BTreeMap<PodId, PodView>,
     /// Pods whose process was killed for exceeding the memory limit, since the pod was created.
@@ -58,6 +64,17 @@ pub struct Observed {
     pub authorities: Option<Authorities>,
     /// The cluster's archiver. It is observed only for hibernation.
     pub archiver: Archiver,
+}
+
+/// Why a pod could not start again where it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Misfit {
+    /// The spec excludes all machines that reach its volume. So does a spec that may, if machines can't be read.
+    Volume,
+    /// The spec excludes its machine, or that is cordoned. Another machine reaches its volume, and may have room.
+    Machine,
+    /// The spec allows machines that reach its volume, but each is cordoned or off.
+    Closed,
 }
 
 /// The archiver of a cluster.
@@ -89,6 +106,8 @@ pub struct HostView {
     /// Whether it takes none of the cluster's pods: it is cordoned, has not been ready for long, or has taints or
     /// labels that do not fit them.
     pub closed: bool,
+    /// Whether Kubernetes reports it as not ready, for however long.
+    pub not_ready: bool,
 }
 
 /// A StatefulSet.
@@ -102,19 +121,43 @@ pub struct SetView {
     pub generation: u64,
     /// The zone that its label names.
     pub zone: String,
+    /// The number of its first pod (`ordinals.start`).
+    pub start: u32,
     /// How many pods it is to have.
     pub replicas: u32,
-    /// Its partition: pods with a lower number restart from the revision that they had.
+    /// Its partition, as the number of a pod: lower pods restart from the revision that they had. Kubernetes counts it
+    /// from `start` instead.
     pub partition: u32,
     /// The name of its template, from its label.
     pub template: String,
     /// The size in its claim template, in bytes.
     pub storage_bytes: u64,
+    /// The storage class in its claim template.
+    pub storage_class: Option<String>,
+    /// Whether its template names each zone's pod 0 as a seed, as release 0.5 rendered it.
+    pub has_fixed_seeds: bool,
     /// Whether the controller has seen this generation. Until then it is not known whether the StatefulSet is rolled.
     pub is_current: bool,
     /// Whether the controller's current revision is the update revision. Pods that restart then get the present
     /// template. Running pods may still be older, if the StatefulSet was created again around them.
     pub rolled: bool,
+}
+
+impl SetView {
+    /// The numbers of its pods.
+    pub fn ordinals(&self) -> Range<u32> {
+        self.start..self.start.saturating_add(self.replicas)
+    }
+
+    /// The pod's number at which Kubernetes' `partition` stands.
+    pub fn partition_from_spec(start: u32, partition: u32) -> u32 {
+        start.saturating_add(partition).min(PARKED)
+    }
+
+    /// Kubernetes' `partition` for a pod's number.
+    pub fn partition_for_spec(start: u32, ordinal: u32) -> u32 {
+        if ordinal == PARKED { PARKED } else { ordinal.saturating_sub(start) }
+    }
 }
 
 /// A pod.
@@ -141,6 +184,10 @@ pub struct ClaimView {
     pub version: Version,
     /// The size that it asks for, in bytes.
     pub size_bytes: u64,
+    /// The size that its volume has. 0: it has none.
+    pub capacity_bytes: u64,
+    /// Its storage class.
+    pub storage_class: Option<String>,
     /// Why its disk is not needed any more. The operator records this in an annotation.
     pub mark: Option<Mark>,
     /// Whether it is being deleted.
@@ -149,6 +196,13 @@ pub struct ClaimView {
     pub lost: bool,
     /// The only machine that can reach its volume, if there is only one.
     pub pinned_to: Option<String>,
+}
+
+impl ClaimView {
+    /// Whether it is neither marked as not needed nor being deleted.
+    pub fn is_in_use(&self) -> bool {
+        self.mark.is_none() && !self.deleting
+    }
 }
 
 /// Why a disk is not needed any more.
@@ -282,6 +336,17 @@ impl Observed {
     /// What is known of a pod's node.
     pub fn node(&self, pod: &PodId) -> Option<&NodeView> {
         self.ring.as_ref()?.nodes.get(pod)
+    }
+
+    /// Whether a pod's node is a member of the ring.
+    pub(crate) fn is_member(&self, pod: &PodId) -> bool {
+        self.ring.as_ref().is_some_and(|ring| ring.members.contains_key(pod))
+    }
+
+    /// Why a pod could not start again where it is. A disk whose machine is gone is replaced instead.
+    pub(crate) fn misfit(&self, pod: &PodId) -> Option<Misfit> {
+        let pinned_to = self.claims.get(pod).and_then(|claim| claim.pinned_to.as_ref());
+        if pinned_to.is_some_and(|host| self.is_gone(host)) { None } else { self.misfits.get(pod).copied() }
     }
 
     /// The ring, if a majority of its members has confirmed it.

@@ -39,14 +39,13 @@ pub fn plan(wanted: &Wanted, observed: &Observed, plan: &mut Plan) {
 /// Counts all pods that exist, and those that StatefulSets are creating or will create by this plan.
 fn pod_count(wanted: &Wanted, observed: &Observed, plan: &Plan) -> u32 {
     let mut pods: BTreeSet<PodId> = observed.pods.keys().cloned().collect();
-    let mut add = |set: &str, replicas: u32| pods.extend((0..replicas).map(|ordinal| PodId::new(set, ordinal)));
     for (set, view) in &observed.sets {
-        add(set, view.replicas);
+        pods.extend(PodId::each(set, view.ordinals()));
     }
     if !wanted.maintenance.plan_only {
         for action in &plan.actions {
-            if let Action::CreateSet { set, replicas, .. } | Action::RaiseSet { set, to: replicas, .. } = action {
-                add(set, *replicas);
+            if let Action::CreateSet { set, pods: to, .. } | Action::RaiseSet { set, to, .. } = action {
+                pods.extend(PodId::each(set, to.clone()));
             }
         }
     }

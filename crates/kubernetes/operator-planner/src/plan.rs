@@ -8,7 +8,9 @@ use crate::{
     inputs::Inputs,
     invariants,
     memory::Memory,
+    moves,
     names::PodId,
+    notices,
     observed::{Observed, RingView},
     pdb, replacement, restarts,
     ring_changes::RingPlanner,
@@ -32,7 +34,7 @@ pub fn plan(wanted: &Wanted, observed: &Observed, memory: &Memory) -> Plan {
         plan.wait(Why::MemoryShort { limit_bytes, needed_bytes });
     }
 
-    if let Some(shape) = zones::decide(wanted, observed, &mut plan) {
+    if let Some(shape) = zones::decide(inputs, &mut plan) {
         let is_whole_plan = hibernation::plan(inputs, &shape, &mut plan);
         if !is_whole_plan {
             plan_awake(inputs, &shape, &mut plan);
@@ -49,10 +51,12 @@ fn plan_awake(inputs: Inputs<'_>, shape: &Shape, plan: &mut Plan) {
     let Inputs { wanted, observed, .. } = inputs;
     if founding::is_founded(wanted, observed, shape, plan) {
         let backing_off = scale_up::plan(inputs, shape, plan);
-        volumes::plan(wanted, observed, shape, plan);
+        volumes::plan(inputs, shape, plan);
         founding::untie_stranded(observed, shape, plan);
         follow_ring(inputs, shape, plan);
         plan_slot(inputs, shape, plan);
+        moves::plan(inputs, shape, plan);
+        notices::plan(inputs, shape, plan);
         plan.actions.extend(backing_off);
     }
     // The budget depends on what the plan does with pods.

@@ -189,7 +189,9 @@ impl Action {
     /// as soon as they are not planned any more.
     fn has_happened(&self, observed: &Observed) -> bool {
         match self {
-            Action::ShrinkSet { set, to, .. } => observed.sets.get(set).is_some_and(|view| view.replicas <= *to),
+            Action::ShrinkSet { set, to, .. } => {
+                observed.sets.get(set).is_some_and(|view| view.replicas as usize <= to.len())
+            }
             Action::StopSet { set, .. } => observed.sets.get(set).is_none_or(|view| view.replicas == 0),
             Action::LowerPartition { set, to, .. } => observed.sets.get(set).is_some_and(|view| view.partition <= *to),
             Action::DeletePod { pod, uid, .. } => {

@@ -14,8 +14,9 @@ use crate::{
     action::{Action, Plan},
     disruption_slot::{DisruptionSlot, Kind, Work},
     inputs::Inputs,
+    moves,
     names::{PodId, Uid},
-    observed::{Observed, PodView, RingView, SetView},
+    observed::{Misfit, Observed, PodView, RingView, SetView},
     quorum,
     wanted::Wanted,
     why::Why,
@@ -40,7 +41,7 @@ pub fn next(inputs: Inputs<'_>, plan: &mut Plan) -> Option<Work> {
     let mut candidates: Vec<Vec<&PodId>> = Vec::new();
     let mut broken = BTreeSet::new();
     for (set, view) in &observed.sets {
-        let of_zone = without_last_copies(wanted, observed, set, view, plan);
+        let of_zone = restartable(wanted, observed, set, view, plan);
         broken.extend(choose_broken(observed, &of_zone, view.rolled).into_iter().cloned());
         candidates.push(of_zone);
     }
@@ -65,16 +66,17 @@ pub fn next(inputs: Inputs<'_>, plan: &mut Plan) -> Option<Work> {
 }
 
 /// The pods of a StatefulSet that were made from another template, highest first.
-fn outdated<'a>(wanted: &Wanted, observed: &'a Observed, set: &str) -> Vec<&'a PodId> {
+pub fn outdated<'a>(wanted: &Wanted, observed: &'a Observed, set: &str) -> Vec<&'a PodId> {
     let old = |pod: &PodView| pod.template != wanted.template && !pod.deleting;
     observed.pods_of(set).rev().filter(|(_, pod)| old(pod)).map(|(id, _)| id).collect()
 }
 
-/// The outdated pods of a StatefulSet, without those that a pod with the last copy of some data holds back.
+/// The outdated pods of a StatefulSet, without those that another pod holds back.
 ///
-/// Such a pod must not restart, so only the pods above it can. If the StatefulSet is rolled, all others can. So if a
-/// broken pod is below it, the StatefulSet is created again, which makes it rolled.
-fn without_last_copies<'a>(
+/// A pod must not restart if it has the last copy of some data, or might not come back. So only the pods above it
+/// can. If the StatefulSet is rolled, all others can. So if a broken pod is below it, the StatefulSet is created again,
+/// which makes it rolled.
+fn restartable<'a>(
     wanted: &Wanted,
     observed: &'a Observed,
     set: &str,
@@ -82,11 +84,11 @@ fn without_last_copies<'a>(
     plan: &mut Plan,
 ) -> Vec<&'a PodId> {
     let all = outdated(wanted, observed, set);
-    let is_held = |pod: &PodId| quorum::has_last_copy(wanted, observed, pod);
+    let is_held = |pod: &PodId| is_held(wanted, observed, pod);
     let Some(first) = all.iter().position(|pod| is_held(pod)) else { return all };
     // With a known ring, `replacement` reports what the disk waits for.
     if observed.confirmed_ring().is_none() {
-        for pod in all.iter().filter(|pod| is_held(pod)) {
+        for pod in all.iter().filter(|pod| quorum::has_last_copy(wanted, observed, pod)) {
             plan.wait(Why::OnlyCopies { pod: (*pod).clone() });
         }
     }
@@ -94,15 +96,21 @@ fn without_last_copies<'a>(
         return all.into_iter().filter(|pod| !is_held(pod)).collect();
     }
     if all[first..].iter().any(|pod| !is_held(pod) && is_broken(observed, pod)) {
-        forget_old_revisions(set, view, plan);
+        forget_old_revisions(observed, set, view, plan);
     }
     all[..first].to_vec()
 }
 
+fn is_held(wanted: &Wanted, observed: &Observed, pod: &PodId) -> bool {
+    quorum::has_last_copy(wanted, observed, pod) || moves::would_strand(wanted, observed, pod)
+}
+
 /// Deletes a StatefulSet and keeps its pods, so that it is created again. That waits until its controller has seen it:
-/// one that was just created again would otherwise be deleted over and over.
-fn forget_old_revisions(set: &str, view: &SetView, plan: &mut Plan) {
-    if view.is_current && !plan.touches(set) {
+/// one that was just created again would otherwise be deleted over and over. It also waits while a pod reaches its
+/// volume only by an old revision.
+fn forget_old_revisions(observed: &Observed, set: &str, view: &SetView, plan: &mut Plan) {
+    let needs_old_revision = observed.pods_of(set).any(|(pod, _)| observed.misfit(pod) == Some(Misfit::Volume));
+    if view.is_current && !needs_old_revision && !plan.touches(set) {
         plan.act(Action::recreate_set(set, view));
     }
 }
@@ -130,13 +138,13 @@ fn free_stuck_pods(wanted: &Wanted, observed: &Observed, plan: &mut Plan) {
         old.any(|pod| is_broken(observed, pod) && !serving.contains(&observed.pods[pod].template))
     };
     for (set, view) in observed.sets.iter().filter(|(set, view)| !view.rolled && has_stuck_pod(set)) {
-        forget_old_revisions(set, view, plan);
+        forget_old_revisions(observed, set, view, plan);
     }
 }
 
 /// Whether a pod does not serve. Restarting it costs nothing, so a corrected spec gets through whatever is broken. If
 /// no node answers, Kubernetes' report has to do.
-fn is_broken(observed: &Observed, pod: &PodId) -> bool {
+pub fn is_broken(observed: &Observed, pod: &PodId) -> bool {
     let unready = observed.pods.get(pod).is_none_or(|pod| !pod.ready);
     let down = observed.node(pod).is_none_or(|node| !node.up);
     unready && (down || observed.ring.is_none())
@@ -145,8 +153,11 @@ fn is_broken(observed: &Observed, pod: &PodId) -> bool {
 /// Picks the healthy pods that may restart, or reports why none may.
 fn choose_healthy(wanted: &Wanted, observed: &Observed, outdated: &[Vec<&PodId>], plan: &mut Plan) -> BTreeSet<PodId> {
     let Some(ring) = observed.confirmed_ring() else { return BTreeSet::new() };
-    let updated: Vec<&PodId> =
-        observed.pods.iter().filter(|(_, view)| view.template == wanted.template).map(|(pod, _)| pod).collect();
+    // A new pod without a machine says nothing about the template. It may be a successor for which there is no room.
+    let is_updated = |(pod, view): &(&PodId, &PodView)| {
+        view.template == wanted.template && (view.host.is_some() || ring.members.contains_key(*pod))
+    };
+    let updated: Vec<&PodId> = observed.pods.iter().filter(is_updated).map(|(pod, _)| pod).collect();
     if let Some(why) = template_problem(observed, ring, &updated) {
         plan.wait(why);
         return BTreeSet::new();
@@ -159,8 +170,8 @@ fn choose_healthy(wanted: &Wanted, observed: &Observed, outdated: &[Vec<&PodId>]
     }
 
     // One pod proves the template before others follow.
-    let chosen =
-        if updated.is_empty() { choose_one(ring, &absent, outdated) } else { choose_largest(ring, &absent, outdated) };
+    let is_proven = updated.iter().any(|pod| ring.members.contains_key(*pod));
+    let chosen = if is_proven { choose_largest(ring, &absent, outdated) } else { choose_one(ring, &absent, outdated) };
     if chosen.is_empty()
         && let Some(pod) = outdated.iter().flatten().next()
     {
@@ -214,7 +225,8 @@ fn choose_forced(wanted: &Wanted, outdated: &[Vec<&PodId>]) -> BTreeSet<PodId> {
     outdated.iter().flatten().take(1).copied().cloned().collect()
 }
 
-fn is_forced(wanted: &Wanted) -> bool {
+/// Whether a person insists on the restarts for the present template.
+pub fn is_forced(wanted: &Wanted) -> bool {
     wanted.maintenance.restart_anyway.as_ref() == Some(&wanted.template)
 }
 
@@ -337,7 +349,7 @@ fn is_stopping(observed: &Observed, pod: &PodId) -> bool {
 fn may_be_away(wanted: &Wanted, observed: &Observed, mut pods: Vec<&PodId>) -> bool {
     // Pods that are already stopping are away whatever is decided here, and have to come back from the new template.
     pods.retain(|pod| !is_stopping(observed, pod));
-    if pods.iter().any(|pod| quorum::has_last_copy(wanted, observed, pod)) {
+    if pods.iter().any(|pod| is_held(wanted, observed, pod)) {
         return false;
     }
     pods.retain(|pod| !is_broken(observed, pod));
@@ -362,8 +374,9 @@ fn is_done(inputs: Inputs<'_>, slot: &DisruptionSlot) -> bool {
     let remaining = remaining(inputs, pods);
     if remaining.is_empty() {
         return pods.keys().all(|pod| {
-            let is_scaled_away = observed.sets.get(&pod.set).is_none_or(|set| pod.ordinal >= set.replicas);
-            is_scaled_away || observed.ring.as_ref().is_some_and(|ring| is_back(observed, ring, pod))
+            let is_scaled_away = observed.sets.get(&pod.set).is_none_or(|set| !set.ordinals().contains(&pod.ordinal));
+            let is_back = observed.ring.as_ref().is_some_and(|ring| is_back(observed, ring, pod));
+            is_scaled_away || is_back || moves::waits_for_scout(wanted, observed, pod)
         });
     }
 

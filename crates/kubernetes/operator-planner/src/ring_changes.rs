@@ -10,7 +10,7 @@ use crate::{
     inputs::Inputs,
     memory::Fact,
     names::PodId,
-    observed::{ChangeView, RingView},
+    observed::{ChangeView, Observed, RingView},
     quorum, replacement, room,
     why::Why,
     zones::Shape,
@@ -86,10 +86,10 @@ impl RingPlanner<'_> {
         let mut joins = Vec::new();
         let mut awaited = Vec::new();
         for zone in &self.shape.zones {
-            for pod in (0..zone.count).map(|ordinal| PodId::new(&zone.set, ordinal)) {
+            for pod in PodId::each(&zone.set, zone.members.clone()) {
                 if self.ring.members.contains_key(&pod) {
-                    self.unmark(&pod, plan);
-                } else if self.may_join(&pod, plan) {
+                    unmark(self.inputs.observed, &pod, plan);
+                } else if may_join(self.inputs.observed, self.ring, &pod, plan) {
                     joins.push(Edit::Join { pod, weight: zone.weight });
                 } else if self.is_awaited(&pod) {
                     awaited.push(pod);
@@ -103,35 +103,10 @@ impl RingPlanner<'_> {
         None
     }
 
-    /// Whether a node is up and can join on its disk. A disk that left the ring can't. If the claim still has the
-    /// mark of an earlier incarnation, the mark is removed first, because the claims of members have none.
-    fn may_join(&self, pod: &PodId, plan: &mut Plan) -> bool {
-        let observed = self.inputs.observed;
-        let Some(node) = self.ring.nodes.get(pod) else { return false };
-        let Some(claim) = observed.claims.get(pod) else { return false };
-        if !node.up || node.incarnation == 0 || !observed.is_ready(pod) || claim.deleting {
-            return false;
-        }
-        if self.ring.is_gone(pod, node.incarnation) {
-            plan.wait(Why::DiskLeft { pod: pod.clone() });
-            return false;
-        }
-        self.unmark(pod, plan);
-        claim.mark.is_none()
-    }
-
-    fn unmark(&self, pod: &PodId, plan: &mut Plan) {
-        if let Some(claim) =
-            self.inputs.observed.claims.get(pod).filter(|claim| claim.mark.is_some() && !claim.deleting)
-        {
-            plan.act(Action::MarkClaim { pod: pod.clone(), version: claim.version.clone(), mark: None, under: None });
-        }
-    }
-
     /// Whether the nodes that are ready wait for this one, to join in the same change.
     fn is_awaited(&self, pod: &PodId) -> bool {
         let Some(set) = self.inputs.observed.sets.get(&pod.set) else { return true };
-        if pod.ordinal >= set.replicas {
+        if !set.ordinals().contains(&pod.ordinal) {
             // If a volume already exists, it may hold the pod up for long, so the others do not wait for it.
             return !self.inputs.observed.claims.contains_key(pod);
         }
@@ -211,5 +186,27 @@ impl RingPlanner<'_> {
     pub fn is_over(&self, slot: &DisruptionSlot) -> bool {
         let refused = self.inputs.slot_age_s(slot) > REFUSED_S;
         self.ring.change.is_some() || refused || self.edits(&mut Plan::default()).is_empty()
+    }
+}
+
+/// Whether a node is up and can join on its disk. A disk that left the ring can't. If the claim still has the mark of
+/// an earlier incarnation, the mark is removed first, because the claims of members have none.
+pub fn may_join(observed: &Observed, ring: &RingView, pod: &PodId, plan: &mut Plan) -> bool {
+    let Some(node) = ring.nodes.get(pod) else { return false };
+    let Some(claim) = observed.claims.get(pod) else { return false };
+    if !node.up || node.incarnation == 0 || !observed.is_ready(pod) || claim.deleting {
+        return false;
+    }
+    if ring.is_gone(pod, node.incarnation) {
+        plan.wait(Why::DiskLeft { pod: pod.clone() });
+        return false;
+    }
+    unmark(observed, pod, plan);
+    claim.mark.is_none()
+}
+
+fn unmark(observed: &Observed, pod: &PodId, plan: &mut Plan) {
+    if let Some(claim) = observed.claims.get(pod).filter(|claim| claim.mark.is_some() && !claim.deleting) {
+        plan.act(Action::MarkClaim { pod: pod.clone(), version: claim.version.clone(), mark: None, under: None });
     }
 }

@@ -1,8 +1,10 @@
-//! Scales down: removes each zone's highest pods, each with its proof of decommission, and then their disks, as the
-//! policy says.
+//! Removes the pods that are not wanted, each with its proof of decommission, and then their disks, as the policy
+//! says. These are a zone's highest pods if it shrinks, and its lowest ones if it moves.
 //!
 //! The operator writes the proof to the claim before it removes the pod, because afterwards there is no node to
 //! ask. An operator that crashes in between, or is installed later, reads the proof there.
+
+use std::ops::Range;
 
 use crate::{
     action::{Action, Plan},
@@ -11,7 +13,7 @@ use crate::{
     inputs::Inputs,
     names::PodId,
     observed::{ClaimView, Mark, Observed, SetView},
-    scale_up::pod_floor,
+    scale_up::{cover, ring_pods},
     wanted::{Reclaim, Wanted},
     why::Why,
     zones::Shape,
@@ -27,20 +29,9 @@ pub fn next(inputs: Inputs<'_>, shape: &Shape, plan: &mut Plan) -> Option<Work> 
 
     let mut pods = Vec::new();
     for (set, view) in &observed.sets {
-        for ordinal in (shape.count(set).max(pod_floor(observed, set))..view.replicas).rev() {
-            match clear(wanted, observed, &PodId::new(set, ordinal)) {
-                // A StatefulSet can only remove its highest pods.
-                Ok(cleared) if is_refused(cleared.pod()) => break,
-                Ok(cleared) => pods.push(cleared.pod().clone()),
-                Err(why) => {
-                    plan.wait(why);
-                    break;
-                }
-            }
-        }
-        if pod_floor(observed, set) > shape.count(set) {
-            report_leavers(wanted, observed, shape, set, plan);
-        }
+        let (_, cleared) = removable(wanted, observed, set, view, |pod| !shape.runs(pod) && !is_refused(pod));
+        pods.extend(cleared.iter().map(|cleared| cleared.pod().clone()));
+        report_leavers(wanted, observed, shape, set, view, plan);
     }
 
     // The claims whose pods are gone, and that still have to be marked or deleted.
@@ -55,31 +46,49 @@ pub fn next(inputs: Inputs<'_>, shape: &Shape, plan: &mut Plan) -> Option<Work> 
     (!pods.is_empty()).then(|| Work::Shrink { pods: pods.into_iter().collect() })
 }
 
+/// The numbers of the pods that stay, and the proofs of those that can go, lowest first. A StatefulSet can remove only
+/// the pods at the ends of its range.
+fn removable(
+    wanted: &Wanted,
+    observed: &Observed,
+    set: &str,
+    view: &SetView,
+    may_go: impl Fn(&PodId) -> bool,
+) -> (Range<u32>, Vec<DecommissionProof>) {
+    let proof = |pod: PodId| if may_go(&pod) { clear(wanted, observed, &pod).ok() } else { None };
+    let mut staying = view.ordinals();
+    let highest: Vec<DecommissionProof> = PodId::each(set, staying.clone()).rev().map_while(proof).collect();
+    staying.end -= highest.len() as u32;
+    let mut cleared: Vec<DecommissionProof> = PodId::each(set, staying.clone()).map_while(proof).collect();
+    staying.start += cleared.len() as u32;
+    cleared.extend(highest.into_iter().rev());
+    (staying, cleared)
+}
+
 /// Reports what the nodes that are to be removed still have to do.
-fn report_leavers(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, plan: &mut Plan) {
-    for ordinal in shape.count(set)..pod_floor(observed, set) {
-        if let Err(why) = clear(wanted, observed, &PodId::new(set, ordinal)) {
+fn report_leavers(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, view: &SetView, plan: &mut Plan) {
+    for pod in PodId::each(set, cover(view.ordinals(), ring_pods(observed, set))).filter(|pod| !shape.runs(pod)) {
+        if let Err(why) = clear(wanted, observed, &pod) {
             plan.wait(why);
         }
     }
 }
 
-/// Whether a pod's number is above those that its StatefulSet keeps. A missing pod with a lower number may be on its
-/// way back.
+/// Whether a pod's number is outside of those that its StatefulSet keeps. Another missing pod may be on its way back.
 fn is_scaled_away(observed: &Observed, shape: &Shape, pod: &PodId) -> bool {
     match observed.sets.get(&pod.set) {
-        Some(view) => pod.ordinal >= view.replicas,
+        Some(view) => !view.ordinals().contains(&pod.ordinal),
         None => shape.zone(&pod.set).is_none(),
     }
 }
 
 /// Whether it is not recorded on the claim yet why its disk is not needed.
 fn is_unmarked(shape: &Shape, pod: &PodId, claim: &ClaimView) -> bool {
-    claim.mark.is_none() && !claim.deleting && !shape.wants(pod)
+    claim.is_in_use() && !shape.runs(pod)
 }
 
 /// Whether a disk is to be deleted, as the policy says now, or said when its node left. A lost disk is also deleted
-/// if its pod is wanted again, because it could not come back.
+/// if its pod is wanted again, because it could not come back. So is any disk that its pod could not use.
 fn is_deletable(wanted: &Wanted, shape: &Shape, pod: &PodId, claim: &ClaimView) -> bool {
     let delete = wanted.storage.on_scale_down == Reclaim::Delete;
     if claim.deleting {
@@ -87,9 +96,10 @@ fn is_deletable(wanted: &Wanted, shape: &Shape, pod: &PodId, claim: &ClaimView) 
     }
     match claim.mark {
         None => false,
+        Some(_) if shape.zone(&pod.set).is_some_and(|zone| zone.obstacle.as_ref() == Some(pod)) => true,
         Some(Mark::Left { kept, .. }) => !kept,
-        Some(Mark::NeverJoined) => delete && !shape.wants(pod),
-        Some(Mark::Lost) => delete || shape.wants(pod),
+        Some(Mark::NeverJoined) => delete && !shape.runs(pod),
+        Some(Mark::Lost) => delete || shape.runs(pod),
     }
 }
 
@@ -101,14 +111,11 @@ pub fn act(inputs: Inputs<'_>, shape: &Shape, slot: &DisruptionSlot, plan: &mut 
     let is_in_slot = |pod: &PodId| pods.contains(pod) && !inputs.is_refused(Kind::Shrink, pod);
 
     for (set, view) in &observed.sets {
-        let mut removable = Vec::new();
-        for pod in (0..view.replicas).rev().map(|ordinal| PodId::new(set, ordinal)) {
-            match clear(wanted, observed, &pod) {
-                Ok(cleared) if is_in_slot(&pod) && !shape.wants(&pod) => removable.push(cleared),
-                _ => break,
-            }
+        let (to, cleared) = removable(wanted, observed, set, view, |pod| !shape.runs(pod) && is_in_slot(pod));
+        if mark_all(observed, &cleared, slot.id, plan) && !cleared.is_empty() && !plan.touches(set) {
+            let version = view.version.clone();
+            plan.act(Action::ShrinkSet { set: set.clone(), to, version, cleared, under: slot.id });
         }
-        shrink(observed, set, view, removable, slot.id, plan);
     }
 
     let is_removed =
@@ -129,26 +136,16 @@ pub fn act(inputs: Inputs<'_>, shape: &Shape, slot: &DisruptionSlot, plan: &mut 
     }
 }
 
-/// Marks the claims of these pods, which come highest first. Removes the pods once all marks are observed.
-fn shrink(
-    observed: &Observed,
-    set: &str,
-    view: &SetView,
-    cleared: Vec<DecommissionProof>,
-    under: u64,
-    plan: &mut Plan,
-) {
-    let Some(lowest) = cleared.last().map(|cleared| cleared.pod().ordinal) else { return };
+/// Marks the claims of these pods. Returns whether all marks are observed, so that the pods may be removed.
+fn mark_all(observed: &Observed, cleared: &[DecommissionProof], under: u64, plan: &mut Plan) -> bool {
     let mut marked = true;
-    for cleared in &cleared {
+    for cleared in cleared {
         if let Some(claim) = observed.claims.get(cleared.pod()).filter(|claim| claim.mark != Some(cleared.mark())) {
             mark(claim, cleared, under, plan);
             marked = false;
         }
     }
-    if marked && !plan.touches(set) {
-        plan.act(Action::ShrinkSet { set: set.to_owned(), to: lowest, version: view.version.clone(), cleared, under });
-    }
+    marked
 }
 
 fn mark(claim: &ClaimView, cleared: &DecommissionProof, under: u64, plan: &mut Plan) {

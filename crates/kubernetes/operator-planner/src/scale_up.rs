@@ -4,18 +4,18 @@
 //! a disk that is being deleted. And it must not start on a disk that left the ring, before its node is told to empty
 //! it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use crate::{
     action::{Action, PARKED, Plan},
     disruption_slot::Work,
     inputs::Inputs,
     names::PodId,
-    observed::{Mark, Observed, RingView, SetView},
-    restarts,
+    observed::{Mark, Misfit, Observed, RingView, SetView},
+    restarts, volumes,
     wanted::Wanted,
     why::Why,
-    zones::Shape,
+    zones::{Shape, Zone},
 };
 
 /// Plans the StatefulSets. Returns the templates that StatefulSets refused a moment ago. They have to come last in
@@ -85,72 +85,112 @@ fn is_to_be_listed(observed: &Observed, shape: &Shape, ring: &RingView, retired:
     let lacks =
         |(pod, incarnation): &(&PodId, &u64)| observed.retired.get(*pod).is_none_or(|listed| listed < *incarnation);
     let mut lacking = retired.iter().filter(lacks).peekable();
-    lacking.peek().is_some() && (ring.leavers.is_empty() || lacking.any(|(pod, _)| shape.wants(pod)))
+    lacking.peek().is_some() && (ring.leavers.is_empty() || lacking.any(|(pod, _)| shape.runs(pod)))
 }
 
-/// The lowest number of pods with which the ring keeps all of its nodes: members, and nodes that join, leave or still
-/// hand over.
-pub fn pod_floor(observed: &Observed, set: &str) -> u32 {
-    let Some(ring) = &observed.ring else { return 0 };
+/// The pods with which the ring keeps all of its nodes: members, and nodes that join, leave or still hand over.
+pub fn ring_pods(observed: &Observed, set: &str) -> Range<u32> {
+    let Some(ring) = &observed.ring else { return 0..0 };
     let moving = ring.change.iter().flat_map(|change| change.joins.iter().chain(&change.leaves));
     let pods = ring.members.keys().chain(moving).chain(&ring.leavers);
-    replicas_to_cover(pods.filter(|pod| pod.set == set))
+    range_of(pods.filter(|pod| pod.set == set))
 }
 
-/// How many pods a StatefulSet needs to have all of these.
-fn replicas_to_cover<'a>(pods: impl Iterator<Item = &'a PodId>) -> u32 {
-    pods.map(|pod| pod.ordinal + 1).max().unwrap_or(0)
+/// The pods that the disks ask for: the claims that are not marked.
+pub fn pods_with_disks(observed: &Observed, set: &str) -> Range<u32> {
+    range_of(observed.claims_of(set).filter(|(_, claim)| claim.is_in_use()).map(|(pod, _)| pod))
 }
 
-/// The number of pods that the disks ask for: the claims that are not marked.
-pub fn pods_with_disks(observed: &Observed, set: &str) -> u32 {
-    replicas_to_cover(
-        observed.claims_of(set).filter(|(_, claim)| claim.mark.is_none() && !claim.deleting).map(|(pod, _)| pod),
-    )
+/// The pods that a missing StatefulSet had: those that exist, have a disk, or are in the ring.
+pub fn present_pods(observed: &Observed, set: &str) -> Range<u32> {
+    let existing = range_of(observed.pods_of(set).map(|(pod, _)| pod));
+    cover(cover(existing, pods_with_disks(observed, set)), ring_pods(observed, set))
+}
+
+fn range_of<'a>(pods: impl Iterator<Item = &'a PodId>) -> Range<u32> {
+    pods.map(|pod| pod.ordinal..pod.ordinal.saturating_add(1)).fold(0..0, cover)
+}
+
+/// The smallest range that has the numbers of both.
+pub fn cover(one: Range<u32>, other: Range<u32>) -> Range<u32> {
+    match (one.is_empty(), other.is_empty()) {
+        (_, true) => one,
+        (true, _) => other,
+        _ => one.start.min(other.start)..one.end.max(other.end),
+    }
+}
+
+/// Whether `outer` has all numbers of `inner`.
+pub fn covers(outer: &Range<u32>, inner: &Range<u32>) -> bool {
+    inner.is_empty() || (outer.start <= inner.start && inner.end <= outer.end)
+}
+
+/// The pods that a StatefulSet's nodes need. Without a ring, its disks tell.
+fn needed_pods(observed: &Observed, set: &str) -> Range<u32> {
+    if observed.ring.is_some() { ring_pods(observed, set) } else { pods_with_disks(observed, set) }
 }
 
 /// Whether a StatefulSet has no pods, although it has nodes.
 fn is_asleep(observed: &Observed, set: &str, view: &SetView) -> bool {
-    let nodes = if observed.ring.is_some() { pod_floor(observed, set) } else { pods_with_disks(observed, set) };
-    view.replicas == 0 && nodes > 0
+    view.replicas == 0 && !needed_pods(observed, set).is_empty()
 }
 
 /// Creates a missing StatefulSet with the pods that its nodes and disks need. A later plan adds the new ones.
 fn create(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, plan: &mut Plan) {
-    let zone = shape.zone(set).map(|zone| zone.name.clone());
-    let zone = zone.unwrap_or_else(|| set.strip_prefix(&format!("{}-", wanted.cluster)).unwrap_or(set).to_owned());
-    let existing = replicas_to_cover(observed.pods_of(set).map(|(pod, _)| pod));
-    let mut replicas = pod_floor(observed, set).max(existing).max(pods_with_disks(observed, set));
-    if observed.ring.is_none() && replicas == 0 {
-        replicas = observed.founders.as_ref().and_then(|founders| founders.zones.get(&zone)).copied().unwrap_or(0);
+    let zone = shape.zone(set);
+    let name = zone.map(|zone| zone.name.clone());
+    let name = name.unwrap_or_else(|| set.strip_prefix(&format!("{}-", wanted.cluster)).unwrap_or(set).to_owned());
+    let mut pods = present_pods(observed, set);
+    if observed.ring.is_none() && pods.is_empty() {
+        pods = 0..observed.founders.as_ref().and_then(|founders| founders.zones.get(&name)).copied().unwrap_or(0);
     }
-    if replicas == 0 && shape.count(set) == 0 {
+    if pods.is_empty() && zone.is_none_or(|zone| zone.count == 0) {
         return;
     }
     plan.act(Action::CreateSet {
         set: set.to_owned(),
-        zone,
-        replicas,
+        zone: name,
+        pods,
         template: wanted.template.clone(),
-        storage_bytes: shape.zone(set).map_or(wanted.storage.size_bytes, |zone| zone.storage_bytes),
+        storage_bytes: zone.map_or(wanted.storage.size_bytes, |zone| zone.storage_bytes),
+        storage_class: zone.map_or(&wanted.storage.class, |zone| &zone.storage_class).clone(),
     });
 }
 
 /// Adds pods to a StatefulSet, deletes it if its zone is gone, or parks its partition.
 fn adjust(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, view: &SetView, plan: &mut Plan) {
-    let to = possible_replicas(observed, shape, set, view, plan);
-    if to > view.replicas {
-        plan.act(Action::RaiseSet { set: set.to_owned(), to, version: view.version.clone() });
+    // A user may have scaled the StatefulSet by hand, without regard to the ring.
+    let needed = cover(view.ordinals(), needed_pods(observed, set));
+    let mut to = needed.start.min(view.start)..needed.end;
+    let mut partition = view.partition;
+    if let Some(zone) = shape.zone(set)
+        && observed.ring.is_some()
+    {
+        let first_new = to.end;
+        to.end = add_pods(wanted, observed, zone, view, first_new, plan);
+        if to.end > first_new && needs_present_template(wanted, observed, zone, view) {
+            partition = partition.min(first_new.max(view.ordinals().end));
+        }
+    }
+    if !covers(&view.ordinals(), &to) {
+        plan.act(Action::RaiseSet { set: set.to_owned(), to, partition, version: view.version.clone() });
         return;
     }
 
     let is_empty = view.replicas == 0 && observed.pods_of(set).next().is_none();
-    let has_no_nodes = observed.confirmed_ring().is_some() && pod_floor(observed, set) == 0;
+    let has_no_nodes = observed.confirmed_ring().is_some() && ring_pods(observed, set).is_empty();
     if shape.zone(set).is_none() && is_empty && has_no_nodes {
         plan.act(Action::delete_set(set, view));
     } else if view.partition != PARKED && is_to_be_parked(wanted, observed, set, view) {
         plan.act(Action::ParkPartition { set: set.to_owned(), version: view.version.clone() });
     }
+}
+
+/// Whether new pods have to get the template that is being rolled out, because the former one would put them on the
+/// wrong machines. Otherwise they get the one that is proven.
+fn needs_present_template(wanted: &Wanted, observed: &Observed, zone: &Zone, view: &SetView) -> bool {
+    let changes_machines = observed.misfits.values().any(|misfit| *misfit != Misfit::Closed);
+    !view.rolled && view.template == wanted.template && (changes_machines || view.storage_class != zone.storage_class)
 }
 
 /// Whether to park the partition: all pods are new, or the controller may restart a pod without a slot.
@@ -160,30 +200,41 @@ fn is_to_be_parked(wanted: &Wanted, observed: &Observed, set: &str, view: &SetVi
     (view.rolled && is_updated) || (!restarting && restarts::is_rolling(observed, set, view))
 }
 
-/// How many pods a StatefulSet may have now, on the way to the wanted number.
-fn possible_replicas(observed: &Observed, shape: &Shape, set: &str, view: &SetView, plan: &mut Plan) -> u32 {
-    if observed.ring.is_none() {
-        // A user may have scaled the StatefulSet by hand, without regard to the ring.
-        return view.replicas.max(pods_with_disks(observed, set));
+/// The end of the pods that a StatefulSet may have now, on the way from `first_new` to the wanted ones.
+fn add_pods(wanted: &Wanted, observed: &Observed, zone: &Zone, view: &SetView, first_new: u32, plan: &mut Plan) -> u32 {
+    if first_new >= zone.pods.end {
+        return first_new;
     }
-    let floor = pod_floor(observed, set);
-    let target = shape.count(set);
-    let mut to = view.replicas.max(floor);
     // No pod is added while a slot removes pods or disks of this StatefulSet.
-    let shrinks = |work: &Work| matches!(work, Work::Shrink { pods } if pods.iter().any(|pod| pod.set == set));
-    if target > to && observed.slot.current.as_ref().is_some_and(|slot| shrinks(&slot.work)) {
-        plan.wait(Why::DiskGoes { pod: PodId::new(set, to) });
-        return to;
+    if let Some(Work::Shrink { pods }) = observed.slot.current.as_ref().map(|slot| &slot.work)
+        && pods.iter().any(|pod| pod.set == zone.set)
+    {
+        if zone.step.is_none() {
+            plan.wait(Why::DiskGoes { pod: PodId::new(&zone.set, first_new) });
+        }
+        return first_new;
     }
-    while to < target {
-        let pod = PodId::new(set, to);
+    // `volumes` creates the StatefulSet again first, so that no successor has a seed that leaves.
+    if zone.step.is_some() && view.has_fixed_seeds && volumes::is_rolled_out(wanted, observed, &zone.set, view) {
+        return first_new;
+    }
+
+    let size_bytes = if zone.step.is_some() { zone.new_volume_bytes } else { zone.storage_bytes };
+    let needs_own_claims = view.storage_bytes < size_bytes || volumes::makes_other_claims(wanted, zone, view);
+    let mut end = first_new;
+    for pod in PodId::each(&zone.set, first_new..zone.pods.end) {
         if !may_start(observed, &pod) {
             plan.wait(Why::DiskGoes { pod });
             break;
         }
-        to += 1;
+        if needs_own_claims && !observed.claims.contains_key(&pod) {
+            let storage_class = zone.storage_class.clone();
+            plan.act(Action::CreateClaim { pod, zone: zone.name.clone(), size_bytes, storage_class });
+        } else if pod.ordinal == end {
+            end += 1;
+        }
     }
-    to
+    end
 }
 
 /// Whether the pod may be created with regard to its old disk: that disk is not being deleted, and the node knows

@@ -133,7 +133,13 @@ fn degraded(observed: &Observed, plan: &Plan) -> Condition {
     if absent.is_empty() {
         return Condition::new(false, "AllServe", "all nodes serve".to_owned());
     }
-    Condition::new(true, NODES_ABSENT, format!("{} can't serve", listed(&absent)))
+    let mut message = format!("{} can't serve", listed(&absent));
+    for why in &plan.waits {
+        if let Why::MachineDown { host, .. } = why {
+            message += &format!("; machine {host} is down");
+        }
+    }
+    Condition::new(true, NODES_ABSENT, message)
 }
 
 /// Whether no ring change is under way.

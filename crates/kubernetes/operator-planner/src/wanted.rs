@@ -52,6 +52,8 @@ pub struct ZoneWanted {
     pub weight: u32,
     /// The size of its volumes, if it differs from the other zones'.
     pub storage_bytes: Option<u64>,
+    /// The storage class of its volumes, if it differs from the other zones'.
+    pub storage_class: Option<String>,
 }
 
 /// Volumes.
@@ -59,6 +61,12 @@ pub struct ZoneWanted {
 pub struct StorageWanted {
     /// The size of each volume, unless its zone has another.
     pub size_bytes: u64,
+    /// The size up to which volumes grow by themselves, and which none may exceed. `None`: they do not.
+    pub max_bytes: Option<u64>,
+    /// The space that each node keeps free.
+    pub reserve_bytes: u64,
+    /// The storage class of each volume, unless its zone has another. `None`: any, and the default for new volumes.
+    pub class: Option<String>,
     /// What happens to a volume after its node has left.
     pub on_scale_down: Reclaim,
 }
@@ -83,6 +91,8 @@ pub struct Maintenance {
     pub hibernate: bool,
     /// Disks to give up now, each with its claim's uid, so that this happens only once.
     pub replace: BTreeMap<PodId, Uid>,
+    /// Nodes that hand their data to a successor, each with its claim's uid.
+    pub moves: BTreeMap<PodId, Uid>,
     /// Restart pods for this template one at a time, even if a range loses its quorum meanwhile.
     pub restart_anyway: Option<String>,
 }

@@ -50,7 +50,17 @@ pub enum Why {
     RestartWouldBreakQuorum { pod: PodId, down: Vec<PodId> },
     TurnBegins { what: String },
     InTurn { what: String },
-    VolumesCannotGrow,
+    SuccessorStarts { pod: PodId, because: &'static str, successor: PodId },
+    NodeMoves { pod: PodId, successor: PodId },
+    RoomIsTested { pod: PodId, scout: PodId },
+    RestartWouldStrand { pod: PodId, host: String },
+    PodStranded { pod: PodId },
+    MachineDown { host: String, pods: Vec<PodId> },
+    NodeSilent { pod: PodId, host: String },
+    RequestWaits { request: String, first: String, undo: &'static str },
+    VolumesCannotGrow { pods: Vec<PodId> },
+    VolumesAtLimit { pods: Vec<PodId>, max_bytes: u64 },
+    VolumesResize { pods: Vec<PodId> },
     VolumesGrow { pods: Vec<PodId> },
     GrowthWaitsForRollout { set: String },
     DiskRefuses { pods: Vec<PodId> },
@@ -77,7 +87,7 @@ impl Why {
         text.split([' ', '{']).next().unwrap_or_default().to_owned()
     }
 
-    /// Whether this is only a notice: nothing that is wanted waits for it.
+    /// Whether this is only a notice: it holds nothing up, or another wait says what does.
     pub fn is_notice(&self) -> bool {
         matches!(
             self,
@@ -86,6 +96,10 @@ impl Why {
                 | Why::EvictionsHeld { .. }
                 | Why::MemoryShort { .. }
                 | Why::SetEdited { .. }
+                | Why::MachineDown { .. }
+                | Why::NodeSilent { .. }
+                | Why::RequestWaits { .. }
+                | Why::VolumesResize { .. }
         )
     }
 
@@ -104,7 +118,9 @@ impl Why {
                 | Why::OnlyCopies { .. }
                 | Why::UpdatedNotReady { .. }
                 | Why::UpdatedOutOfMemory { .. }
-                | Why::VolumesCannotGrow
+                | Why::RestartWouldStrand { .. }
+                | Why::VolumesCannotGrow { .. }
+                | Why::VolumesAtLimit { .. }
                 | Why::DiskRefuses { .. }
                 | Why::Refused { .. }
         )
@@ -140,8 +156,8 @@ impl fmt::Display for Why {
                 let moves = pluralize(pods.len(), "it", "each of them");
                 write!(
                     f,
-                    "{} {runs} outside of the zone, since {volumes_are} there: `kubectl dynamo replace` gives {moves} \
-                    an empty volume in the zone, and the other replicas fill it",
+                    "{} {runs} outside of the zone, since {volumes_are} there: `kubectl dynamo move` hands the data \
+                    of {moves} to a new node in the zone",
                     listed(pods)
                 )
             }
@@ -183,8 +199,8 @@ impl fmt::Display for Why {
             ),
             Why::DataWouldNotFit { pods } => write!(
                 f,
-                "no node leaves, because the data would fill more than {FULL_PERCENT} % of {}: set spec.replicas and \
-                 spec.zones back, raise spec.storage.size, or delete data",
+                "no node leaves, because the data would fill more than {FULL_PERCENT} % of {}: take the edit back, \
+                 raise spec.storage.size, or delete data",
                 listed(pods)
             ),
             Why::RemovalWouldLose { pod } => write!(
@@ -258,15 +274,77 @@ impl fmt::Display for Why {
                 )
             }
             Why::RestartWouldBreakQuorum { pod, down } => {
-                write!(f, "restarting {pod} would leave ranges without their quorum while {} can't serve", listed(down))
+                write!(
+                    f,
+                    "restarting {pod} would leave ranges without their quorum while {} can't serve: bring {} back, \
+                     or accept that with `kubectl dynamo restart --anyway`",
+                    listed(down),
+                    pluralize(down.len(), "it", "them")
+                )
             }
             Why::TurnBegins { what } => {
                 write!(f, "{what}: begins in some seconds, once nothing of an earlier turn can be under way any more")
             }
             Why::InTurn { what } => write!(f, "{what}"),
-            Why::VolumesCannotGrow => f.write_str(
-                "the volumes' storage class does not allow them to grow: set \
-                allowVolumeExpansion in the class, or set spec.storage.size back",
+            Why::SuccessorStarts { pod, because, successor } => write!(
+                f,
+                "{pod} has to move, because {because}: no node stops before {successor} is ready; if it stays \
+                 Pending, `kubectl describe pod {successor}` says what it lacks: add that, or take the request back"
+            ),
+            Why::NodeMoves { pod, successor } => {
+                write!(f, "{successor} takes over from {pod}: `kubectl dynamo ring` says how far the data is")
+            }
+            Why::RoomIsTested { pod, scout } => write!(
+                f,
+                "{pod} restarts on another machine when {scout} has shown that there is room; if that stays \
+                 Pending, `kubectl describe pod {scout}` says what it lacks: add that, or take the edit back"
+            ),
+            Why::RestartWouldStrand { pod, host } => write!(
+                f,
+                "{pod} does not restart, because no machine would take it back: run `kubectl uncordon {host}`, or \
+                 move it with `kubectl dynamo move {pod}`"
+            ),
+            Why::PodStranded { pod } => write!(
+                f,
+                "{pod} can't start, because spec.podTemplate excludes the machine of its volume: let it in by the \
+                 machine's labels and taints, or give the disk up with `kubectl dynamo replace {pod}`"
+            ),
+            Why::MachineDown { host, pods } => write!(
+                f,
+                "machine {host} is down, and with it {}: start it; if it is off for good, run `kubectl taint node \
+                 {host} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, and its pods start elsewhere",
+                listed(pods)
+            ),
+            Why::NodeSilent { pod, host } => write!(
+                f,
+                "{pod} does not answer, although its pod counts as ready: machine {host} may be down or cut off, \
+                 which `kubectl get node {host}` shows within a minute"
+            ),
+            Why::RequestWaits { request, first, undo } => write!(f, "{request} waits for {first}; {undo}"),
+            Why::VolumesCannotGrow { pods } => write!(
+                f,
+                "the storage class does not allow the {} of {} to grow: set allowVolumeExpansion in the class, set \
+                 spec.storage.size or maxSize back, or get new volumes, as with `kubectl dynamo move {}`",
+                pluralize(pods.len(), "volume", "volumes"),
+                listed(pods),
+                listed(pods.first())
+            ),
+            Why::VolumesAtLimit { pods, max_bytes } => write!(
+                f,
+                "the {} of {} {} short of space, and may not grow beyond {}: raise spec.storage.maxSize or \
+                 spec.replicas, or delete data",
+                pluralize(pods.len(), "volume", "volumes"),
+                listed(pods),
+                pluralize(pods.len(), "is", "are"),
+                quantity(*max_bytes)
+            ),
+            Why::VolumesResize { pods } => write!(
+                f,
+                "the storage has not resized the {} of {} yet: `kubectl describe pvc data-{}` says how far it is; if \
+                 it says FileSystemResizePending, run `kubectl dynamo restart`",
+                pluralize(pods.len(), "volume", "volumes"),
+                listed(pods),
+                listed(pods.first())
             ),
             Why::VolumesGrow { pods } => {
                 let volumes = pluralize(pods.len(), "volume", "volumes");
@@ -275,7 +353,7 @@ impl fmt::Display for Why {
             }
             Why::GrowthWaitsForRollout { set } => write!(
                 f,
-                "StatefulSet {set} is recreated with larger claims once its rollout is done and \
+                "StatefulSet {set} is recreated for other claims once its rollout is done and \
                  nothing else is under way"
             ),
             Why::DiskRefuses { pods } => {
@@ -308,7 +386,10 @@ impl fmt::Display for Why {
             Why::Hibernated => f.write_str(
                 "all pods are stopped, and their volumes stay: set spec.maintenance.hibernate to false to wake them",
             ),
-            Why::Paused => f.write_str("spec.maintenance.pause is set: nothing that stops a pod or moves data is done"),
+            Why::Paused => f.write_str(
+                "spec.maintenance.pause is set: nothing that stops a pod or moves data is done until `kubectl dynamo \
+                 resume`",
+            ),
             Why::SetEdited { set, restart: true } => write!(
                 f,
                 "`kubectl rollout restart` of StatefulSet {set} \

@@ -19,11 +19,11 @@ impl fmt::Display for Action {
                 let counts = founders.zones.iter().map(|(zone, count)| format!("{count} in {zone}"));
                 write!(f, "found the cluster with {}", listed(counts))
             }
-            Action::CreateSet { set, replicas, .. } => write!(f, "create StatefulSet {set} with {}", pods(*replicas)),
-            Action::RaiseSet { set, to, .. } => write!(f, "raise StatefulSet {set} to {}", pods(*to)),
+            Action::CreateSet { set, pods: to, .. } => write!(f, "create StatefulSet {set} with {}", pods(to.len())),
+            Action::RaiseSet { set, to, .. } => write!(f, "raise StatefulSet {set} to {}", pods(to.len())),
             Action::ShrinkSet { set, to, cleared, .. } => {
                 let going = cleared.iter().map(|cleared| cleared.pod());
-                write!(f, "shrink StatefulSet {set} to {}: {} may go", pods(*to), listed(going))
+                write!(f, "shrink StatefulSet {set} to {}: {} may go", pods(to.len()), listed(going))
             }
             Action::StopSet { set, .. } => write!(f, "stop the pods of {set}; their volumes stay"),
             Action::DeleteSet { set, orphan: true, .. } => {
@@ -39,6 +39,9 @@ impl fmt::Display for Action {
             Action::DeletePod { pod, .. } => write!(f, "restart {pod}"),
             Action::MarkClaim { pod, mark, .. } => write!(f, "note on the claim of {pod} that {}", of_disk(mark)),
             Action::DeleteClaim { pod, .. } => write!(f, "delete the disk of {pod}"),
+            Action::CreateClaim { pod, size_bytes, .. } => {
+                write!(f, "create a claim of {} for {pod}", quantity(*size_bytes))
+            }
             Action::GrowClaim { pod, to_bytes, .. } => write!(f, "grow the disk of {pod} to {}", quantity(*to_bytes)),
             Action::Retire(incarnations) => {
                 write!(f, "list the disks that left and are to be emptied: {}", listed(incarnations.keys()))
@@ -47,7 +50,7 @@ impl fmt::Display for Action {
             Action::ReleaseSlot { id, .. } => write!(f, "end turn {id}"),
             Action::ChangeRing { edits, .. } => write!(f, "change the ring: {}", listed(edits)),
             Action::CancelChange { id } => write!(f, "take change {id} of the ring back"),
-            Action::SetBudget(stay) => write!(f, "let evictions leave at least {} ready", pods(*stay)),
+            Action::SetBudget(stay) => write!(f, "let evictions leave at least {} ready", pods(*stay as usize)),
             Action::Certificates(step) => write!(f, "{step}"),
         }
     }
@@ -62,8 +65,8 @@ pub fn quantity(bytes: u64) -> String {
     format!("{}{}", bytes >> (10 * unit), units[unit])
 }
 
-fn pods(count: u32) -> String {
-    format!("{count} {}", pluralize(count as usize, "pod", "pods"))
+fn pods(count: usize) -> String {
+    format!("{count} {}", pluralize(count, "pod", "pods"))
 }
 
 fn of_disk(mark: &Option<Mark>) -> &'static str {
@@ -146,7 +149,9 @@ mod tests {
             [grows(1), grows(2)],
             ["the volume of c-a-0 is asked to grow", "the volumes of c-a-0 and c-a-1 are asked to grow"]
         );
-        let raise = |to| Action::RaiseSet { set: "c-a".to_owned(), to, version: String::new() }.to_string();
+        let raise = |count| {
+            Action::RaiseSet { set: "c-a".to_owned(), to: 0..count, partition: 0, version: String::new() }.to_string()
+        };
         assert_eq!([raise(1), raise(2)], ["raise StatefulSet c-a to 1 pod", "raise StatefulSet c-a to 2 pods"]);
     }
 

@@ -1,12 +1,15 @@
 //! Decides on a cluster's zones, and how many nodes each has.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 use crate::{
     action::{Action, Plan},
     founding,
+    inputs::Inputs,
+    moves::{self, Step},
     names::PodId,
     observed::{HostView, Observed},
+    volumes,
     wanted::{Wanted, ZoneWanted},
     why::Why,
 };
@@ -31,8 +34,20 @@ pub struct Zone {
     pub weight: u32,
     /// How many nodes it has.
     pub count: u32,
-    /// The size of each volume.
+    /// The size to which each volume grows.
     pub storage_bytes: u64,
+    /// The size of a successor's volume. It is larger if a present volume is.
+    pub new_volume_bytes: u64,
+    /// The storage class of its volumes. `None`: any.
+    pub storage_class: Option<String>,
+    /// The numbers of the pods that are wanted in the ring.
+    pub members: Range<u32>,
+    /// The numbers of the pods that are to run: the members, and one more while a successor or a scout starts.
+    pub pods: Range<u32>,
+    /// How far its move is, if one of its pods has to move.
+    pub(crate) step: Option<Step>,
+    /// A pod that is to run, but not on the claim that it has. `members` and `pods` end before it.
+    pub obstacle: Option<PodId>,
 }
 
 impl Shape {
@@ -41,15 +56,19 @@ impl Shape {
         self.zones.iter().find(|zone| zone.set == set)
     }
 
-    /// How many pods a StatefulSet is to have.
-    pub fn count(&self, set: &str) -> u32 {
-        self.zone(set).map_or(0, |zone| zone.count)
+    /// The numbers of the pods that a StatefulSet is to run.
+    pub fn pods(&self, set: &str) -> Range<u32> {
+        self.zone(set).map_or(0..0, |zone| zone.pods.clone())
     }
 
-    /// Whether a pod is wanted. Each zone keeps its lowest numbers, because a StatefulSet can only remove its highest
-    /// ones.
+    /// Whether a pod is to run.
+    pub fn runs(&self, pod: &PodId) -> bool {
+        self.pods(&pod.set).contains(&pod.ordinal)
+    }
+
+    /// Whether a pod is wanted in the ring.
     pub fn wants(&self, pod: &PodId) -> bool {
-        pod.ordinal < self.count(&pod.set)
+        self.zone(&pod.set).is_some_and(|zone| zone.members.contains(&pod.ordinal))
     }
 
     /// The names of all StatefulSets: first those of the zones, then those of which anything is left.
@@ -71,12 +90,14 @@ impl Shape {
 }
 
 /// Decides on the zones. `None`: there are none yet.
-pub fn decide(wanted: &Wanted, observed: &Observed, plan: &mut Plan) -> Option<Shape> {
+pub(crate) fn decide(inputs: Inputs<'_>, plan: &mut Plan) -> Option<Shape> {
+    let Inputs { wanted, observed, .. } = inputs;
     let zones_wanted = match &wanted.zones {
         Some(zones) => zones.clone(),
         None => {
             let names = discovered(&wanted.cluster, observed);
-            names.into_iter().map(|name| ZoneWanted { name, weight: 1, storage_bytes: None }).collect()
+            let zone = |name| ZoneWanted { name, weight: 1, storage_bytes: None, storage_class: None };
+            names.into_iter().map(zone).collect()
         }
     };
     if zones_wanted.is_empty() {
@@ -101,8 +122,19 @@ pub fn decide(wanted: &Wanted, observed: &Observed, plan: &mut Plan) -> Option<S
         weight: zone.weight,
         count: node_count(position),
         storage_bytes: zone.storage_bytes.unwrap_or(wanted.storage.size_bytes),
+        storage_class: zone.storage_class.clone().or(wanted.storage.class.clone()),
+        // `volumes` and `moves` decide on the rest.
+        new_volume_bytes: 0,
+        members: 0..0,
+        pods: 0..0,
+        step: None,
+        obstacle: None,
     };
-    Some(Shape { cluster: wanted.cluster.clone(), zones: zones_wanted.iter().enumerate().map(zone).collect() })
+    let zones = zones_wanted.iter().enumerate().map(zone).collect();
+    let mut shape = Shape { cluster: wanted.cluster.clone(), zones };
+    volumes::decide(inputs, &mut shape);
+    moves::decide(inputs, &mut shape);
+    Some(shape)
 }
 
 /// The name of a zone's StatefulSet.
@@ -119,7 +151,7 @@ pub fn discovered(cluster: &str, observed: &Observed) -> Vec<String> {
     // The record is lost if the resource was deleted without its objects, and created again. The zones are then those
     // with a StatefulSet, a pod or a volume in use.
     let pods = observed.pods.iter().filter(|(_, pod)| !pod.deleting).map(|(pod, _)| pod);
-    let claims = observed.claims.iter().filter(|(_, claim)| claim.mark.is_none() && !claim.deleting);
+    let claims = observed.claims.iter().filter(|(_, claim)| claim.is_in_use());
     let of_set = |pod: &PodId| pod.set.strip_prefix(&format!("{cluster}-")).map(str::to_owned);
     let mut zones: BTreeSet<String> = observed.sets.values().map(|set| set.zone.clone()).collect();
     zones.extend(pods.filter_map(of_set));

@@ -49,7 +49,7 @@ pub(crate) fn error(cluster: &DynamoCluster, observation: &Observation) -> Optio
 }
 
 /// The advice to delete the resource without its volumes.
-pub(crate) fn delete_resource(cluster: &DynamoCluster) -> String {
+fn delete_resource(cluster: &DynamoCluster) -> String {
     let first = match cluster.spec.storage.reclaim.on_delete {
         ReclaimPolicy::Delete => "set storage.reclaim.onDelete to Retain, wait a minute, ",
         ReclaimPolicy::Retain => "",

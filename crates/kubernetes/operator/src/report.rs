@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_crd::{DynamoCluster, DynamoClusterStatus, quantity, status::DiskState};
-use dynamo_operator_planner::{Action, Archiver, PodId, disruption_slot::Work};
+use dynamo_crd::{DynamoCluster, DynamoClusterStatus, status::DiskState};
+use dynamo_operator_planner::{Action, Archiver, ClaimView, PodId, disruption_slot::Work};
 use dynamo_wire::v1::{ViewChange, ViewNode};
 use futures_util::FutureExt;
 use k8s_openapi::api::core::v1::Pod;
@@ -213,16 +213,12 @@ async fn finish(
 
 /// The smallest size among the volumes in use. A volume may not have grown to what its claim asks for yet.
 fn volume_bytes(observation: &Observation) -> Option<u64> {
-    let in_use = observation.observed.claims.iter().filter(|(_, claim)| claim.mark.is_none() && !claim.deleting);
-    let capacity_bytes = |pod: &PodId| {
-        let capacity = observation.objects.claims.get(pod)?.status.as_ref()?.capacity.as_ref()?.get("storage")?;
-        quantity::bytes(&capacity.0).ok()
+    let in_use = observation.observed.claims.values().filter(|claim| claim.is_in_use());
+    let size_bytes = |claim: &ClaimView| match claim.capacity_bytes {
+        0 => claim.size_bytes,
+        capacity_bytes => capacity_bytes.min(claim.size_bytes),
     };
-    in_use
-        .map(|(pod, claim)| {
-            capacity_bytes(pod).map_or(claim.size_bytes, |capacity_bytes| capacity_bytes.min(claim.size_bytes))
-        })
-        .min()
+    in_use.map(size_bytes).min()
 }
 
 fn node_facts(observation: &Observation) -> BTreeMap<PodId, NodeFacts> {

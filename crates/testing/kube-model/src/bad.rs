@@ -12,6 +12,8 @@ pub enum Bad {
     ChangesAreDone,
     /// A range needs none of its replicas. So any number of them may restart at once.
     NoQuorum,
+    /// Each pod can start again wherever the spec sends it. So this operator restarts pods that have to move.
+    VolumesFollow,
 }
 
 impl Bad {
@@ -25,6 +27,10 @@ impl Bad {
                 all.into_iter().filter(|pod| !is_wanted(wanted, &zones, pod)).collect()
             }
             Bad::ChangesAreDone => ring.change.take().into_iter().flat_map(|change| change.leaves).collect(),
+            Bad::VolumesFollow => {
+                observed.misfits.clear();
+                Vec::new()
+            }
             Bad::NoQuorum => {
                 ring.quorum = 0;
                 Vec::new()

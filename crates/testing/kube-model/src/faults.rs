@@ -2,7 +2,7 @@
 
 use dynamo_operator_planner::{PARKED, PodId, Reclaim};
 
-use crate::{OperatorFaults, Store, World, zones};
+use crate::{NETWORK, OperatorFaults, Store, World, in_pool, pool_of, zones};
 
 impl<S: Store> World<S> {
     /// Edits the spec at random.
@@ -16,9 +16,13 @@ impl<S: Store> World<S> {
             }
             5 => {
                 let template = self.rng.pick(&["one", "two", "three", "bad", "bad-too"]).expect("some");
-                self.wanted.template = template.to_owned();
+                self.roll(template);
             }
-            6 => self.wanted.storage.size_bytes += 1,
+            6 => {
+                let storage = &mut self.wanted.storage;
+                storage.size_bytes += 1;
+                storage.max_bytes = storage.max_bytes.map(|max_bytes| max_bytes.max(storage.size_bytes));
+            }
             _ => {
                 let policy = &mut self.wanted.storage.on_scale_down;
                 *policy = if *policy == Reclaim::Delete { Reclaim::Retain } else { Reclaim::Delete };
@@ -26,6 +30,48 @@ impl<S: Store> World<S> {
         }
         let line = format!("{:>5} spec: {:?}", self.now, self.wanted);
         self.log.push(line);
+    }
+
+    /// Asks for another template, in the same pool.
+    pub fn roll(&mut self, template: &str) {
+        let in_same_pool = pool_of(&self.wanted.template).map(|pool| in_pool(template, pool));
+        self.wanted.template = in_same_pool.unwrap_or_else(|| template.to_owned());
+    }
+
+    /// Asks at random for another pool, another class, smaller volumes, or the move of one node. The pool and the class
+    /// `missing` are meant not to exist. [`World::calm`] corrects them.
+    pub fn edit_placement(&mut self) {
+        match self.rng.below(7) {
+            0..=2 => {
+                let pool = self.rng.pick(&["blue", "green", "missing"]).expect("some");
+                self.wanted.template = in_pool(&self.wanted.template, pool);
+            }
+            3 | 4 => {
+                let class = self.rng.pick(&["fast", NETWORK, "missing"]).expect("some");
+                self.wanted.storage.class = Some(class.to_owned());
+            }
+            5 => {
+                self.wanted.storage.size_bytes = 1;
+                self.wanted.storage.max_bytes = Some(1);
+            }
+            _ => {
+                let claims =
+                    Vec::from_iter(self.kube.claims.iter().map(|(pod, claim)| (pod.clone(), claim.uid.clone())));
+                self.wanted.maintenance.moves.extend(self.rng.pick(&claims));
+            }
+        }
+        let line = format!("{:>5} spec: {:?}", self.now, self.wanted);
+        self.log.push(line);
+    }
+
+    /// Does what a person is told to do for a member that is down where the spec excludes it: gives its machine the
+    /// labels of the wanted pool.
+    pub fn admit_stranded_pods(&mut self) {
+        let Some(pool) = pool_of(&self.wanted.template) else { return };
+        let down = self.nodes.members().into_iter().filter(|pod| !self.nodes.is_up(pod));
+        let hosts: Vec<String> = down.filter_map(|pod| self.kube.claims.get(&pod)?.host.clone()).collect();
+        self.log.push(format!("{:>5} {hosts:?} are added to {pool}", self.now));
+        self.kube.pools.entry(pool.to_owned()).or_default().extend(hosts);
     }
 
     /// Lets a random accident happen.
@@ -103,7 +149,7 @@ impl<S: Store> World<S> {
     pub fn scale_by_hand(&mut self, pod: &PodId) {
         let Some(replicas) = self.kube.sets.get(&pod.set).map(|set| set.replicas.saturating_sub(1)) else { return };
         self.kube.edit_set(&pod.set, |set| set.replicas = replicas);
-        let pod = PodId::new(&pod.set, replicas);
+        let pod = PodId::new(&pod.set, self.kube.sets[&pod.set].ordinals().end);
         self.kill(&pod);
     }
 
@@ -118,11 +164,15 @@ impl<S: Store> World<S> {
     pub fn calm(&mut self) {
         self.operator_faults = OperatorFaults::default();
         self.held.clear();
+        self.kube.missing_classes.clear();
+        if pool_of(&self.wanted.template) == Some("missing") {
+            self.wanted.template = in_pool(&self.wanted.template, "blue");
+        }
         for host in self.kube.hosts.values_mut() {
             host.out_of_service = false;
         }
         if self.wanted.template.starts_with("bad") {
-            self.wanted.template = "good".to_owned();
+            self.roll("good");
         }
         let line = format!("{:>5} calm: {:?}", self.now, self.wanted);
         self.log.push(line);

@@ -1,10 +1,10 @@
 //! What must always hold. Each disruptive write is checked against the true state of the cluster, not against what
 //! the operator saw.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{
-    PodId, Wanted,
+    Action, Edit, Observed, PodId, Wanted,
     disruption_slot::{NOTICED_S, VALID_S},
 };
 
@@ -45,6 +45,41 @@ impl<S: Store> World<S> {
             let needed = (self.nodes.quorum() as usize).min(replicas.len() - 1);
             if serving < needed {
                 self.fail(Harm::Disruption, &format!("{pod} is stopped, and of {replicas:?} only {serving} serve"));
+            }
+        }
+    }
+
+    /// Checks a healthy pod that is stopped for a restart: a machine must take the pod that comes after it. A pod that
+    /// the ring does not involve may have to make room first.
+    pub fn judge_restart(&self, pod: &PodId) {
+        let kube = &self.kube;
+        let Some(set) = kube.sets.get(&pod.set).filter(|set| set.ordinals().contains(&pod.ordinal)) else { return };
+        let keeps_disk = kube.claims.get(pod).is_some_and(|claim| !claim.deleting);
+        if !keeps_disk || !self.nodes.concerns(pod) || !self.nodes.serves(pod) || self.came_up_unseen(pod) {
+            return;
+        }
+        let former = set.status.present.as_ref().filter(|_| pod.ordinal < set.first_updated());
+        let template = former.unwrap_or(&set.template);
+        let stays = |other: &PodId| other != pod && self.nodes.concerns(other);
+        if !kube.suitable_hosts(pod, template).iter().any(|host| kube.is_open(host) && kube.has_room(host, stays)) {
+            self.fail(Harm::Disruption, &format!("{pod} is stopped, and no machine takes it with {template}"));
+        }
+    }
+
+    /// Checks the leaves of a plan by the spec that it was made for: no zone may get smaller than that wants it. So a
+    /// node that moves leaves only together with its successor's join, or after it.
+    pub(crate) fn judge_leaves(&self, spec: &Wanted, observed: &Observed, actions: &[Action]) {
+        let Some(ring) = &observed.ring else { return };
+        for action in actions {
+            let Action::ChangeRing { edits, .. } = action else { continue };
+            for (set, wanted) in self.wanted_counts(spec) {
+                let before = ring.members.keys().filter(|pod| pod.set == set).count();
+                let joins = edits.iter().filter(|edit| matches!(edit, Edit::Join { pod, .. } if pod.set == set));
+                let leaves = edits.iter().filter(|edit| matches!(edit, Edit::Leave { pod } if pod.set == set));
+                let after = before + joins.count() - leaves.count();
+                if after < before.min(wanted as usize) {
+                    self.fail(Harm::Departure, &format!("{edits:?} leaves {after} of {wanted} nodes in {set}"));
+                }
             }
         }
     }
@@ -106,16 +141,25 @@ impl<S: Store> World<S> {
         }
     }
 
-    /// The pods that are wanted: the same number in each zone, with one more in the first ones.
-    fn wanted_pods(&self) -> BTreeSet<PodId> {
-        let named = self.wanted.zones.as_ref().map(|zones| zones.iter().map(|zone| zone.name.clone()).collect());
+    /// How many nodes a spec wants in each StatefulSet: the same number in each, with one more in the first ones.
+    fn wanted_counts(&self, spec: &Wanted) -> BTreeMap<String, u32> {
+        let named = spec.zones.as_ref().map(|zones| zones.iter().map(|zone| zone.name.clone()).collect());
         let names: Vec<String> = named.unwrap_or_else(|| self.kube.zones.clone());
-        if names.is_empty() {
-            return BTreeSet::new();
+        let mut counts = BTreeMap::new();
+        for name in names.iter().cycle().take(spec.replicas as usize) {
+            *counts.entry(format!("c-{name}")).or_default() += 1;
         }
-        let zones = names.len() as u32;
-        let pod = |number: u32| PodId::new(&format!("c-{}", names[(number % zones) as usize]), number / zones);
-        (0..self.wanted.replicas).map(pod).collect()
+        counts
+    }
+
+    /// The pods that are wanted. Each StatefulSet says where its numbers begin.
+    fn wanted_pods(&self) -> BTreeSet<PodId> {
+        let mut pods = BTreeSet::new();
+        for (set, count) in self.wanted_counts(&self.wanted) {
+            let start = self.kube.sets.get(&set).map_or(0, |set| set.start);
+            pods.extend(PodId::each(&set, start..start + count));
+        }
+        pods
     }
 
     /// Whether everything is as the spec wants it.
@@ -150,6 +194,16 @@ impl<S: Store> World<S> {
         if claims().any(|claim| claim.is_none_or(|claim| claim.size_bytes < storage.size_bytes || claim.mark.is_some()))
         {
             return unsettled("a small claim, or one that is marked");
+        }
+        for (pod, claim) in members.iter().zip(claims().flatten()) {
+            let is_too_large = storage.max_bytes.is_some_and(|max_bytes| claim.size_bytes > max_bytes);
+            let is_asked_to_move = self.wanted.maintenance.moves.get(pod) == Some(&claim.uid);
+            if is_too_large || is_asked_to_move || (storage.class.is_some() && claim.class != storage.class) {
+                return Err(format!("{pod} has not moved"));
+            }
+        }
+        if kube.sets.values().any(|set| set.replicas > 0 && set.class != storage.class) {
+            return unsettled("a StatefulSet has claims of another class");
         }
         Ok(())
     }

@@ -31,6 +31,16 @@ pub struct Kube {
     pub retired: BTreeMap<PodId, u64>,
     /// Machines.
     pub hosts: BTreeMap<String, HostView>,
+    /// The machines of each pool.
+    pub pools: BTreeMap<String, BTreeSet<String>>,
+    /// For how many pods each machine has room. `None`: for all.
+    pub pods_per_host: Option<usize>,
+    /// Storage classes that do not exist.
+    pub missing_classes: BTreeSet<String>,
+    /// Whether the storage classes forbid resizing.
+    pub cannot_expand: bool,
+    /// How many seconds a resize takes.
+    pub resize_s: u64,
     /// StatefulSets whose pods may run in any zone.
     pub anywhere: BTreeSet<String>,
     /// Pods whose process was killed for lack of memory since the pod was created.
@@ -70,13 +80,19 @@ pub struct Claim {
     pub version: Version,
     /// The size that it asks for.
     pub size_bytes: u64,
+    /// The size that its volume has.
+    pub capacity_bytes: u64,
+    /// When its volume has the size that it asks for.
+    pub resized_at: u64,
+    /// Its storage class.
+    pub class: Option<String>,
     /// Why its disk is not needed any more.
     pub mark: Option<Mark>,
     /// Whether it is being deleted.
     pub deleting: bool,
     /// Whether something else uses it. It is not deleted as long as that is so.
     pub held: bool,
-    /// The machine that its volume is on.
+    /// The machine that its volume is on, or was last attached to.
     pub host: Option<String>,
 }
 
@@ -104,6 +120,23 @@ impl Kube {
     pub fn fresh(&mut self) -> String {
         self.last += 1;
         self.last.to_string()
+    }
+
+    /// Creates a claim, which has no volume yet.
+    pub(crate) fn create_claim(&mut self, pod: &PodId, size_bytes: u64, class: Option<String>) {
+        let claim = Claim {
+            uid: self.fresh(),
+            version: self.fresh(),
+            size_bytes,
+            capacity_bytes: 0,
+            resized_at: 0,
+            class,
+            mark: None,
+            deleting: false,
+            held: false,
+            host: None,
+        };
+        self.claims.insert(pod.clone(), claim);
     }
 
     /// Whether a machine is gone for good.
@@ -134,6 +167,9 @@ impl Kube {
         }
         self.collect(now, &mut done);
         self.schedule(now, rng, &mut done);
+        for claim in self.claims.values_mut().filter(|claim| claim.host.is_some() && claim.resized_at <= now) {
+            claim.capacity_bytes = claim.size_bytes;
+        }
         done
     }
 
@@ -166,7 +202,7 @@ impl Kube {
         self.claims.iter().filter(move |(pod, claim)| pod.set == set && is_outside(claim)).map(|(pod, _)| pod)
     }
 
-    /// Gives waiting pods a machine of their zone. Their volumes are tied to that machine from then on.
+    /// Gives waiting pods a machine. A new volume is made there.
     fn schedule(&mut self, now: u64, rng: &mut SeededRng, done: &mut Done) {
         let waiting: Vec<PodId> = self
             .pods
@@ -175,16 +211,11 @@ impl Kube {
             .map(|(pod, _)| pod.clone())
             .collect();
         for pod in waiting {
-            let zone = self.pods[&pod].zone.clone();
             let Some(claim) = self.claims.get(&pod).filter(|claim| !claim.deleting) else { continue };
-            let anywhere = self.anywhere.contains(&pod.set);
-            let hosts = self.hosts.iter().filter(|(_, host)| anywhere || host.zone.as_ref() == Some(&zone));
-            let hosts = hosts.filter(|(_, host)| !host.out_of_service && !host.closed);
-            let hosts: Vec<String> = hosts.map(|(name, _)| name.clone()).collect();
-            let host = match &claim.host {
-                Some(host) => Some(host.clone()).filter(|host| hosts.contains(host)),
-                None => rng.pick(&hosts),
-            };
+            let hosts = self.suitable_hosts(&pod, &self.pods[&pod].template).into_iter();
+            let hosts: Vec<String> =
+                hosts.filter(|host| self.is_open(host) && self.has_room(host, |_| true)).cloned().collect();
+            let host = if claim.host.is_some() && claim.is_local() { hosts.first().cloned() } else { rng.pick(&hosts) };
             let Some(host) = host else { continue };
             self.claims.get_mut(&pod).expect("it is there").host = Some(host.clone());
             let view = self.pods.get_mut(&pod).expect("it is there");

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use dynamo_operator_planner::{
-    Action, ClaimView, Memory, Observed, PodView, SetView, Wanted, disruption_slot::VALID_S, plan,
+    Action, ClaimView, Memory, Observed, PodView, RingView, SetView, Wanted, disruption_slot::VALID_S, plan,
 };
 
 use crate::{ChangeResult, RingReport, Store, World, kube::Kube};
@@ -49,18 +49,24 @@ impl<S: Store> World<S> {
         self.observed(operator, self.nodes.ring_report(operator, self.now).unwrap_or_default())
     }
 
-    fn observed(&self, operator: usize, report: RingReport) -> Observed {
+    fn observed(&self, operator: usize, mut report: RingReport) -> Observed {
         let kube = &self.operators[operator].cache;
+        if let Some(ring) = &mut report.ring {
+            self.report_space(ring);
+        }
         let set = |(name, set): (&String, &crate::Set)| {
             let view = SetView {
                 uid: set.uid.clone(),
                 version: set.version.clone(),
                 generation: set.generation,
                 zone: set.zone.clone(),
+                start: set.start,
                 replicas: set.replicas,
-                partition: set.partition,
+                partition: set.first_updated(),
                 template: set.template.clone(),
                 storage_bytes: set.storage_bytes,
+                storage_class: set.class.clone(),
+                has_fixed_seeds: false,
                 is_current: set.status.generation >= set.generation,
                 rolled: set.rolled(),
             };
@@ -81,10 +87,12 @@ impl<S: Store> World<S> {
                 uid: claim.uid.clone(),
                 version: claim.version.clone(),
                 size_bytes: claim.size_bytes,
+                capacity_bytes: claim.capacity_bytes,
+                storage_class: claim.class.clone(),
                 mark: claim.mark,
                 deleting: claim.deleting,
                 lost: false,
-                pinned_to: claim.host.clone(),
+                pinned_to: if claim.is_local() { claim.host.clone() } else { None },
             };
             (id.clone(), view)
         });
@@ -97,6 +105,7 @@ impl<S: Store> World<S> {
             sets: kube.sets.iter().map(set).collect(),
             stranded: stranded.cloned().collect(),
             elsewhere: kube.sets.keys().flat_map(|set| kube.elsewhere(set)).cloned().collect(),
+            misfits: kube.misfits(&self.operators[operator].spec.template),
             out_of_memory: kube.out_of_memory.clone(),
             pods: pods.collect(),
             claims: claims.collect(),
@@ -104,10 +113,22 @@ impl<S: Store> World<S> {
             slot: kube.slot.clone(),
             budget: kube.budget,
             retired: kube.retired.clone(),
-            expandable: Some(true),
+            expandable: Some(!kube.cannot_expand),
             ring: report.ring,
             proofs: report.proofs,
             ..Observed::default()
+        }
+    }
+
+    /// Lets the nodes report [`World::data_bytes`], and the rest of their volumes as free.
+    fn report_space(&self, ring: &mut RingView) {
+        if self.data_bytes == 0 {
+            return;
+        }
+        for (pod, node) in &mut ring.nodes {
+            let capacity_bytes = self.kube.claims.get(pod).map_or(0, |claim| claim.capacity_bytes);
+            node.data_bytes = if ring.members.contains_key(pod) { self.data_bytes } else { 0 };
+            node.free_bytes = capacity_bytes.saturating_sub(node.data_bytes);
         }
     }
 
@@ -188,8 +209,10 @@ impl<S: Store> World<S> {
         let planned = plan(&leader.spec, &observed, &leader.memory);
         let stops_all = planned.actions.iter().any(|action| matches!(action, Action::StopSet { .. }));
         assert!(leader.spec.maintenance.hibernate || !stops_all, "pods stop, and the spec does not ask for it");
+        let spec = leader.spec.clone();
+        self.judge_leaves(&spec, &observed, &planned.actions);
         let actions = planned.actions.into();
-        leader.pending = Some(Pending { actions, observed_at, checked_at: None });
+        self.operators[operator].pending = Some(Pending { actions, observed_at, checked_at: None });
         true
     }
 

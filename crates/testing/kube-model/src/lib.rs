@@ -5,6 +5,7 @@
 //! tests, and the real protocol in the simulator.
 //!
 //! - `kube`: objects, and the scheduler and kubelets that act on them.
+//! - `placement`: pools of machines, their room, and local volumes.
 //! - `sets`: StatefulSets and their controller.
 //! - `writes`: what a write does, with its preconditions.
 //! - `leader`: operators that see old objects, die at any write, or run twice at once.
@@ -22,6 +23,7 @@ mod judge;
 mod kube;
 mod leader;
 mod nodes;
+mod placement;
 mod sets;
 mod store;
 mod writes;
@@ -35,6 +37,7 @@ pub use dynamo_test_support::random::SeededRng;
 pub use kube::{Claim, Done, Kube, Pod};
 pub use leader::Operator;
 pub use nodes::Nodes;
+pub use placement::{NETWORK, in_pool, pool_of};
 pub use sets::{Set, SetStatus};
 pub use store::{ChangeResult, Harm, RingChange, RingReport, Store};
 
@@ -91,11 +94,14 @@ pub struct World<S> {
     pub retired_before: BTreeMap<PodId, u64>,
     /// Pods whose process does not come up before this time.
     pub held: BTreeMap<PodId, u64>,
+    /// The size of each member's data. 0: the nodes' own reports count.
+    pub data_bytes: u64,
 }
 
 /// Zones with names of one letter each.
 pub fn zones(names: &str) -> Vec<ZoneWanted> {
-    names.chars().map(|name| ZoneWanted { name: name.to_string(), weight: 1, storage_bytes: None }).collect()
+    let zone = |name: char| ZoneWanted { name: name.to_string(), weight: 1, storage_bytes: None, storage_class: None };
+    names.chars().map(zone).collect()
 }
 
 /// A spec for so many nodes, with `n` replicas of each key.
@@ -107,7 +113,13 @@ pub fn wanted(replicas: u32, n: u32) -> Wanted {
         zones: None,
         n,
         template: "one".to_owned(),
-        storage: StorageWanted { size_bytes: 1, on_scale_down: Reclaim::Delete },
+        storage: StorageWanted {
+            size_bytes: 1,
+            max_bytes: None,
+            reserve_bytes: 256 << 20,
+            class: None,
+            on_scale_down: Reclaim::Delete,
+        },
         maintenance: Maintenance::default(),
         replace_after_s: 30,
         memory_short: None,
@@ -144,6 +156,7 @@ impl<S: Store> World<S> {
             fell: BTreeMap::new(),
             up_since: BTreeMap::new(),
             held: BTreeMap::new(),
+            data_bytes: 0,
             retired_before: BTreeMap::new(),
         };
         for operator in 0..operators {
@@ -168,6 +181,7 @@ impl<S: Store> World<S> {
         let done = self.kube.step(self.now, &mut self.rng);
         for pod in &done.deleted {
             self.judge_disruption(pod);
+            self.judge_restart(pod);
             self.nodes.stop(pod, self.now);
         }
         for pod in done.started {

@@ -2,7 +2,7 @@
 //! RollingUpdate with a partition, and both retention policies Retain. `tests/kubernetes` runs the same acts on both
 //! and compares them.
 //!
-//! - All pods above `replicas` are deleted at once.
+//! - The pods have `replicas` numbers from `start` on, and the partition counts from there. Others are deleted at once.
 //! - New pods below the partition are created from the current revision, and those above it from the update revision.
 //! - Outdated pods above the partition are recreated one at a time from the top, each only when all above it are
 //!   ready.
@@ -13,13 +13,13 @@
 //! It does not model pods that failed or were evicted, minReadySeconds, or other policies. A revision is represented
 //! by its template.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
-use dynamo_operator_planner::{PARKED, PodId, Uid, Version};
+use dynamo_operator_planner::{PARKED, PodId, SetView, Uid, Version};
 
 use crate::{
     SeededRng,
-    kube::{Claim, Done, Kube, Pod},
+    kube::{Done, Kube, Pod},
 };
 
 /// A StatefulSet.
@@ -33,14 +33,18 @@ pub struct Set {
     pub generation: u64,
     /// The zone of the set's pods.
     pub zone: String,
+    /// The number of its first pod.
+    pub start: u32,
     /// How many pods it should have.
     pub replicas: u32,
-    /// Its partition: pods with a lower number restart from the current revision.
+    /// Its partition: so many pods from the first on restart from the current revision.
     pub partition: u32,
     /// The template of the update revision.
     pub template: String,
     /// The size in its claim template.
     pub storage_bytes: u64,
+    /// The storage class in its claim template.
+    pub class: Option<String>,
     /// The controller's report.
     pub status: SetStatus,
 }
@@ -67,14 +71,31 @@ impl Set {
         self.status.generation >= self.generation && self.status.present.as_ref() == Some(&self.template)
     }
 
-    fn spec(&self) -> (u32, u32, &str) {
-        (self.replicas, self.partition, &self.template)
+    /// The numbers of its pods.
+    pub fn ordinals(&self) -> Range<u32> {
+        self.start..self.start + self.replicas
+    }
+
+    /// The number of the lowest pod that gets the update revision.
+    pub fn first_updated(&self) -> u32 {
+        SetView::partition_from_spec(self.start, self.partition)
+    }
+
+    /// Sets the numbers of its pods, and the lowest one that gets the update revision.
+    pub(crate) fn scale(&mut self, to: &Range<u32>, first_updated: u32) {
+        self.start = to.start;
+        self.replicas = to.len() as u32;
+        self.partition = SetView::partition_for_spec(to.start, first_updated);
+    }
+
+    fn spec(&self) -> (Range<u32>, u32, &str) {
+        (self.ordinals(), self.partition, &self.template)
     }
 }
 
 impl Kube {
     /// Creates a StatefulSet with a parked partition. Returns false if one of this name exists.
-    pub fn create_set(&mut self, name: &str, zone: &str, replicas: u32, template: &str, storage_bytes: u64) -> bool {
+    pub fn create_set(&mut self, name: &str, zone: &str, pods: Range<u32>, template: &str, storage_bytes: u64) -> bool {
         if self.sets.contains_key(name) {
             return false;
         }
@@ -83,10 +104,12 @@ impl Kube {
             version: self.fresh(),
             generation: 1,
             zone: zone.to_owned(),
-            replicas,
+            start: pods.start,
+            replicas: pods.len() as u32,
             partition: PARKED,
             template: template.to_owned(),
             storage_bytes,
+            class: None,
             status: SetStatus::default(),
         };
         self.sets.insert(name.to_owned(), created);
@@ -129,7 +152,8 @@ impl Kube {
         let found = self.owned(&set.uid);
         let present = set.status.present.clone().unwrap_or_else(|| set.template.clone());
         if self.create_pods(name, &set, &present) {
-            let too_many = found.iter().filter(|(pod, view)| pod.ordinal >= set.replicas && view.gone_at.is_none());
+            let too_many =
+                found.iter().filter(|(pod, view)| !set.ordinals().contains(&pod.ordinal) && view.gone_at.is_none());
             for (pod, _) in too_many {
                 self.stop_pod(pod, now, rng, done);
             }
@@ -154,10 +178,10 @@ impl Kube {
     /// Creates missing pods: one first, then twice as many each time. Returns false if one can't be created. The pods
     /// after that batch are not tried then.
     fn create_pods(&mut self, name: &str, set: &Set, present: &str) -> bool {
-        let mut next = 0;
+        let Range { start: mut next, end } = set.ordinals();
         let mut at_once = 1;
-        while next < set.replicas {
-            let batch = next..(next + at_once).min(set.replicas);
+        while next < end {
+            let batch = next..(next + at_once).min(end);
             next = batch.end;
             at_once *= 2;
             let failed = batch.filter(|ordinal| !self.ensure_pod(PodId::new(name, *ordinal), set, present)).count();
@@ -180,24 +204,13 @@ impl Kube {
         match self.claims.get(&pod) {
             Some(claim) if claim.deleting => return false,
             Some(_) => {}
-            None => {
-                let claim = Claim {
-                    uid: self.fresh(),
-                    version: self.fresh(),
-                    size_bytes: set.storage_bytes,
-                    mark: None,
-                    deleting: false,
-                    held: false,
-                    host: None,
-                };
-                self.claims.insert(pod.clone(), claim);
-            }
+            None => self.create_claim(&pod, set.storage_bytes, set.class.clone()),
         }
         if exists {
             return is_ours;
         }
 
-        let template = if pod.ordinal < set.partition { present } else { &set.template };
+        let template = if pod.ordinal < set.first_updated() { present } else { &set.template };
         let created = Pod {
             uid: self.fresh(),
             owner: Some(set.uid.clone()),
@@ -215,7 +228,7 @@ impl Kube {
 
     /// Deletes the highest outdated pod from the partition on, if all pods above it are ready.
     fn roll(&mut self, name: &str, set: &Set, now: u64, rng: &mut SeededRng, done: &mut Done) {
-        for ordinal in (set.partition.min(set.replicas)..set.replicas).rev() {
+        for ordinal in (set.first_updated()..set.ordinals().end).rev() {
             let pod = PodId::new(name, ordinal);
             let view = &self.pods[&pod];
             if view.template != set.template && view.gone_at.is_none() {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_operator_planner::{Action, Mark, PARKED, PodId, ZoneWanted};
+use dynamo_operator_planner::{Action, Mark, PARKED, PodId, SetView, ZoneWanted};
 
 use crate::{RingChange, Store, World, kube::Kube, sets::Set};
 
@@ -86,6 +86,12 @@ impl<S: Store> World<S> {
             }
             Action::CancelChange { id } => self.nodes.cancel(operator, *id, self.now)?,
             Action::Certificates(_) => return Err("no authorities here".to_owned()),
+            Action::CreateClaim { pod, size_bytes, storage_class, .. } => {
+                if self.kube.claims.contains_key(pod) {
+                    return Err("it exists".to_owned());
+                }
+                self.kube.create_claim(pod, *size_bytes, storage_class.clone());
+            }
             Action::MarkClaim { .. } | Action::DeleteClaim { .. } | Action::GrowClaim { .. } => {
                 self.write_claim(action)?
             }
@@ -103,10 +109,11 @@ impl<S: Store> World<S> {
 
     fn write_set_or_pod(&mut self, action: &Action) -> WriteResult {
         match action {
-            Action::CreateSet { set, zone, replicas, template, storage_bytes } => {
-                if !self.kube.create_set(set, zone, *replicas, template, *storage_bytes) {
+            Action::CreateSet { set, zone, pods, template, storage_bytes, storage_class } => {
+                if !self.kube.create_set(set, zone, pods.clone(), template, *storage_bytes) {
                     return Err("it exists".to_owned());
                 }
+                self.kube.edit_set(set, |set| set.class.clone_from(storage_class));
                 // The operator renders a zone like this if it is being left and no pod ever ran there.
                 if self.is_unwanted(set) && self.kube.never_ran(set) {
                     self.kube.anywhere.insert(set.clone());
@@ -114,17 +121,17 @@ impl<S: Store> World<S> {
                     self.kube.anywhere.remove(set);
                 }
             }
-            Action::RaiseSet { set, to, version } => {
-                assert!(*to > self.kube.set(set, version)?.replicas, "a raise that lowers");
-                self.kube.edit_set(set, |set| set.replicas = *to);
+            Action::RaiseSet { set, to, partition, version } => {
+                let from = self.kube.set(set, version)?.ordinals();
+                assert!(to.len() > from.len() && from.into_iter().all(|pod| to.contains(&pod)), "a raise that lowers");
+                self.kube.edit_set(set, |set| set.scale(to, *partition));
             }
             Action::ShrinkSet { set, to, version, cleared, .. } => {
-                let from = self.kube.set(set, version)?.replicas;
-                let named = cleared.len() as u32;
-                self.kube.edit_set(set, |set| set.replicas = *to);
-                assert_eq!(from - to, named, "a receipt for each pod that goes");
-                for ordinal in *to..from {
-                    self.judge_departure(&PodId::new(set, ordinal));
+                let from = self.kube.set(set, version)?.ordinals();
+                self.kube.edit_set(set, |set| set.scale(to, set.first_updated()));
+                assert_eq!(from.len() - to.len(), cleared.len(), "a receipt for each pod that goes");
+                for pod in PodId::each(set, from).filter(|pod| !to.contains(&pod.ordinal)) {
+                    self.judge_departure(&pod);
                 }
             }
             Action::StopSet { set, version, .. } => {
@@ -160,7 +167,7 @@ impl<S: Store> World<S> {
             }
             Action::LowerPartition { set, to, version, .. } => {
                 self.kube.set(set, version)?;
-                self.kube.edit_set(set, |set| set.partition = *to);
+                self.kube.edit_set(set, |set| set.partition = SetView::partition_for_spec(set.start, *to));
             }
             Action::ParkPartition { set, version } => {
                 self.kube.set(set, version)?;
@@ -170,6 +177,7 @@ impl<S: Store> World<S> {
                 let view = self.kube.pods.get(pod).filter(|view| view.uid == *uid).ok_or_else(conflict)?;
                 if view.gone_at.is_none() {
                     self.judge_disruption(pod);
+                    self.judge_restart(pod);
                     self.kube.delete_pod(pod, self.now, &mut self.rng);
                     self.nodes.stop(pod, self.now);
                 }
@@ -193,6 +201,7 @@ impl<S: Store> World<S> {
                 let claim = claim.ok_or_else(conflict)?;
                 assert!(*to_bytes > claim.size_bytes, "a volume never shrinks");
                 claim.size_bytes = *to_bytes;
+                claim.resized_at = self.now + self.kube.resize_s;
                 claim.version = fresh;
             }
             Action::DeleteClaim { pod, uid, version, cleared, .. } => {

@@ -158,6 +158,7 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("operator.retired", "a disk that was kept is emptied as its pod comes back"),
     ("operator.restarted", "an operator restarts a pod"),
     ("operator.rolled", "pods may be recreated from another template"),
+    ("operator.moved", "a zone's lowest pod is removed after its successor has joined"),
     ("operator.set_remade", "a StatefulSet is recreated around its pods"),
     ("operator.conflict", "an operator's write meets an object that has changed"),
     ("operator.died", "an operator dies"),

@@ -40,6 +40,8 @@ pub enum KnownBad {
     PodsBeforeTheRing,
     /// An operator restarts several replicas of a partition at once.
     RestartsWithoutQuorum,
+    /// An operator restarts a pod for a pool that does not reach its volume.
+    VolumesFollow,
     /// Nodes report no loss.
     LossUnreported,
     /// The first disks of a new cluster count as replaced ones.
@@ -265,7 +267,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 127] = [
+    pub const ALL: [(Self, &'static str); 128] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -281,6 +283,7 @@ impl KnownBad {
         (Self::NoReceipt, "no-receipt"),
         (Self::PodsBeforeTheRing, "pods-before-the-ring"),
         (Self::RestartsWithoutQuorum, "restarts-without-quorum"),
+        (Self::VolumesFollow, "volumes-follow"),
         (Self::Table(BadTable::PromiseBroken), "table-promise-broken"),
         (Self::Table(BadTable::AnyReplicaLeads), "table-any-home-leads"),
         (Self::Table(BadTable::HigherStampWins), "table-higher-stamp-wins"),
@@ -401,6 +404,7 @@ impl KnownBad {
             Self::NoReceipt => Some(Bad::NoProof),
             Self::PodsBeforeTheRing => Some(Bad::ChangesAreDone),
             Self::RestartsWithoutQuorum => Some(Bad::NoQuorum),
+            Self::VolumesFollow => Some(Bad::VolumesFollow),
             _ => None,
         }
     }

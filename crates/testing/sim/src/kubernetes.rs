@@ -41,6 +41,23 @@ pub enum KubernetesEvent {
         /// The template's name.
         template: String,
     },
+    /// The spec selects another pool of machines.
+    Pool {
+        /// The pool's name.
+        name: String,
+        /// How many machines each zone gets in it now. With none, the pool does not exist yet.
+        machines: u32,
+    },
+    /// The spec names another storage class.
+    Class {
+        /// The class's name.
+        name: String,
+    },
+    /// A person asks a node to move.
+    Move {
+        /// The node.
+        node: u8,
+    },
     /// Sets what happens to the disks of nodes that leave.
     Reclaim {
         /// Whether they are deleted.
@@ -115,6 +132,7 @@ impl KubernetesEvent {
     pub(crate) fn fits(&self, nodes: u8, operators: u8) -> bool {
         match self {
             Self::GiveUp { node }
+            | Self::Move { node }
             | Self::DeletePod { node }
             | Self::HoldUp { node, .. }
             | Self::DeleteClaim { node, .. }
@@ -123,9 +141,13 @@ impl KubernetesEvent {
             | Self::EditByHand { node } => *node < nodes,
             Self::OperatorDies { operator, .. } | Self::OperatorSleeps { operator, .. } => *operator < operators,
             Self::Scale { replicas } => *replicas > 0 && *replicas <= u32::from(nodes),
-            Self::Roll { .. } | Self::Reclaim { .. } | Self::Grow | Self::DeleteAllPods | Self::RoughWeather { .. } => {
-                true
-            }
+            Self::Roll { .. }
+            | Self::Pool { .. }
+            | Self::Class { .. }
+            | Self::Reclaim { .. }
+            | Self::Grow
+            | Self::DeleteAllPods
+            | Self::RoughWeather { .. } => true,
         }
     }
 }

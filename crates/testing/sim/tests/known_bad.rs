@@ -20,6 +20,7 @@ const CAUGHT: &[(&str, &str, u64, &[&str])] = &[
     ("no-receipt", "operator-scale", 8, &["departure"]),
     ("pods-before-the-ring", "operator-scale", 48, &["departure"]),
     ("restarts-without-quorum", "operator-rollout", 8, &["disruption"]),
+    ("volumes-follow", "operator-move", 8, &["disruption"]),
 ];
 
 /// A variant of types, tables, losses or backups, the scenario, a seed that shows it, and the checker that notices it.

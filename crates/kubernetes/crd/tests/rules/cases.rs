@@ -57,7 +57,7 @@ pub fn change(what: &'static str, before: Value, spec: Value) -> Case {
 
 /// All of them.
 pub fn all() -> Vec<Case> {
-    [names(), numbers(), zones(), volumes(), zone_volumes(), classes(), images(), tls(), buckets(), pods(), edits()]
+    [names(), numbers(), zones(), volumes(), zone_volumes(), moves(), images(), tls(), buckets(), pods(), edits()]
         .into_iter()
         .flatten()
         .chain(bootstrap())
@@ -279,29 +279,24 @@ fn zone_volumes() -> Vec<Case> {
     ]
 }
 
-fn classes() -> Vec<Case> {
-    use rules::{CLASS_IS_FIXED as FIXED, ZONE_CLASS_IS_FIXED as ZONE_FIXED};
+fn moves() -> Vec<Case> {
+    use rules::*;
     let class = |class: &str| json!({ "storage": { "storageClassName": class } });
-    let zone = |class: &str| json!({ "zones": [{ "name": "a", "storage": { "storageClassName": class } }] });
-    let listed = || json!({ "zones": [{ "name": "a" }] });
+    let sizes = |size: &str, max: &str| json!({ "storage": { "size": size, "maxSize": max } });
+    let zone = |size: &str, max: &str| {
+        let mut spec = zone_size(size);
+        spec["storage"] = json!({ "maxSize": max });
+        spec
+    };
     vec![
-        change("the same class", class("fast"), class("fast")).keeps(&[FIXED]),
-        change("another class", class("fast"), class("slow")).breaks(FIXED),
-        change("a class where none was", json!({}), class("fast")).breaks(FIXED),
-        change("no class where one was", class("fast"), json!({})).breaks(FIXED),
-        change("a zone's same class", zone("fast"), zone("fast")).keeps(&[ZONE_FIXED]),
-        change("a zone's other class", zone("fast"), zone("slow")).breaks(ZONE_FIXED),
-        change("a zone's class where it had none", listed(), zone("fast")).breaks(ZONE_FIXED),
-        change("no class of a zone that had one", zone("fast"), listed()).breaks(ZONE_FIXED),
-        change("a zone is listed with a class, where none was", json!({}), zone("fast")).breaks(ZONE_FIXED),
-        change("a zone is listed without a class, where none was", json!({}), listed()).keeps(&[ZONE_FIXED]),
-        change("a zone with a class is listed no more", zone("fast"), json!({})).breaks(ZONE_FIXED),
-        change(
-            "a new zone has a class of its own",
-            listed(),
-            json!({ "zones": [{ "name": "a" }, { "name": "b", "storage": { "storageClassName": "fast" } }] }),
-        )
-        .keeps(&[ZONE_FIXED]),
+        change("another class", class("fast"), class("slow")).keeps(&[]),
+        new("a limit above the size", sizes("10Gi", "1Ti")).keeps(&[SIZES_WITHIN_MAX]),
+        new("a limit below the size", sizes("10Gi", "9Gi")).breaks(SIZES_WITHIN_MAX),
+        new("a limit that is no size", sizes("10Gi", "big")).breaks(SIZE_IS_A_SIZE),
+        new("a limit below a zone's size", zone("30Gi", "20Gi")).breaks(SIZES_WITHIN_MAX),
+        change("smaller volumes with a limit", json!({}), sizes("5Gi", "5Gi")).keeps(&[VOLUMES_DO_NOT_SHRINK]),
+        change("a zone's smaller volumes with a limit", zone_size("30Gi"), zone("20Gi", "20Gi"))
+            .keeps(&[ZONE_VOLUMES_DO_NOT_SHRINK, SIZES_WITHIN_MAX]),
     ]
 }
 

@@ -21,15 +21,17 @@ struct Case {
     edits: u64,
     misfortunes: u64,
     seconds: u64,
+    /// In how many of a hundred seconds the spec asks for other machines or volumes.
+    moves: u64,
 }
 
 fn cases() -> impl Strategy<Value = Case> {
     let zones = prop_oneof![Just(None), Just(Some("abc")), Just(Some("a")), Just(Some("ab")), Just(Some("dcba"))];
     let n = prop_oneof![1 => Just(1_u32), 1 => Just(2), 6 => Just(3)];
-    let rates = (0..=3_u64, 0..=3_u64, 100..=900_u64);
+    let rates = (0..=3_u64, 0..=3_u64, 100..=900_u64, prop_oneof![Just(0_u64), 1..=2_u64]);
     (any::<u64>(), n, 0..=5_u32, zones, 1..=2_usize, rates).prop_map(|(seed, n, more, named, operators, rates)| {
-        let (edits, misfortunes, seconds) = rates;
-        Case { seed, n, more, named, operators, edits, misfortunes, seconds }
+        let (edits, misfortunes, seconds, moves) = rates;
+        Case { seed, n, more, named, operators, edits, misfortunes, seconds, moves }
     })
 }
 
@@ -37,6 +39,11 @@ fn run(case: &Case) {
     let mut spec = wanted(case.n + case.more, case.n);
     spec.zones = case.named.map(zones);
     let mut world = World::new(case.seed, spec, "abcd", case.operators);
+    if case.moves > 0 {
+        world.kube.add_pool("blue", "abcd", 2);
+        world.kube.add_pool("green", "abcd", 2);
+        world.kube.missing_classes.insert("missing".to_owned());
+    }
     world.operator_faults.rough = true;
     for _ in 0..case.seconds {
         world.step();
@@ -46,10 +53,26 @@ fn run(case: &Case) {
         if world.rng.percent(case.misfortunes) {
             world.random_accident();
         }
+        if case.moves > 0 && world.rng.percent(case.moves) {
+            world.edit_placement();
+        }
     }
     world.calm();
+    // A pod that came back from a bad template, or from one for another pool, may need a person.
+    if case.moves > 0 {
+        for second in 1..=6000 {
+            if world.is_settled().is_ok() {
+                break;
+            }
+            world.step();
+            if second % 900 == 0 {
+                world.admit_stranded_pods();
+            }
+        }
+    }
     world.settle(6000);
     world.stays_settled();
+    assert!(case.moves > 0 || world.kube.sets.values().all(|set| set.start == 0), "pods are renamed without a move");
 }
 
 /// You can have as many other cases as you like: `PROPTEST_RNG_SEED=$RANDOM PROPTEST_CASES=400
@@ -143,7 +166,7 @@ fn what_must_not_happen_is_caught() {
 #[test]
 fn cases_that_once_failed() {
     let case = |seed, n, more, named, operators, (edits, misfortunes, seconds)| {
-        run(&Case { seed, n, more, named, operators, edits, misfortunes, seconds });
+        run(&Case { seed, n, more, named, operators, edits, misfortunes, seconds, moves: 0 });
     };
     // A StatefulSet was recreated just when there was a bad template. A pod below healthy ones then came back from
     // that template.
@@ -163,4 +186,17 @@ fn cases_that_once_failed() {
     case(2490646444576101935, 1, 2, Some("dcba"), 2, (3, 2, 870));
     // One operator created a StatefulSet again, and the other deleted it before its controller had seen it.
     case(14999625185329399930, 3, 1, Some("dcba"), 2, (3, 0, 178));
+}
+
+/// The same for histories with moves.
+#[long]
+#[test]
+fn cases_with_moves_that_once_failed() {
+    let case = |seed, n, more, named, operators, (edits, misfortunes, seconds, moves)| {
+        run(&Case { seed, n, more, named, operators, edits, misfortunes, seconds, moves });
+    };
+    // A scout from an earlier edit waited for itself.
+    case(16315284494179903778, 3, 2, None, 2, (0, 1, 831, 2));
+    // A node left for a successor that could not join, because a new pod below it had an unsuitable claim.
+    case(9816510663595911002, 3, 5, Some("abc"), 2, (2, 1, 634, 2));
 }

@@ -14,7 +14,7 @@ use dynamo_operator_planner::{
 
 /// A spec with three zones and N = 3.
 fn wanted(replicas: u32) -> Wanted {
-    let zone = |name: &str| ZoneWanted { name: name.to_owned(), weight: 1, storage_bytes: None };
+    let zone = |name: &str| ZoneWanted { name: name.to_owned(), weight: 1, storage_bytes: None, storage_class: None };
     Wanted {
         cluster: "c".to_owned(),
         has_identity: false,
@@ -22,7 +22,13 @@ fn wanted(replicas: u32) -> Wanted {
         zones: Some(vec![zone("a"), zone("b"), zone("c")]),
         n: 3,
         template: "one".to_owned(),
-        storage: StorageWanted { size_bytes: 10, on_scale_down: Reclaim::Delete },
+        storage: StorageWanted {
+            size_bytes: 10,
+            max_bytes: None,
+            reserve_bytes: 0,
+            class: None,
+            on_scale_down: Reclaim::Delete,
+        },
         maintenance: Default::default(),
         replace_after_s: 300,
         memory_short: None,
@@ -51,10 +57,13 @@ fn settled(each: u32) -> Observed {
             version: "1".to_owned(),
             generation: 1,
             zone: zone.to_owned(),
+            start: 0,
             replicas: each,
             partition: PARKED,
             template: "one".to_owned(),
             storage_bytes: 10,
+            storage_class: None,
+            has_fixed_seeds: false,
             is_current: true,
             rolled: true,
         };
@@ -78,6 +87,8 @@ fn claim(id: &PodId) -> ClaimView {
         uid: format!("disk of {id}"),
         version: "1".to_owned(),
         size_bytes: 10,
+        capacity_bytes: 10,
+        storage_class: None,
         mark: None,
         deleting: false,
         lost: false,
@@ -186,7 +197,8 @@ fn the_proof_is_written_down_before_the_pod_goes() {
     assert_eq!(first.actions.iter().filter(|action| action.disrupts()).collect::<Vec<_>>(), [&written]);
     observed.claims.get_mut(&id).unwrap().mark = mark;
     let second = in_slot(&spec, &mut observed, work);
-    let shrinks = |action: &Action| matches!(action, Action::ShrinkSet { set, to: 1, .. } if set == "c-c");
+    let shrinks =
+        |action: &Action| matches!(action, Action::ShrinkSet { set, to, .. } if set == "c-c" && *to == (0..1));
     assert!(second.actions.iter().any(shrinks), "{second:?}");
     assert!(!second.actions.iter().any(|action| matches!(action, Action::DeleteClaim { .. })));
 }
@@ -341,7 +353,7 @@ fn a_pod_whose_claim_is_gone_altogether_is_kept_like_one_whose_claim_goes() {
 fn a_pod_below_one_with_the_last_copy_gets_its_correction_all_the_same() {
     let mut spec = wanted(3);
     let mut observed = settled(1);
-    spec.zones = Some(vec![ZoneWanted { name: "a".to_owned(), weight: 1, storage_bytes: None }]);
+    spec.zones = Some(vec![ZoneWanted { name: "a".to_owned(), weight: 1, storage_bytes: None, storage_class: None }]);
     spec.template = "two".to_owned();
     let pods = [0, 1, 2].map(|ordinal| pod("a", ordinal));
     observed.recorded_zones = vec!["a".to_owned()];
@@ -512,7 +524,7 @@ fn founders_are_not_made_again_where_there_are_disks() {
     let spec = Wanted { zones: None, ..wanted(1) };
     let made = |observed: &Observed| {
         let sets = planned(&spec, observed).actions.into_iter().filter_map(|action| match action {
-            Action::CreateSet { set, replicas, .. } => Some((set, replicas)),
+            Action::CreateSet { set, pods, .. } => Some((set, pods.end)),
             _ => None,
         });
         sets.collect::<Vec<_>>()
@@ -555,7 +567,7 @@ fn volumes_whose_class_cannot_grow_are_told() {
     observed.expandable = Some(false);
     let plan = planned(&spec, &observed);
     assert!(plan.actions.is_empty(), "{plan:?}");
-    assert_eq!(plan.waits, [Why::VolumesCannotGrow]);
+    assert_eq!(plan.waits, [Why::VolumesCannotGrow { pods: observed.claims.keys().cloned().collect() }]);
     assert!(conditions(&observed, &plan).degraded.holds);
 }
 
@@ -584,7 +596,12 @@ fn a_zone_without_a_machine_is_told_and_nothing_but_its_own_nodes_waits_for_it()
 
     // A zone is added to a running cluster.
     let mut spec = wanted(4);
-    spec.zones.as_mut().unwrap().push(ZoneWanted { name: "d".to_owned(), weight: 1, storage_bytes: None });
+    spec.zones.as_mut().unwrap().push(ZoneWanted {
+        name: "d".to_owned(),
+        weight: 1,
+        storage_bytes: None,
+        storage_class: None,
+    });
     let mut observed = settled(1);
     observed.hosts = Some(["a", "b", "c"].map(host).into());
     let reported = planned(&spec, &observed);

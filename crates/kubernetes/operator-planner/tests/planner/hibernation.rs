@@ -77,7 +77,7 @@ fn a_waking_that_was_interrupted_goes_on_with_the_template_that_the_pods_had() {
     let mut observed = world.observe(0);
     observed.sets.get_mut("c-a").unwrap().replicas = 1;
     let actions = plan(&world.wanted, &observed, &world.operators[0].memory).actions;
-    let raised = actions.iter().filter(|action| matches!(action, Action::RaiseSet { to: 1, .. }));
+    let raised = actions.iter().filter(|action| matches!(action, Action::RaiseSet { to, .. } if *to == (0..1)));
     assert_eq!(raised.count(), 2, "{actions:?}");
 }
 

@@ -2,7 +2,7 @@
 
 use dynamo_test_long::long;
 
-use crate::world::{World, wanted, zones};
+use crate::world::{self, World, until_waits, wanted, zones};
 use dynamo_operator_planner::{Action, HostView, Mark, PARKED, PodId, Reclaim, Why, disruption_slot::Work, plan};
 
 fn settled(replicas: u32) -> World {
@@ -12,20 +12,7 @@ fn settled(replicas: u32) -> World {
 }
 
 fn waits(world: &World) -> Vec<String> {
-    let observed = world.observe(0);
-    plan(&world.wanted, &observed, &world.operators[0].memory).waits.iter().map(Why::name).collect()
-}
-
-/// Runs until something waits for this reason.
-fn until_waits(world: &mut World, name: &str) {
-    for _ in 0..600 {
-        world.refresh(0);
-        if waits(world).contains(&name.to_owned()) {
-            return;
-        }
-        world.step();
-    }
-    panic!("nothing waits for {name}: {:?}\n{}", waits(world), world.log.join("\n"));
+    world::waits(world).iter().map(Why::name).collect()
 }
 
 #[test]

@@ -1,19 +1,15 @@
 //! Tests zones whose machines take none of the cluster's pods, both at the founding and when a founder was placed
 //! there nevertheless.
 
-use dynamo_operator_planner::{Founders, PodId, Why, plan};
+use dynamo_operator_planner::{Founders, PodId, Why};
 use dynamo_test_long::long;
 
-use crate::world::{World, wanted, zones};
+use crate::world::{World, waits, wanted, zones};
 
 fn close(world: &mut World, zone: &str, closed: bool) {
     for host in world.kube.hosts.values_mut().filter(|host| host.zone.as_deref() == Some(zone)) {
         host.closed = closed;
     }
-}
-
-fn waits(world: &World) -> Vec<Why> {
-    plan(&world.wanted, &world.observe(0), &world.operators[0].memory).waits
 }
 
 fn is_closed(zone: &str) -> Why {

@@ -1,4 +1,4 @@
-//! Writes to volume claims: marks, sizes and deletions.
+//! Writes to volume claims: new ones, marks, sizes and deletions.
 
 use dynamo_crd::names;
 use dynamo_operator_planner::{Mark, PodId};
@@ -18,6 +18,11 @@ fn claim_of(pod: &PodId) -> String {
 }
 
 impl Writer<'_> {
+    pub async fn create_claim(&self, pod: &PodId, zone: &str, bytes: u64) -> Result<(), Failure> {
+        let claim = render::claim_of(&self.inputs(), self.zone(zone)?, &pod.to_string(), bytes);
+        self.create(CLAIMS, &claim).await
+    }
+
     pub async fn mark_claim(&self, pod: &PodId, version: &str, mark: Option<Mark>) -> Result<(), Failure> {
         let mark = mark.map(|mark| mark.to_string());
         let patch = json!({"metadata": {"resourceVersion": version, "annotations": {ANNOTATION_LEFT: mark}}});

@@ -257,13 +257,17 @@ impl Writer<'_> {
         match action {
             Action::RecordZones(_) => self.record_zones().await,
             Action::CreateFounders(founders) => self.create_founders(founders).await,
-            Action::CreateSet { set, zone, replicas, storage_bytes, .. } => {
-                self.create_set(set, zone, *replicas, *storage_bytes).await
+            Action::CreateSet { set, zone, pods, storage_bytes, .. } => {
+                self.create_set(set, zone, pods, *storage_bytes).await
             }
-            Action::RaiseSet { set, to, version } | Action::ShrinkSet { set, to, version, .. } => {
-                self.scale(set, *to, version).await
+            Action::RaiseSet { set, to, partition, version } => self.scale(set, to, *partition, version).await,
+            Action::ShrinkSet { set, to, version, .. } => {
+                self.scale(set, to, self.observation.observed.sets[set].partition, version).await
             }
-            Action::StopSet { set, version, .. } => self.scale(set, 0, version).await,
+            Action::StopSet { set, version, .. } => {
+                let view = &self.observation.observed.sets[set];
+                self.scale(set, &(view.start..view.start), view.partition, version).await
+            }
             Action::DeleteSet { set, uid, version, orphan } => self.delete_set(set, uid, version, *orphan).await,
             Action::SetTemplate { set, version, .. } => self.set_template(set, version).await,
             Action::LowerPartition { set, to, version, .. } => self.partition(set, *to, version).await,
@@ -274,6 +278,7 @@ impl Writer<'_> {
             Action::DeletePod { pod, uid, .. } => self.delete_pod(pod, uid).await,
             Action::MarkClaim { pod, version, mark, .. } => self.mark_claim(pod, version, *mark).await,
             Action::DeleteClaim { pod, uid, version, .. } => self.delete_claim(pod, uid, version).await,
+            Action::CreateClaim { pod, zone, size_bytes, .. } => self.create_claim(pod, zone, *size_bytes).await,
             Action::GrowClaim { pod, version, to_bytes } => self.grow_claim(pod, version, *to_bytes).await,
             Action::Retire(incarnations) => self.retire(incarnations).await,
             Action::TakeSlot { version, slot } => self.write_slot(version.as_deref(), slot.id, Some(slot)).await,

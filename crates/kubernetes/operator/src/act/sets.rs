@@ -1,15 +1,17 @@
 //! Writes to StatefulSets.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use dynamo_crd::names::LABEL_CLUSTER;
-use dynamo_operator_planner::PARKED;
-use k8s_openapi::api::apps::v1::{RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetUpdateStrategy};
+use dynamo_operator_planner::{PARKED, SetView};
+use k8s_openapi::api::apps::v1::{
+    RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetOrdinals, StatefulSetUpdateStrategy,
+};
 use kube::{
     Resource, ResourceExt,
     api::{ListParams, PostParams},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     failure::{ActError, Dropped, Failure},
@@ -17,20 +19,33 @@ use super::{
 };
 use crate::{
     observe::{belongs, owns_template},
-    render::{self, LABEL_TEMPLATE},
+    render::{self, LABEL_TEMPLATE, PlacedZone},
 };
 
 const SETS: &str = "statefulsets";
 
+fn strategy(start: u32, partition: u32) -> Value {
+    json!({"type": "RollingUpdate", "rollingUpdate": {"partition": SetView::partition_for_spec(start, partition)}})
+}
+
 impl Writer<'_> {
-    fn rendered(&self, zone: &str, replicas: u32, storage_bytes: u64) -> Result<StatefulSet, Failure> {
-        let unknown = || ActError::Impossible(format!("zone {zone} is not known: no StatefulSet was written"));
-        let placed = self.observation.zone(zone).ok_or_else(unknown)?;
-        Ok(render::stateful_set(&self.inputs(), placed, replicas, PARKED, storage_bytes))
+    pub fn zone(&self, zone: &str) -> Result<&PlacedZone, Failure> {
+        let unknown = || ActError::Impossible(format!("zone {zone} is not known: nothing was written for it"));
+        Ok(self.observation.zone(zone).ok_or_else(unknown)?)
     }
 
-    pub async fn create_set(&self, name: &str, zone: &str, replicas: u32, storage: u64) -> Result<(), Failure> {
-        let set = self.rendered(zone, replicas, storage)?;
+    fn rendered(&self, zone: &str, pods: &Range<u32>, storage_bytes: u64) -> Result<StatefulSet, Failure> {
+        let mut set = render::stateful_set(&self.inputs(), self.zone(zone)?, pods.len() as u32, PARKED, storage_bytes);
+        if let Some(spec) = &mut set.spec
+            && pods.start > 0
+        {
+            spec.ordinals = Some(StatefulSetOrdinals { start: i32::try_from(pods.start).ok() });
+        }
+        Ok(set)
+    }
+
+    pub async fn create_set(&self, name: &str, zone: &str, pods: &Range<u32>, storage: u64) -> Result<(), Failure> {
+        let set = self.rendered(zone, pods, storage)?;
         match self.create(SETS, &set).await {
             Err(Failure::Dropped(stale)) => self.relabel_existing(name, stale).await,
             outcome => outcome,
@@ -55,14 +70,18 @@ impl Writer<'_> {
         self.merge::<StatefulSet>(SETS, name, patch).await
     }
 
-    pub async fn scale(&self, name: &str, replicas: u32, version: &str) -> Result<(), Failure> {
-        let patch = json!({"metadata": {"resourceVersion": version}, "spec": {"replicas": replicas}});
-        self.merge::<StatefulSet>(SETS, name, patch).await
+    /// Sets the numbers of a StatefulSet's pods. Its `partition` counts from the first, so it is in the same write.
+    pub async fn scale(&self, name: &str, pods: &Range<u32>, partition: u32, version: &str) -> Result<(), Failure> {
+        let mut spec = json!({"replicas": pods.len(), "updateStrategy": strategy(pods.start, partition)});
+        if pods.start != self.observation.observed.sets[name].start {
+            spec["ordinals"] = json!({"start": pods.start});
+        }
+        self.merge::<StatefulSet>(SETS, name, json!({"metadata": {"resourceVersion": version}, "spec": spec})).await
     }
 
     /// Sets the `partition` of the rolling update: pods from this number on may be recreated.
     pub async fn partition(&self, name: &str, partition: u32, version: &str) -> Result<(), Failure> {
-        let strategy = json!({"rollingUpdate": {"partition": partition}});
+        let strategy = strategy(self.observation.observed.sets[name].start, partition);
         let patch = json!({"metadata": {"resourceVersion": version}, "spec": {"updateStrategy": strategy}});
         self.merge::<StatefulSet>(SETS, name, patch).await
     }
@@ -76,7 +95,7 @@ impl Writer<'_> {
             return Err(Dropped::Stale(format!("StatefulSet {name} has changed")).into());
         };
         let view = &self.observation.observed.sets[name];
-        let rendered = self.rendered(&view.zone, view.replicas, view.storage_bytes)?;
+        let rendered = self.rendered(&view.zone, &view.ordinals(), view.storage_bytes)?;
 
         let mut set = StatefulSet::clone(observed);
         let label = rendered.labels().get(LABEL_TEMPLATE).cloned().unwrap_or_default();
@@ -109,7 +128,7 @@ impl Writer<'_> {
     async fn check_recreation(&self, name: &str) -> Result<(), Failure> {
         let view = &self.observation.observed.sets[name];
         let storage = self.observation.zone(&view.zone).map_or(view.storage_bytes, |zone| zone.storage_bytes);
-        let next = self.rendered(&view.zone, view.replicas, storage)?;
+        let next = self.rendered(&view.zone, &view.ordinals(), storage)?;
         let dry_run = PostParams { dry_run: true, ..PostParams::default() };
         match self.api::<StatefulSet>().create(&dry_run, &next).await {
             // Admission checks ran before the name was looked up, and accepted it.

@@ -220,7 +220,7 @@ fn spec(
         partitions: original.partitions.max(drill.replicas.next_power_of_two()),
         zones: vec![Zone { node_label_value: Some(String::new()), ..Zone::named("a") }],
         replication: Replication { n: 1, ..Replication::default() },
-        storage: storage(drill, &source.spec),
+        storage: storage(drill, source),
         version: if image.is_some() { None } else { original.version },
         image,
         resources: drill.resources.clone().or(original.resources),
@@ -245,12 +245,16 @@ fn spec(
 }
 
 /// Volumes that are large enough for one copy of the data.
-fn storage(drill: &Drill, original: &DynamoClusterSpec) -> Storage {
+fn storage(drill: &Drill, source: &DynamoCluster) -> Storage {
+    let original = &source.spec;
     let any = Zone::named("a");
     let largest = original.zones.iter().max_by_key(|zone| original.volume_bytes(zone).ok()).unwrap_or(&any);
     // So many volumes of the original fit on one of the drill.
     let volumes = original.nodes().div_ceil(u32::from(original.replication.n) * drill.replicas);
-    let enough = original.volume_bytes(largest).unwrap_or_default().saturating_mul(volumes.into());
+    // They may have grown by themselves.
+    let grown =
+        source.status.as_ref().and_then(|status| dynamo_crd::quantity::bytes(status.volume_size.as_ref()?).ok());
+    let enough = original.volume_bytes(largest).ok().max(grown).unwrap_or_default().saturating_mul(volumes.into());
     Storage {
         size: drill.storage_size.clone().unwrap_or_else(|| quantity(enough)),
         storage_class_name: drill.storage_class_name.as_deref().or(original.storage_class(largest)).map(str::to_owned),
@@ -258,6 +262,7 @@ fn storage(drill: &Drill, original: &DynamoClusterSpec) -> Storage {
         // A provisioner may need the annotations. With the labels, the user's tools could take these claims for real.
         annotations: original.storage.annotations.clone(),
         labels: Default::default(),
+        max_size: None,
     }
 }
 

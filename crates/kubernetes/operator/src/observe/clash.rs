@@ -54,7 +54,7 @@ mod tests {
 
     fn place(name: &str) -> PlacedZone {
         let name = name.to_owned();
-        PlacedZone { name, label_value: None, is_tied: true, weight: 1, storage_bytes: 1, storage_class: None }
+        PlacedZone { name, label_value: None, is_tied: true, weight: 1, storage_bytes: 1, storage_class: None, seed: 0 }
     }
 
     #[test]

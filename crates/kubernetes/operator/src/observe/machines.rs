@@ -4,7 +4,10 @@
 //! Temporary conditions, such as a recent restart or memory pressure, do not exclude a machine.
 
 use dynamo_crd::PodOverrides;
-use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, NodeSelectorTerm, Taint, Toleration};
+use k8s_openapi::api::core::v1::{
+    Affinity, Node, NodeCondition, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, Taint,
+    Toleration,
+};
 use kube::ResourceExt;
 
 /// A machine that has not been ready for longer than this does not count.
@@ -23,28 +26,47 @@ const TRANSIENT_TAINTS: [&str; 8] = [
 
 /// Whether pods with these overrides can run on a machine.
 pub fn takes(machine: &Node, pods: &PodOverrides, now_s: u64) -> bool {
-    let spec = machine.spec.as_ref();
-    let cordoned = spec.is_some_and(|spec| spec.unschedulable == Some(true));
-    let taints = spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    is_open(machine, now_s) && suits(machine, pods)
+}
+
+/// Whether a machine is neither cordoned nor off.
+pub fn is_open(machine: &Node, now_s: u64) -> bool {
+    let cordoned = machine.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
+    !cordoned && !is_off(machine, now_s)
+}
+
+/// Whether a machine's labels and taints fit pods with these overrides.
+pub fn suits(machine: &Node, pods: &PodOverrides) -> bool {
+    let taints = machine.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     let tolerated = |taint: &Taint| {
         let is_harmless = taint.effect == "PreferNoSchedule" || TRANSIENT_TAINTS.contains(&taint.key.as_str());
         is_harmless || pods.tolerations.iter().any(|toleration| tolerates(toleration, taint))
     };
     let selected = pods.node_selector.iter().all(|(key, value)| machine.labels().get(key) == Some(value));
-    !cordoned
-        && !is_off(machine, now_s)
-        && selected
-        && meets_affinity(machine, pods)
-        && taints.into_iter().all(tolerated)
+    selected && is_among(machine, required_nodes(pods.affinity.as_ref())) && taints.into_iter().all(tolerated)
 }
 
-/// Whether a machine has not been ready for long. A machine without this condition is new.
+/// Whether a machine can mount a volume.
+pub fn reaches(machine: &Node, volume: &PersistentVolume) -> bool {
+    is_among(machine, volume.spec.as_ref().and_then(|spec| spec.node_affinity.as_ref()?.required.as_ref()))
+}
+
+/// The condition `Ready`, unless it is true. A machine without this condition is new.
+pub fn unreadiness(machine: &Node) -> Option<&NodeCondition> {
+    let mut conditions = machine.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.find(|condition| condition.type_ == "Ready" && condition.status != "True")
+}
+
+/// Whether a machine has not been ready for long.
 fn is_off(machine: &Node, now_s: u64) -> bool {
-    let conditions = machine.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let ready = conditions.into_iter().find(|condition| condition.type_ == "Ready" && condition.status != "True");
-    let since = ready.and_then(|ready| ready.last_transition_time.as_ref());
+    let since = unreadiness(machine).and_then(|ready| ready.last_transition_time.as_ref());
     let since_s = since.and_then(|since| u64::try_from(since.0.as_second()).ok());
     since_s.is_some_and(|since| now_s.saturating_sub(since) > NOT_READY_S)
+}
+
+/// Whether a toleration is for a taint that Kubernetes sets and removes by itself.
+pub fn is_transient(toleration: &Toleration) -> bool {
+    toleration.key.as_deref().is_some_and(|key| TRANSIENT_TAINTS.contains(&key))
 }
 
 /// Whether a toleration matches a taint, by the scheduler's rules.
@@ -59,19 +81,18 @@ fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
     same_key && same_value && non_empty(&toleration.effect).is_none_or(|effect| effect == taint.effect)
 }
 
-/// Whether the machine meets the node affinity that the pods require.
-fn meets_affinity(machine: &Node, pods: &PodOverrides) -> bool {
-    let affinity = pods.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
-    let Some(required) = affinity.and_then(|node| node.required_during_scheduling_ignored_during_execution.as_ref())
-    else {
-        return true;
-    };
+/// The machines that an affinity requires. `None`: any.
+pub fn required_nodes(affinity: Option<&Affinity>) -> Option<&NodeSelector> {
+    affinity?.node_affinity.as_ref()?.required_during_scheduling_ignored_during_execution.as_ref()
+}
+
+fn is_among(machine: &Node, required: Option<&NodeSelector>) -> bool {
     // One matching term is enough, and an empty term matches nothing.
-    required.node_selector_terms.iter().any(|term| matches(machine, term))
+    required.is_none_or(|required| required.node_selector_terms.iter().any(|term| matches(machine, term)))
 }
 
 /// Whether a machine has the labels and the name that a term asks for.
-pub fn matches(machine: &Node, term: &NodeSelectorTerm) -> bool {
+fn matches(machine: &Node, term: &NodeSelectorTerm) -> bool {
     let labels = machine.labels();
     let name = machine.name_any();
     let mut by_label = term.match_expressions.iter().flatten().peekable();

@@ -6,6 +6,7 @@
 //! - `wanted`: what the resource asks for.
 //! - `zones`: the cluster's zones, and where its volumes are.
 //! - `machines`: which machines take the cluster's pods.
+//! - `misfits`: which pods could not start again where they are.
 //! - `memory`: whether a node's memory limit is enough.
 //! - `clash`: whether another cluster uses the same names.
 
@@ -13,6 +14,7 @@ mod clash;
 mod founding;
 mod machines;
 mod memory;
+mod misfits;
 mod nodes;
 #[cfg(test)]
 mod read_back;
@@ -28,7 +30,7 @@ use std::{
 
 use dynamo_crd::{DynamoCluster, names, quantity::QuantityError};
 use dynamo_operator_planner::{
-    Founders, HostView, Observed, PodId, Wanted,
+    ClaimView, Founders, HostView, Misfit, Observed, PodId, Wanted,
     disruption_slot::SlotRecord,
     record::{self, RecordError},
 };
@@ -182,7 +184,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Obser
     let objects = cached_objects(context, &id, cluster);
     old_release::check_running(images(&objects))?;
 
-    let mut observed = observe_kubernetes(context, &id, cluster, &objects)?;
+    let mut observed = observe_kubernetes(context, cluster, &objects)?;
     // Only a cluster that is about to hibernate waits for its archiver, and asking costs requests.
     if cluster.spec.maintenance.hibernate && observed.sets.values().any(|set| set.replicas > 0) {
         observed.archiver = archiver::of_cluster(context, cluster).await;
@@ -190,7 +192,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Obser
 
     let placement = placement_inputs(context, cluster, &objects);
     observed.stranded = placement.stranded();
-    let zones = placement.zones(&observed)?;
+    let mut zones = placement.zones(&observed)?;
     observed.elsewhere = zones.iter().flat_map(|zone| placement.elsewhere(zone)).collect();
     if let Some(clash) = clash::with_an_older(cluster, &zones, context.caches.clusters.within(namespace).into_iter()) {
         return Err(ObserveError::Clash(clash));
@@ -225,6 +227,11 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Obser
         }
     }
 
+    for zone in &mut zones {
+        zone.seed = zones::seed(&observed, &names::stateful_set(name, &zone.name));
+    }
+    observed.misfits = observe_misfits(context, cluster, &objects, &observed, zones.iter().chain(&former_zones));
+
     let founders = observed.founders.clone().unwrap_or_default();
     let wanted = wanted::wanted(&RenderInputs {
         cluster,
@@ -252,6 +259,25 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Obser
         security,
         objects,
     })
+}
+
+fn observe_misfits<'a>(
+    context: &Context,
+    cluster: &DynamoCluster,
+    objects: &Objects,
+    observed: &Observed,
+    zones: impl Iterator<Item = &'a PlacedZone>,
+) -> BTreeMap<PodId, Misfit> {
+    let machines = context.caches.machines.all();
+    let volumes = context.caches.volumes.all();
+    let inputs = misfits::MisfitInputs {
+        spec: &cluster.spec.pod_template,
+        machines: machines.as_ref(),
+        volumes: volumes.as_ref(),
+        now_s: context.clock.now_s(),
+    };
+    let by_set = zones.map(|zone| (names::stateful_set(&cluster.name_any(), &zone.name), zone));
+    inputs.misfits(objects, observed, &by_set.collect())
 }
 
 fn placement_inputs<'a>(
@@ -356,12 +382,7 @@ pub fn belongs<K: kube::Resource>(object: &K, cluster: &DynamoCluster) -> bool {
 }
 
 /// The part of the observed state that comes from the caches.
-fn observe_kubernetes(
-    context: &Context,
-    id: &ClusterId,
-    cluster: &DynamoCluster,
-    objects: &Objects,
-) -> Result<Observed, ObserveError> {
+fn observe_kubernetes(context: &Context, cluster: &DynamoCluster, objects: &Objects) -> Result<Observed, ObserveError> {
     let caches = &context.caches;
     let machines = caches.machines.all();
     let volumes = caches.volumes.all();
@@ -404,11 +425,11 @@ fn observe_kubernetes(
         unstarted: pods_where(|pod| !views::has_started(pod)),
         pods,
         unbound: objects.claims.iter().filter(|(_, claim)| !is_bound(claim)).map(|(pod, _)| pod.clone()).collect(),
+        expandable: expandable(context, &claims),
         claims,
         slot: slot(objects.slot.as_deref())?,
         budget: objects.budget.as_deref().and_then(min_available),
         retired: retired_incarnations(objects.retired.as_deref())?,
-        expandable: expandable(context, id, objects),
         ..Observed::default()
     })
 }
@@ -456,12 +477,11 @@ fn min_available(budget: &PodDisruptionBudget) -> Option<u32> {
     }
 }
 
-/// Whether the storage classes of all claims let volumes grow. `None`: that is not known.
-fn expandable(context: &Context, (namespace, _): &ClusterId, objects: &Objects) -> Option<bool> {
+/// Whether the storage classes of all claims in use let volumes grow. `None`: that is not known.
+fn expandable(context: &Context, claims: &BTreeMap<PodId, ClaimView>) -> Option<bool> {
     let classes = context.caches.classes.all()?;
-    tracing::trace!(%namespace, "looking at storage classes");
-    let used: BTreeSet<&String> =
-        objects.claims.values().filter_map(|claim| claim.spec.as_ref()?.storage_class_name.as_ref()).collect();
+    let in_use = claims.values().filter(|claim| claim.is_in_use());
+    let used: BTreeSet<&String> = in_use.filter_map(|claim| claim.storage_class.as_ref()).collect();
     if used.is_empty() {
         return None;
     }

@@ -58,7 +58,7 @@ fn known_pods(observed: &Observed) -> BTreeSet<PodId> {
     pods.extend(observed.claims.keys().cloned());
     pods.extend(observed.retired.keys().cloned());
     for (set, view) in &observed.sets {
-        pods.extend((0..view.replicas).map(|ordinal| PodId::new(set, ordinal)));
+        pods.extend(PodId::each(set, view.ordinals()));
     }
     pods
 }

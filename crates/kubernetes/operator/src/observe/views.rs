@@ -15,7 +15,7 @@ use k8s_openapi::api::{
 use kube::{Resource, ResourceExt};
 
 use super::machines;
-use crate::render::{CONTAINER, DATA, LABEL_TEMPLATE};
+use crate::render::{CONTAINER, DATA, LABEL_TEMPLATE, seeds};
 
 /// The claim's annotation that says why its disk is not needed any more.
 pub const ANNOTATION_LEFT: &str = "dynamo-k8s.io/left";
@@ -34,6 +34,7 @@ pub fn host_view(machine: &Node, pods: &PodOverrides, now_s: u64) -> HostView {
         zone: machine.labels().get(LABEL_NODE_ZONE).map(|zone| dns_safe(zone)),
         out_of_service: taints.is_some_and(|taints| taints.iter().any(|taint| taint.key == OUT_OF_SERVICE)),
         closed: !machines::takes(machine, pods, now_s),
+        not_ready: machines::unreadiness(machine).is_some(),
     }
 }
 
@@ -46,15 +47,21 @@ pub fn set_view(set: &StatefulSet) -> SetView {
     // The status says nothing about a spec that the controller has not seen yet.
     let is_current = status.observed_generation.is_some_and(|observed| observed >= generation);
     let label = |name: &str| set.labels().get(name).cloned().unwrap_or_default();
+    let start = unsigned(spec.ordinals.and_then(|ordinals| ordinals.start).unwrap_or(0));
+    let partition = unsigned(rolling.and_then(|rolling| rolling.partition).unwrap_or(0));
+    let claim = spec.volume_claim_templates.iter().flatten().next();
     SetView {
         uid: set.uid().unwrap_or_default(),
         version: set.resource_version().unwrap_or_default(),
         generation: generation.unsigned_abs(),
         zone: label(LABEL_ZONE),
+        start,
         replicas: unsigned(spec.replicas.unwrap_or(1)),
-        partition: unsigned(rolling.and_then(|rolling| rolling.partition).unwrap_or(0)),
+        partition: SetView::partition_from_spec(start, partition),
         template: if is_edited(set) { EDITED.to_owned() } else { label(LABEL_TEMPLATE) },
-        storage_bytes: spec.volume_claim_templates.iter().flatten().map(claim_bytes).next().unwrap_or_default(),
+        storage_bytes: claim.map(claim_bytes).unwrap_or_default(),
+        storage_class: claim.and_then(class_of),
+        has_fixed_seeds: spec.template.spec.as_ref().is_some_and(seeds::are_fixed),
         is_current,
         // From then on, pods that restart are created from the present template.
         rolled: is_current && status.current_revision.is_some() && status.current_revision == status.update_revision,
@@ -135,6 +142,8 @@ pub fn claim_view(
         uid: claim.uid().unwrap_or_default(),
         version: claim.resource_version().unwrap_or_default(),
         size_bytes: claim_bytes(claim),
+        capacity_bytes: capacity_bytes(claim),
+        storage_class: class_of(claim),
         mark: claim.annotations().get(ANNOTATION_LEFT).map(|mark| mark.parse()).transpose()?,
         deleting: claim.meta().deletion_timestamp.is_some(),
         lost: phase == Some("Lost"),
@@ -176,10 +185,7 @@ pub fn zone_labels_of(
         return Some(labels);
     }
     // Volume drivers name machines, or zones by labels of their own.
-    let reaches = |machine: &&std::sync::Arc<Node>| {
-        affinity.node_selector_terms.iter().any(|term| machines::matches(machine, term))
-    };
-    let reached = machines.values().filter(reaches);
+    let reached = machines.values().filter(|machine| machines::reaches(machine, volume));
     Some(reached.filter_map(|machine| machine.labels().get(LABEL_NODE_ZONE).cloned()).collect())
 }
 
@@ -200,6 +206,15 @@ fn claim_bytes(claim: &PersistentVolumeClaim) -> u64 {
     let resources = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref());
     let size = resources.and_then(|resources| resources.requests.as_ref()?.get("storage"));
     size.and_then(|size| quantity::bytes(&size.0).ok()).unwrap_or_default()
+}
+
+fn capacity_bytes(claim: &PersistentVolumeClaim) -> u64 {
+    let size = claim.status.as_ref().and_then(|status| status.capacity.as_ref()?.get("storage"));
+    size.and_then(|size| quantity::bytes(&size.0).ok()).unwrap_or_default()
+}
+
+fn class_of(claim: &PersistentVolumeClaim) -> Option<String> {
+    claim.spec.as_ref()?.storage_class_name.clone()
 }
 
 fn unsigned(number: i32) -> u32 {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_crd::{ReclaimPolicy, names::dns_safe, quantity};
+use dynamo_crd::{ReclaimPolicy, Replacement, names::dns_safe, quantity};
 use dynamo_operator_planner::{Maintenance, PodId, Reclaim, StorageWanted, Wanted, ZoneWanted};
 use kube::ResourceExt;
 
@@ -10,6 +10,9 @@ use crate::{
     observe::{ObserveError, memory},
     render::{RenderInputs, template},
 };
+
+/// The nodes' default of `storage.reserve_mib`.
+const RESERVE_MIB: u64 = 256;
 
 /// Reads the wanted state from the resource.
 ///
@@ -20,8 +23,10 @@ pub fn wanted(inputs: &RenderInputs<'_>) -> Result<Wanted, ObserveError> {
     let mut zones = Vec::new();
     for zone in &spec.zones {
         let storage_bytes = Some(spec.volume_bytes(zone)?);
-        zones.push(ZoneWanted { name: dns_safe(&zone.name), weight: zone.weight, storage_bytes });
+        let storage_class = spec.storage_class(zone).map(str::to_owned);
+        zones.push(ZoneWanted { name: dns_safe(&zone.name), weight: zone.weight, storage_bytes, storage_class });
     }
+    let reserve_mib = spec.config.get("storage.reserve_mib").and_then(|mib| mib.parse().ok()).unwrap_or(RESERVE_MIB);
     Ok(Wanted {
         cluster: inputs.cluster.name_any(),
         has_identity: spec.identity.is_some(),
@@ -31,6 +36,9 @@ pub fn wanted(inputs: &RenderInputs<'_>) -> Result<Wanted, ObserveError> {
         template: template(inputs),
         storage: StorageWanted {
             size_bytes: quantity::bytes(&spec.storage.size)?,
+            max_bytes: spec.storage.max_size.as_deref().map(quantity::bytes).transpose()?,
+            reserve_bytes: reserve_mib.saturating_mul(1 << 20),
+            class: spec.storage.storage_class_name.clone(),
             on_scale_down: match spec.storage.reclaim.on_scale_down {
                 ReclaimPolicy::Delete => Reclaim::Delete,
                 ReclaimPolicy::Retain => Reclaim::Retain,
@@ -43,17 +51,17 @@ pub fn wanted(inputs: &RenderInputs<'_>) -> Result<Wanted, ObserveError> {
 }
 
 fn maintenance(maintenance: &dynamo_crd::Maintenance) -> Maintenance {
-    // An entry that names no pod is ignored.
-    let replace: BTreeMap<PodId, String> = maintenance
-        .replace
-        .iter()
-        .filter_map(|entry| Some((entry.node.parse().ok()?, entry.claim_uid.clone())))
-        .collect();
     Maintenance {
         plan_only: maintenance.plan_only,
         paused: maintenance.pause,
         hibernate: maintenance.hibernate,
-        replace,
+        replace: by_pod(&maintenance.replace),
+        moves: by_pod(&maintenance.moves),
         restart_anyway: maintenance.restart_anyway.clone(),
     }
+}
+
+/// The claims' uids by their pods. An entry that names no pod is ignored.
+fn by_pod(disks: &[Replacement]) -> BTreeMap<PodId, String> {
+    disks.iter().filter_map(|disk| Some((disk.node.parse().ok()?, disk.claim_uid.clone()))).collect()
 }

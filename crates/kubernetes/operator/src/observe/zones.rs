@@ -103,6 +103,7 @@ impl PlacementInputs<'_> {
             weight: zone.weight,
             storage_bytes: spec.volume_bytes(zone)?,
             storage_class: spec.storage_class(zone).map(str::to_owned),
+            seed: 0,
         })
     }
 
@@ -157,6 +158,14 @@ impl PlacementInputs<'_> {
     }
 }
 
+/// The number of a zone's lowest member. Without a ring, its StatefulSet or its claims tell.
+pub fn seed(observed: &Observed, set: &str) -> u32 {
+    let member = observed.ring.iter().flat_map(|ring| ring.members.keys()).find(|pod| pod.set == set);
+    let with_disk = || observed.claims_of(set).find(|(_, claim)| claim.is_in_use()).map(|(pod, _)| pod);
+    let start = || observed.sets.get(set).map_or(0, |set| set.start);
+    member.or_else(with_disk).map_or_else(start, |pod| pod.ordinal)
+}
+
 fn pod_spec(set: &StatefulSet) -> Option<&PodSpec> {
     set.spec.as_ref()?.template.spec.as_ref()
 }
@@ -191,7 +200,7 @@ pub fn hosts(mut hosts: BTreeMap<String, HostView>, cluster: &DynamoCluster) -> 
         let closed = hosts.values().all(|host| host.closed);
         for zone in cluster.spec.zones.iter().filter(|zone| zone.label_value().is_none()) {
             // No real machine has a name like this.
-            let any = HostView { zone: Some(dns_safe(&zone.name)), out_of_service: false, closed };
+            let any = HostView { zone: Some(dns_safe(&zone.name)), closed, ..HostView::default() };
             hosts.insert(format!("(any machine for {})", zone.name), any);
         }
     }

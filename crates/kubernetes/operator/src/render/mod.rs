@@ -17,6 +17,7 @@ mod network;
 mod overrides;
 mod pod;
 pub mod retired;
+pub mod seeds;
 mod services;
 mod stateful_set;
 mod template;
@@ -38,11 +39,13 @@ use serde_json::Value;
 pub use budget::budget;
 pub use config::config_map_name;
 pub use pod::{config_in, image};
-pub use stateful_set::{size, stateful_set};
-pub use template::{template, template_of};
+pub use stateful_set::{claim_of, size, stateful_set};
+pub use template::{placement, template, template_of};
 
 /// The label of StatefulSets and pods with the name of their template.
 pub const LABEL_TEMPLATE: &str = "dynamo-k8s.io/template";
+/// The annotation of pods with a hash of what the spec asked of their machines. It is missing if that was nothing.
+pub const ANNOTATION_PLACEMENT: &str = "dynamo-k8s.io/placement";
 /// The label that distinguishes the nodes' Service from the clients'.
 pub const LABEL_SERVICE: &str = "dynamo-k8s.io/service";
 /// The port for clients, which the operator uses, too.
@@ -82,6 +85,8 @@ pub struct PlacedZone {
     pub storage_bytes: u64,
     /// The storage class of its volumes. `None`: the default class.
     pub storage_class: Option<String>,
+    /// The number of the pod through which new nodes find the cluster.
+    pub seed: u32,
 }
 
 /// The release that an operator deploys.
@@ -132,7 +137,7 @@ pub struct RenderInputs<'a> {
 /// A kind of object that needs no decision, and is deleted when it is not wanted any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// The nodes' configuration.
+    /// The nodes' configuration, and their seeds.
     ConfigMap,
     /// The nodes' identity in Kubernetes.
     ServiceAccount,
@@ -173,6 +178,7 @@ impl Rendered {
 pub fn objects(inputs: &RenderInputs<'_>) -> Vec<Rendered> {
     let mut objects = vec![
         Rendered::new(Kind::ConfigMap, config::config_map(inputs)),
+        Rendered::new(Kind::ConfigMap, seeds::config_map(inputs)),
         Rendered::new(Kind::ServiceAccount, accounts::nodes(inputs)),
         Rendered::new(Kind::Service, services::nodes(inputs)),
         Rendered::new(Kind::Service, services::clients(inputs)),

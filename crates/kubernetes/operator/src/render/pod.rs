@@ -21,8 +21,8 @@ use k8s_openapi::{
 };
 
 use super::{
-    AUDIENCE, CLIENT_PORT, CONTAINER, CONTEXT_KEY, DATA, HTTP_PORT, LABEL_TEMPLATE, PEER_PORT, PlacedZone,
-    RenderInputs, config, overrides, retired, template,
+    ANNOTATION_PLACEMENT, AUDIENCE, CLIENT_PORT, CONTAINER, CONTEXT_KEY, DATA, HTTP_PORT, LABEL_TEMPLATE, PEER_PORT,
+    PlacedZone, RenderInputs, config, overrides, placement, retired, seeds, template,
 };
 
 const DATA_DIR: &str = "/var/lib/dynamo";
@@ -60,10 +60,12 @@ pub(super) fn pods(
     let mut labels = wanted.labels.clone();
     labels.extend(own_labels.clone());
     labels.insert(LABEL_TEMPLATE.to_owned(), template(inputs));
+    let mut annotations = wanted.annotations.clone();
+    annotations.extend(placement(wanted).map(|hash| (ANNOTATION_PLACEMENT.to_owned(), hash)));
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
-            annotations: non_empty(wanted.annotations.clone()),
+            annotations: non_empty(annotations),
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
@@ -131,7 +133,7 @@ fn environment(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> Vec<EnvVar> {
         variable("DYNAMO_NODE_CONFIG", format!("{CONFIG_DIR}/{}", config::FILE)),
         variable("DYNAMO_NODE__NODE__NAME", pod.to_owned()),
         variable("DYNAMO_NODE__NODE__ZONE", zone.name.clone()),
-        variable("DYNAMO_NODE__CLUSTER__SEEDS", seeds(inputs)),
+        seeds::variable(inputs),
         variable("DYNAMO_NODE__NODE__ADVERTISE_PEER", inputs.address(pod, PEER_PORT)),
         variable("DYNAMO_NODE__NODE__ADVERTISE_CLIENT", clients),
     ];
@@ -141,15 +143,6 @@ fn environment(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> Vec<EnvVar> {
 
 pub(super) fn variable(name: &str, value: String) -> EnvVar {
     EnvVar { name: name.to_owned(), value: Some(value), value_from: None }
-}
-
-/// The addresses where a joining node finds others if no founder is left: the first pod of each zone. The first pod
-/// of a zone exists as long as the zone has pods, because a StatefulSet keeps its lowest numbers. The name of the
-/// Service would cover all nodes, but then a node that is alone could not tell that it is.
-fn seeds(inputs: &RenderInputs<'_>) -> String {
-    let first = |zone: &PlacedZone| inputs.address(&names::pod(&inputs.resource(), &zone.name, 0), PEER_PORT);
-    let first: Vec<String> = inputs.zones.iter().map(first).collect();
-    format!("[{}]", first.join(", "))
 }
 
 /// Further settings of `spec.config`, as flags. For a wrong flag, the node's error suggests what was meant.

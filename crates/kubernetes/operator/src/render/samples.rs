@@ -43,6 +43,7 @@ impl Sample {
                 weight: zone.weight,
                 storage_bytes: spec.volume_bytes(zone).unwrap(),
                 storage_class: spec.storage_class(zone).map(str::to_owned),
+                seed: 0,
             })
             .collect();
         let counts: BTreeMap<_, _> =

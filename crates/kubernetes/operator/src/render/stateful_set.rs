@@ -65,6 +65,14 @@ pub fn stateful_set(
     }
 }
 
+/// The claim of a pod, as a StatefulSet of this zone would create it.
+pub fn claim_of(inputs: &RenderInputs<'_>, zone: &PlacedZone, pod: &str, bytes: u64) -> PersistentVolumeClaim {
+    let labels = names::zone_labels(&inputs.resource(), &zone.name);
+    let mut claim = claim(inputs, &labels, zone, size(inputs.cluster, bytes));
+    claim.metadata.name = Some(names::volume_claim(pod));
+    claim
+}
+
 /// The labels that select this StatefulSet's pods. They can't change later.
 fn selector(cluster: &str, labels: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let zone = labels.get_key_value(names::LABEL_ZONE).map(|(key, zone)| (key.clone(), zone.clone()));
@@ -99,9 +107,12 @@ fn claim(
 
 /// A size as the resource spells it, if it occurs there, because people search for what they wrote.
 pub fn size(cluster: &DynamoCluster, bytes: u64) -> Quantity {
-    let storage = &cluster.spec.storage.size;
+    let storage = &cluster.spec.storage;
     let zones = cluster.spec.zones.iter().filter_map(|zone| zone.storage.as_ref()?.size.as_ref());
-    let spelled = zones.chain([storage]).find(|text| dynamo_crd::quantity::bytes(text) == Ok(bytes));
+    let spelled = zones
+        .chain([&storage.size])
+        .chain(&storage.max_size)
+        .find(|text| dynamo_crd::quantity::bytes(text) == Ok(bytes));
     Quantity(spelled.cloned().unwrap_or_else(|| quantity(bytes)))
 }
 

@@ -8,9 +8,11 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_crd::{ClientAuth, Clients, DynamoClusterSpec, DynamoDb, Maintenance, TableLimits, Tls, quantity};
+use dynamo_crd::{
+    ClientAuth, Clients, DynamoClusterSpec, DynamoDb, Maintenance, PodOverrides, TableLimits, Tls, quantity,
+};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::RenderInputs;
 use crate::{apply::fnv1a, status::tag_of, undecided::is_release_0_5};
@@ -28,6 +30,19 @@ pub fn template(inputs: &RenderInputs<'_>) -> String {
 /// The name of the template for the pods of a cluster with this spec, which was founded with release 0.5.
 pub fn template_of(spec: &DynamoClusterSpec) -> String {
     template_in(spec, true)
+}
+
+/// A hash of what the spec asks of the pods' machines. `None`: nothing.
+pub fn placement(pods: &PodOverrides) -> Option<String> {
+    let affinity = pods.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
+    let parts = json!({"nodeSelector": pods.node_selector, "affinity": affinity, "tolerations": pods.tolerations});
+    let parts = normalize("podTemplate", parts);
+    if parts.is_null() {
+        return None;
+    }
+    let mut text = String::new();
+    canonical(&parts, &mut text);
+    Some(short_hash(&text))
 }
 
 fn template_in(spec: &DynamoClusterSpec, is_founded_with_0_5: bool) -> String {
@@ -55,6 +70,10 @@ fn hash_name(spec: &BTreeMap<&'static str, Value>) -> String {
         text += part;
         canonical(value, &mut text);
     }
+    short_hash(&text)
+}
+
+fn short_hash(text: &str) -> String {
     format!("{:010x}", fnv1a(text.as_bytes()) >> (u64::BITS - NAME_BITS))
 }
 
@@ -111,6 +130,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         restart_anyway: _,
         accept_loss: _,
         replace: _,
+        moves: _,
     } = maintenance;
     let Clients { advertise, anonymous: _, service_type: _, service_annotations: _, prefer_zone: _, allow_from: _ } =
         clients;
@@ -230,8 +250,6 @@ fn canonical(value: &Value, text: &mut String) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::render::samples::Sample;
 
@@ -297,6 +315,8 @@ mod tests {
                 "certificatesRequestedAt": "2026-01-31T12:00:00Z"
             }}),
             json!({"maintenance": {"replace": [{"node": "shop-a-0", "claimUid": "x"}]}}),
+            json!({"maintenance": {"move": [{"node": "shop-a-0", "claimUid": "x"}]}}),
+            json!({"storage": {"maxSize": "1Ti", "storageClassName": "fast"}}),
             json!({"replaceAfterSeconds": 1, "maintenance": {"hibernate": true}}),
             json!({"tls": {"extraNames": ["db.example.com"]}, "storage": {"labels": {"team": "shop"}}}),
             json!({"clients": {"serviceType": "LoadBalancer", "serviceAnnotations": {"a": "b"}}}),

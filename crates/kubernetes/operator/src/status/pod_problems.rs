@@ -24,7 +24,7 @@ use k8s_openapi::{
 use kube::ResourceExt;
 
 use super::ReportedError;
-use crate::{identity::delete_resource, observe::is_ready};
+use crate::observe::is_ready;
 
 /// How long the scheduler must have searched for a machine before this is reported. Before that it may still find
 /// one.
@@ -120,17 +120,17 @@ impl PodProblem {
     }
 }
 
-/// How to get another storage class. A claim keeps its class, and outlives its resource. The advice names only claims
-/// without a volume.
+/// How to get another storage class. A claim keeps its class. The operator replaces those of nodes that are no members
+/// yet. The advice names only claims without a volume.
 fn class_advice(cluster: &DynamoCluster, pods: &[&PodId]) -> String {
-    // A member that is down can't leave, so its zone can't be replaced.
+    let advice = "correct storageClassName in the spec";
     let is_member =
         |node: &NodeStatus| node.state != NodeState::Starting && pods.iter().any(|pod| pod.to_string() == node.name);
     if cluster.status.as_ref().is_some_and(|status| status.ring.is_some() && !status.nodes.iter().any(is_member)) {
-        return "replace the zone in spec.zones by one with another name and class".to_owned();
+        return advice.to_owned();
     }
     let claims = Vec::from_iter(pods.iter().map(|pod| names::volume_claim(&pod.to_string()))).join(" ");
-    format!("{} and `kubectl delete pvc {claims}`, and apply it with another class", delete_resource(cluster))
+    format!("{advice}, and then run `kubectl delete pvc {claims}`")
 }
 
 fn without_class(claim: &PersistentVolumeClaim, classes: &BTreeMap<String, Arc<StorageClass>>) -> Option<PodProblem> {

@@ -30,8 +30,7 @@ pub async fn refused_pods(context: &Context, cluster: &DynamoCluster, observed: 
 }
 
 fn missing(observed: &Observed) -> Vec<PodId> {
-    let wanted =
-        observed.sets.iter().flat_map(|(set, view)| (0..view.replicas).map(|ordinal| PodId::new(set, ordinal)));
+    let wanted = observed.sets.iter().flat_map(|(set, view)| PodId::each(set, view.ordinals()));
     wanted.filter(|pod| !observed.pods.contains_key(pod)).collect()
 }
 

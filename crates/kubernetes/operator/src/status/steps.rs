@@ -87,8 +87,16 @@ fn goal(why: &Why, has_served: bool) -> Option<&'static str> {
         | Why::NodesBehind { .. }
         | Why::UpdatedNotReady { .. }
         | Why::UpdatedOutOfMemory { .. }
+        | Why::RestartWouldStrand { .. }
         | Why::RestartWouldBreakQuorum { .. } => "restart nodes",
-        Why::VolumesCannotGrow | Why::VolumesGrow { .. } | Why::GrowthWaitsForRollout { .. } => "grow the volumes",
+        Why::SuccessorStarts { .. } | Why::NodeMoves { .. } | Why::RoomIsTested { .. } => "move nodes",
+        Why::MachineDown { .. } | Why::NodeSilent { .. } | Why::PodStranded { .. } => "get nodes back",
+        Why::RequestWaits { .. } => "begin what was asked for",
+        Why::VolumesCannotGrow { .. }
+        | Why::VolumesAtLimit { .. }
+        | Why::VolumesGrow { .. }
+        | Why::VolumesResize { .. }
+        | Why::GrowthWaitsForRollout { .. } => "grow the volumes",
         Why::DiskRefuses { .. } => "take writes on every disk",
         Why::CertificatesNotLoaded { .. } | Why::SigningKeyLost => "change the certificate authority",
         Why::MemoryShort { .. } => "serve under load",

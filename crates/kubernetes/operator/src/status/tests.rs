@@ -37,10 +37,16 @@ fn given() -> SecretInputs {
         cluster: "shop".to_owned(),
         has_identity: false,
         replicas: 3,
-        zones: Some(vec![ZoneWanted { name: "a".to_owned(), weight: 1, storage_bytes: Some(1) }]),
+        zones: Some(vec![ZoneWanted { name: "a".to_owned(), weight: 1, storage_bytes: Some(1), storage_class: None }]),
         n: 3,
         template: "0a1b".to_owned(),
-        storage: StorageWanted { size_bytes: 1, on_scale_down: Reclaim::Delete },
+        storage: StorageWanted {
+            size_bytes: 1,
+            max_bytes: None,
+            reserve_bytes: 0,
+            class: None,
+            on_scale_down: Reclaim::Delete,
+        },
         maintenance: Default::default(),
         replace_after_s: 600,
         memory_short: None,
@@ -66,6 +72,7 @@ fn given() -> SecretInputs {
         weight: 1,
         storage_bytes: 1,
         storage_class: None,
+        seed: 0,
     };
     let zones = ["a", "b", "c"].map(zone).into();
     let plan = Plan::default();
@@ -253,7 +260,7 @@ fn whom_some_do_not_reach_is_told_from_whom_nobody_reaches() {
 #[test]
 fn what_hinders_the_operator_is_told_before_what_the_planner_asks_for() {
     let mut given = given();
-    given.plan.waits = vec![Why::VolumesCannotGrow];
+    given.plan.waits = vec![Why::VolumesCannotGrow { pods: vec![pod("a")] }];
     let message = "the operator may not update statefulsets in namespace prod: give it the right".to_owned();
     given.errors = vec![ReportedError { reason: "Forbidden".to_owned(), message: message.clone() }];
     let status = given.status();
@@ -313,7 +320,7 @@ fn the_plan_says_what_goes_on_and_what_each_other_step_waits_for() {
         Why::InTurn { what: "changing the ring".to_owned() },
         Why::HintsUndelivered { hints: 3 },
         Why::NodesBehind { pods: vec![pod("a")] },
-        Why::VolumesCannotGrow,
+        Why::VolumesCannotGrow { pods: vec![pod("a")] },
     ];
     let steps = given.status().plan.unwrap().steps;
     let reported: Vec<_> = steps.iter().map(|step| (step.what.as_str(), step.state, step.waits_for.len())).collect();

@@ -13,9 +13,12 @@ use crate::{
     support::{World, eventually},
 };
 
-async fn delete_cluster(world: &World) {
-    world.discard::<DynamoCluster>("c").await;
-    eventually("its pods go", async || world.pods().await.is_empty() && world.sets().await.is_empty()).await;
+async fn sets_get_the_class(world: &World) {
+    eventually("no StatefulSet has the mistyped class", async || {
+        let sets = world.sets().await;
+        sets.len() == 3 && !json!(sets).to_string().contains("\"missing\"")
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -23,21 +26,21 @@ async fn a_mistyped_storage_class_can_be_corrected() {
     let world = World::start().await;
     let _operator = world.operator().await;
     world.create(3, json!({"storage": {"size": "1Gi", "storageClassName": "missing"}})).await;
-    let advice = "run `kubectl delete dc c` and `kubectl delete pvc data-c-a-0 data-c-b-0 data-c-c-0`";
+    let advice = "and then run `kubectl delete pvc data-c-a-0 data-c-b-0 data-c-c-0`";
     let reported = async || world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
     eventually("it names all claims", async || reported().await.contains(advice)).await;
-    delete_cluster(&world).await;
+    world.edit(json!({"storage": {"storageClassName": "static"}})).await;
+    sets_get_the_class(&world).await;
     for claim in world.claims().await {
         world.discard::<PersistentVolumeClaim>(&claim.name_any()).await;
     }
-    world.create(3, json!({})).await;
     world.settles_at(3).await;
 
     let zones = |last| json!({"replicas": 4, "zones": [{"name": "a"}, {"name": "b"}, {"name": "c"}, last]});
     let zone = |name, class| json!({"name": name, "nodeLabelValue": "", "storage": {"storageClassName": class}});
     world.edit(zones(zone("d", "missing"))).await;
-    assert!(reported().await.contains("replace the zone in spec.zones"));
-    world.edit(zones(zone("e", "static"))).await;
+    assert!(reported().await.contains("or correct storageClassName in the spec"));
+    world.edit(zones(zone("d", "static"))).await;
     world.settles_at(4).await;
 }
 
@@ -60,10 +63,10 @@ async fn a_class_that_is_mistyped_for_one_founder_can_be_corrected() {
     })
     .await;
     let reported = world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
-    assert!(reported.contains("run `kubectl delete dc c` and `kubectl delete pvc data-c-c-0`"), "{reported}");
-    delete_cluster(&world).await;
+    assert!(reported.contains("and then run `kubectl delete pvc data-c-c-0`"), "{reported}");
+    world.edit(zones("static")).await;
+    sets_get_the_class(&world).await;
     world.discard::<PersistentVolumeClaim>("data-c-c-0").await;
-    world.create(3, zones("static")).await;
     world.settles_at(3).await;
 }
 

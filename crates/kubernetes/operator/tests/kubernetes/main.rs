@@ -19,6 +19,7 @@ mod hibernation;
 mod leading;
 mod machines;
 mod manual_edits;
+mod moves;
 mod names;
 mod objects;
 mod old_release;

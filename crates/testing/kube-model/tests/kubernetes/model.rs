@@ -79,7 +79,7 @@ impl Model {
         let name = self.name.clone();
         match *act {
             Act::Create { replicas, template, bytes } => {
-                assert!(self.kube.create_set(&name, ZONE, replicas, template, bytes), "there is one");
+                assert!(self.kube.create_set(&name, ZONE, 0..replicas, template, bytes), "there is one");
             }
             Act::Scale(to) => self.kube.edit_set(&name, |set| set.replicas = to),
             Act::Template(to) => self.kube.edit_set(&name, |set| {

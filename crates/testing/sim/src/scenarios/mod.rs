@@ -222,6 +222,11 @@ pub const ALL: &[Scenario] = &[
         plan: operator::rollout,
     },
     Scenario {
+        name: "operator-move",
+        about: "in Kubernetes: nodes with local volumes move to another pool or class, which may not exist yet",
+        plan: operator::moves,
+    },
+    Scenario {
         name: "operator-chaos",
         about: "in Kubernetes: all faults, two operators with stale caches, and nodes that crash and are cut \
             off",

@@ -20,12 +20,16 @@ pub fn in_kubernetes(seed: u64, shape: &mut Rng, run_ms: u32, operators: u8) -> 
     cluster.spares = cluster.nodes - shape.between(3, 5) as u8;
     plan.keys = shape.between(6, 16) as u16;
     plan.settle_ms = 1_500_000;
-    fill(&mut plan, Mix { clients: 3, per_second: 2, anywhere: 0, ..Mix::USUAL });
+    add_clients(&mut plan);
+    plan.kubernetes = Some(KubernetesPlan { operators, events: Vec::new() });
+    plan
+}
+
+fn add_clients(plan: &mut Plan) {
+    fill(plan, Mix { clients: 3, per_second: 2, anywhere: 0, ..Mix::USUAL });
     for ops in &mut plan.clients {
         ops.retain(|op| op.at_ms >= BEGIN_MS);
     }
-    plan.kubernetes = Some(KubernetesPlan { operators, events: Vec::new() });
-    plan
 }
 
 /// Adds an event to a plan in Kubernetes.
@@ -163,6 +167,44 @@ pub fn rollout(seed: u64, shape: &mut Rng) -> Plan {
     }
     if rng.permille(300) {
         add_event(&mut plan, rng.between(20_000, 100_000), KubernetesEvent::Grow);
+    }
+    plan
+}
+
+/// Three nodes move up to twice, so all founders leave. The second edit may come before the first is carried out.
+pub fn moves(seed: u64, shape: &mut Rng) -> Plan {
+    let mut plan = in_kubernetes(seed, shape, 120_000, 1 + (seed % 2) as u8);
+    // Each move gives each pod a higher number.
+    plan.cluster.nodes = 12;
+    plan.cluster.spares = 9;
+    add_clients(&mut plan);
+    let mut rng = faults(seed);
+    add_event(&mut plan, 1_000, KubernetesEvent::Reclaim { delete: rng.permille(500) });
+    slow_disks(&mut plan, &mut rng);
+
+    let pool = |name: &str, machines| KubernetesEvent::Pool { name: name.to_owned(), machines };
+    let at = rng.between(15_000, 25_000);
+    let later = at + rng.between(5_000, 70_000);
+    let (first, second) = match rng.below(4) {
+        0 => (pool("blue", 0), pool("blue", 2)),
+        1 => (pool("blue", 2), pool("green", 2)),
+        2 => (KubernetesEvent::Class { name: "fast".to_owned() }, pool("blue", 2)),
+        _ => (KubernetesEvent::Move { node: founder(&plan, &mut rng) }, pool("blue", 2)),
+    };
+    add_event(&mut plan, at, first);
+    add_event(&mut plan, later, second);
+
+    if rng.permille(500) {
+        let delay_ms = rng.below(60_000);
+        operator_dies(&mut plan, &mut rng, at + delay_ms);
+    }
+    if rng.permille(300) {
+        add_event(&mut plan, at, KubernetesEvent::RoughWeather { for_s: rng.between(30, 80) as u32 });
+    }
+    for _ in 0..rng.below(3) {
+        let node = rng.below(6) as u8;
+        let fault = Fault::Crash { node, power: rng.permille(500) };
+        add(&mut plan, at + rng.between(8_000, 70_000), rng.between(200, 20_000), fault);
     }
     plan
 }

@@ -475,6 +475,15 @@ fn perform(world: &mut model::World<Nodes>, event: &KubernetesEvent, shape: &Sha
     match event {
         KubernetesEvent::Scale { replicas } => world.wanted.replicas = *replicas,
         KubernetesEvent::Roll { template } => world.wanted.template.clone_from(template),
+        KubernetesEvent::Pool { name, machines } => {
+            world.kube.add_pool(name, &String::from_iter((0..shape.plan.cluster.zones).map(zone_letter)), *machines);
+            world.wanted.template = model::in_pool(&world.wanted.template, name);
+        }
+        KubernetesEvent::Class { name } => world.wanted.storage.class = Some(name.clone()),
+        KubernetesEvent::Move { node } => {
+            let claim = world.kube.claims.get(&pod(node));
+            world.wanted.maintenance.moves.extend(claim.map(|claim| (pod(node), claim.uid.clone())));
+        }
         KubernetesEvent::Reclaim { delete } => {
             world.wanted.storage.on_scale_down = if *delete { Reclaim::Delete } else { Reclaim::Retain };
         }
@@ -526,6 +535,7 @@ fn count_branches(kubernetes: &mut Kubernetes) {
     for (action, made) in &world.last_writes {
         match action {
             _ if !made => cover!("operator.conflict"),
+            Action::ShrinkSet { to, cleared, .. } if cleared[0].pod().ordinal < to.start => cover!("operator.moved"),
             Action::ShrinkSet { .. } => cover!("operator.shrunk"),
             Action::MarkClaim { mark: Some(Mark::Left { .. }), .. } => cover!("operator.receipt"),
             Action::DeleteClaim { cleared, .. } if cleared.mark() == Mark::Lost => cover!("operator.disk_replaced"),

@@ -199,8 +199,11 @@ impl Machine {
         let is_off = |taint: &Taint| taint.effect == "NoExecute" || !taint.key.starts_with("node.kubernetes.io/");
         let takes = |name: &String| {
             let machine = self.watched.machines.get(&ObjectRef::new(name));
-            machine
-                .is_some_and(|machine| !machine.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(is_off))
+            machine.is_some_and(|machine| {
+                let is_selected =
+                    selector.into_iter().flatten().all(|(key, value)| machine.labels().get(key) == Some(value));
+                is_selected && !machine.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(is_off)
+            })
         };
         let Some(zone) = zone else {
             return self.watched.machines.state().iter().map(|machine| machine.name_any()).find(takes);

@@ -37,7 +37,7 @@ cluster_edited shop '{"replicas": 4}'
 wait_for 400 "four nodes serve, and nothing is left to do" has_nodes shop 4
 is "$(asked shop-b-0 ring status -o json | jq -c .non_voters)" '["shop-a-1"]' "the members without a vote"
 client_begins_again
-boto3_begins shop-connection "$e2e/lib/default_client.py"
+default_client_begins
 both_write
 
 begins "zone a is lost with its machine and its disks"

@@ -5520,6 +5520,9 @@ pub struct HealthReport {
     /// How long the node's disk takes at present, in microseconds. 0 if it is idle.
     #[prost(uint64, tag = "1")]
     pub disk_us: u64,
+    /// The processor time that the node's process has used since its start, in microseconds.
+    #[prost(uint64, tag = "2")]
+    pub processor_us: u64,
 }
 /// A maintenance message: a vote of the ring's register, a seal, or a comparison of partitions. The protocol crates
 /// define its encoding.

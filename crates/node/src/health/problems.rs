@@ -69,7 +69,7 @@ fn sick_node(name: String, is_demoted: bool, mut complaints: Vec<Complaint>) -> 
     let findings = Vec::from_iter(by_symptom.values().map(|alike| finding(alike, "it")));
 
     let effect = if is_demoted {
-        "It is demoted: it still stores all its data, but other nodes lead its partitions and take its clients"
+        "It is demoted: it keeps its data, but other nodes lead its partitions and take its clients"
     } else {
         "It is not demoted, because some partitions need it for their majority, so their calls are slow"
     };

@@ -142,6 +142,10 @@ impl ServerHost for NodeHost<'_> {
     fn disk_us(&self) -> u64 {
         self.node.store.disk_us()
     }
+
+    fn processor_us(&self) -> u64 {
+        Clock::processor_us()
+    }
 }
 
 impl Host for NodeHost<'_> {

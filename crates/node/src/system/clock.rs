@@ -33,6 +33,12 @@ impl Clock {
         START_US + self.start.elapsed().as_micros() as u64
     }
 
+    /// Microseconds of processor time that this process has used.
+    pub fn processor_us() -> u64 {
+        let used = clock_gettime(ClockId::ProcessCPUTime);
+        used.tv_sec as u64 * 1_000_000 + used.tv_nsec as u64 / 1000
+    }
+
     /// Milliseconds since the Unix epoch, by this machine alone. May jump, so no data of a table may depend on it.
     pub fn wall_ms() -> u64 {
         wall_us() / 1000

@@ -21,6 +21,8 @@ pub trait ServerHost: dynamo_bucket_requests::Host {
     fn maintenance_request(&mut self, request: maintenance::PeerRequest<Self::ReplyPermit>);
     /// How long the disk takes at present, by a [`Stopwatch`](dynamo_store::Stopwatch).
     fn disk_us(&self) -> u64;
+    /// The processor time that the node's process has used, in microseconds.
+    fn processor_us(&self) -> u64;
 }
 
 /// The node that has opened a stream to a peer. No method waits.
@@ -64,7 +66,7 @@ pub fn on_request<H: ServerHost>(from: NodeId, request: ReplicaRequest, permit: 
             host.maintenance_request(maintenance::PeerRequest { from, id: request.id, body: message.question, permit });
         }
         Some(Request::Health(_)) => {
-            let report = HealthReport { disk_us: host.disk_us() };
+            let report = HealthReport { disk_us: host.disk_us(), processor_us: host.processor_us() };
             host.reply(permit, ReplicaReply { id: request.id, reply: Some(Reply::Health(report)) });
         }
         _ => replica::serve(from, request, permit, host),

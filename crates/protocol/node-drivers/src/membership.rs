@@ -7,7 +7,7 @@ use dynamo_bucket_requests::{Availability, hinted_handoff};
 use dynamo_gossip::{
     Bucket, BucketTable, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase, Target,
 };
-use dynamo_health::{Advice, Monitor, Verdict};
+use dynamo_health::{Advice, Answer, Monitor, Verdict};
 use dynamo_peer_link::{Lost, Unsent};
 use dynamo_ring::{NodeId, Ring, ring_config::RingConfig};
 use dynamo_store::DiskState;
@@ -16,8 +16,9 @@ use dynamo_wire::{
     v1::{HealthProbe, HealthReport, ReplicaRequest, replica_request::Request},
 };
 
-/// How often the host calls [`Driver::on_time`].
-pub const POLL_US: u64 = 100_000;
+/// How often the host calls [`Driver::on_time`]. A CPU limit has a period of 100 ms, and the probes must not always
+/// meet the same part of it.
+pub const POLL_US: u64 = 90_000;
 /// The free space that gossip spreads is a multiple of this. Otherwise each write to the disk would be gossiped, even
 /// those of other programs.
 const DISK_FREE_STEP_BYTES: u64 = 64 << 20;
@@ -216,7 +217,8 @@ impl Driver {
 
     /// A peer has answered a probe.
     pub fn on_health_report(&mut self, peer: NodeId, report: HealthReport, host: &mut impl Host) {
-        self.monitor.on_answer(peer, report.disk_us, host.now_us());
+        let HealthReport { disk_us, processor_us } = report;
+        self.monitor.on_answer(peer, Answer { disk_us, processor_us }, host.now_us());
     }
 
     /// The foreground stream to a peer has ended, or could not be opened.

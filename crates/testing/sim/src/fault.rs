@@ -104,7 +104,7 @@ pub enum Fault {
     Starved {
         /// The node's number in the plan, from 0.
         node: u8,
-        /// How many events it handles in each 100 ms.
+        /// The most events that it handles in each 100 ms.
         events: u32,
     },
     /// Bits flip in some values on a node's disk.

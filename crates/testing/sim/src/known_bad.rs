@@ -16,6 +16,8 @@ pub enum KnownBad {
     BucketsAskSickNodes,
     /// A relapse does not lengthen a sick node's probation.
     NoRelapses,
+    /// A node with a small CPU limit passes for a busy one, whose answers may take longer.
+    StarvedPassesForBusy,
     /// A hint is deleted when it is sent, and not when it is confirmed.
     HintDroppedUnconfirmed,
     /// A tombstone is collected by its age, even if some replicas do not have it yet.
@@ -291,7 +293,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 140] = [
+    pub const ALL: [(Self, &'static str); 141] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -333,6 +335,7 @@ impl KnownBad {
         (Self::Table(BadTable::FixedTimeouts), "table-fixed-timeouts"),
         (Self::BucketsAskSickNodes, "buckets-ask-sick-nodes"),
         (Self::NoRelapses, "health-no-relapses"),
+        (Self::StarvedPassesForBusy, "health-starved-passes-for-busy"),
         (Self::Table(BadTable::UnknownRetried), "table-unknown-retried"),
         (Self::Table(BadTable::CandidatesDuel), "table-candidates-duel"),
         (Self::Table(BadTable::NotSynced), "table-not-synced"),

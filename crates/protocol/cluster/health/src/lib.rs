@@ -21,5 +21,6 @@ mod record;
 mod verdict;
 
 pub use monitor::{Advice, Monitor, Settings};
+pub use probes::Answer;
 pub use record::PROBATION_MAX_US;
 pub use verdict::{Evidence, SickNode, Verdict};

@@ -7,20 +7,22 @@ use dynamo_ring::{NodeId, Ring};
 
 use crate::{
     Verdict,
-    probes::{DiskMean, Probes, Sample},
+    probes::{Answer, DiskMean, Probes, Sample},
     record::{Finding, Record},
 };
 
 const ROUND_US: u64 = 1_000_000;
 /// The time between two probes of a peer. In a large cluster it grows by the second constant for each peer, except for
 /// the doubtful ones.
-const PROBE_US: u64 = 190_000;
+const PROBE_US: u64 = 170_000;
 const PROBE_PER_PEER_US: u64 = 25_000;
 /// An outlier takes so many times as long as the others.
 const OUTLIER_FACTOR: u64 = 8;
 /// No quicker answer is slow. Admission lets a node's queues grow to about half of this, and TCP needs more than this
 /// to send a lost packet again.
 const SLOW_ANSWER_US: u64 = 150_000;
+/// The same for a peer whose own work can't explain a wait. A CPU limit stops a node for less than 100 ms at a time.
+const STARVED_ANSWER_US: u64 = 50_000;
 /// No quicker disk is slow.
 const SLOW_DISK_US: u64 = 100_000;
 /// The usual time of the disks stays at a peak for so long. A disk that has just become slow reports a short time
@@ -90,7 +92,9 @@ impl Monitor {
         }
     }
 
-    /// Time has passed. Call this ten times a second. `send` sends a probe, and returns whether a stream has taken it.
+    /// Time has passed. Call this about ten times a second.
+    ///
+    /// `send` sends a probe, and returns whether a stream has taken it.
     pub fn on_time(&mut self, own_disk_us: u64, now: u64, mut send: impl FnMut(NodeId) -> bool) {
         self.set_time(now);
         self.own_disk.add(own_disk_us);
@@ -108,11 +112,11 @@ impl Monitor {
         }
     }
 
-    /// A peer has answered a probe, with the time that its disk takes.
-    pub fn on_answer(&mut self, from: NodeId, disk_us: u64, now: u64) {
+    /// A peer has answered a probe.
+    pub fn on_answer(&mut self, from: NodeId, answer: Answer, now: u64) {
         self.set_time(now);
         if let Some(peer) = self.peers.get_mut(&from) {
-            peer.probes.on_answer(disk_us, now);
+            peer.probes.on_answer(answer, now);
         }
     }
 
@@ -214,7 +218,8 @@ impl Monitor {
 
 /// Compares a peer's sample with those of the other peers that answer. Disks are compared with this node's too.
 fn compare<'a>(sample: &Sample, others: impl Iterator<Item = &'a Sample> + Clone, own_disk_us: Option<u64>) -> Finding {
-    let slow_answers = outlier(sample.answer_us, SLOW_ANSWER_US, others.clone().map(|other| other.answer_us));
+    let floor_us = if sample.computes_little { STARVED_ANSWER_US } else { SLOW_ANSWER_US };
+    let slow_answers = outlier(sample.answer_us, floor_us, others.clone().map(|other| other.answer_us));
     let other_disks = others.filter_map(|other| other.disk_us).chain(own_disk_us);
     let slow_disk = outlier(sample.disk_us.unwrap_or(0), SLOW_DISK_US, other_disks);
     // If the others were as late, the cause is at this node.

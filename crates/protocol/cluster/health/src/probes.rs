@@ -1,8 +1,20 @@
 //! Measures one peer (HEALTH.md, rule 1). A *probe* goes over the stream that requests use, so it waits where they
-//! wait. The peer answers it at once, with the time that its disk takes.
+//! wait. The peer answers it at once, with the time that its disk takes and the processor time that it has used.
 
 /// A peer that answers no probe for this long has an *outage*.
 const OUTAGE_US: u64 = 1_000_000;
+
+/// A peer *computes little* if it uses less than one core in so many.
+const LITTLE_WORK_DIVISOR: u64 = 5;
+
+/// What a peer says of itself when it answers a probe.
+#[derive(Debug, Clone, Copy)]
+pub struct Answer {
+    /// How long its disk takes at present. 0 if that is idle.
+    pub disk_us: u64,
+    /// The processor time that its process has used.
+    pub processor_us: u64,
+}
 
 /// What a round has shown of a peer.
 #[derive(Debug, Clone, Copy)]
@@ -11,6 +23,8 @@ pub(crate) struct Sample {
     pub answer_us: u64,
     /// The mean of the times that the peer has reported for its disk. `None` if the disk had no work.
     pub disk_us: Option<u64>,
+    /// Whether the peer has computed little since the last round with an answer.
+    pub computes_little: bool,
     /// Whether an outage has begun in this round.
     pub begins_outage: bool,
     /// Whether the peer was in an outage for the whole round.
@@ -40,6 +54,21 @@ impl DiskMean {
     }
 }
 
+/// The processor time that a peer had used when an answer arrived.
+#[derive(Debug, Clone, Copy)]
+struct Work {
+    used_us: u64,
+    at: u64,
+}
+
+impl Work {
+    /// It is not if the peer has restarted in between.
+    fn is_little_since(self, earlier: Work) -> bool {
+        let used_us = self.used_us.checked_sub(earlier.used_us);
+        used_us.is_some_and(|used_us| used_us < (self.at - earlier.at) / LITTLE_WORK_DIVISOR)
+    }
+}
+
 /// The probes of one peer. At most one is under way.
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
@@ -55,6 +84,8 @@ pub(crate) struct Probes {
     /// The shortest round trip on the present stream.
     distance_us: Option<u64>,
     is_in_outage: bool,
+    /// From the last answer before the present round.
+    earlier_work: Option<Work>,
     round: Round,
 }
 
@@ -64,6 +95,7 @@ struct Round {
     /// `None` while there was no answer.
     longest_us: Option<u64>,
     disk: DiskMean,
+    work: Option<Work>,
     begins_outage: bool,
 }
 
@@ -74,12 +106,13 @@ impl Probes {
         self.waiting_since.get_or_insert(now);
     }
 
-    pub fn on_answer(&mut self, disk_us: u64, now: u64) {
+    pub fn on_answer(&mut self, Answer { disk_us, processor_us }: Answer, now: u64) {
         self.watch_silence(now);
         let Some(since) = self.waiting_since.take() else { return };
         let took_us = now - since;
         self.round.longest_us = self.round.longest_us.max(Some(self.beyond_distance(took_us)));
         self.round.disk.add(disk_us);
+        self.round.work = Some(Work { used_us: processor_us, at: now });
         self.distance_us = Some(self.distance_us.map_or(took_us, |shortest_us| shortest_us.min(took_us)));
         self.disk_us = disk_us;
         self.has_answered = true;
@@ -109,9 +142,11 @@ impl Probes {
         let sample = Sample {
             answer_us,
             disk_us: round.disk.take(),
+            computes_little: round.work.zip(self.earlier_work).is_some_and(|(work, since)| work.is_little_since(since)),
             begins_outage: round.begins_outage,
             is_silent: self.is_in_outage && round.longest_us.is_none(),
         };
+        self.earlier_work = round.work.or(self.earlier_work);
         self.has_answered.then_some(sample)
     }
 

@@ -433,7 +433,7 @@ impl Node {
 
     pub fn close_call(&mut self, call: u64) -> Option<Call> {
         let call = self.calls.remove(&call)?;
-        self.peers.on_call_closed(call.to, call.bytes);
+        self.peers.on_call_closed(call.to, call.bytes, self.now - call.since);
         if matches!(call.pending, PendingRequest::CatchUp { .. }) {
             self.copies.running -= 1;
         }

@@ -25,6 +25,8 @@ struct Peer {
     used_at: u64,
     /// The bytes of writes that it has not answered.
     backlog: usize,
+    /// How long the last write has waited for its answer. 0 once the backlog is gone.
+    lag_us: u64,
 }
 
 /// The last reading of a peer's monotonic clock.
@@ -63,6 +65,10 @@ impl Peers {
         self.peers.get(&node).map_or(0, |peer| peer.backlog)
     }
 
+    pub fn lag_us(&self, node: NodeId) -> u64 {
+        self.peers.get(&node).map_or(0, |peer| peer.lag_us)
+    }
+
     /// A time that the peer's clock has passed when `after_us` have passed here. The clocks need not agree, and their
     /// speeds may differ by a tenth.
     pub fn clock_after(&self, node: NodeId, now: u64, after_us: u64) -> Option<Moment> {
@@ -81,15 +87,17 @@ impl Peers {
             ping_at: now,
             used_at: now,
             backlog: 0,
+            lag_us: 0,
         };
         let peer = self.peers.entry(node).or_insert(new);
         peer.used_at = now;
         peer.backlog += bytes;
     }
 
-    pub fn on_call_closed(&mut self, node: NodeId, bytes: usize) {
-        let Some(peer) = self.peers.get_mut(&node) else { return };
+    pub fn on_call_closed(&mut self, node: NodeId, bytes: usize, waited_us: u64) {
+        let Some(peer) = self.peers.get_mut(&node).filter(|_| bytes > 0) else { return };
         peer.backlog = peer.backlog.saturating_sub(bytes);
+        peer.lag_us = if peer.backlog == 0 { 0 } else { waited_us };
     }
 
     /// Any response shows that the peer runs, even while its ping is still open.

@@ -133,7 +133,8 @@ pub fn node(seed: u64, shape: &mut Rng) -> Plan {
 fn make_sick(plan: &mut Plan, node: u8, rng: &mut Rng) {
     let kind = rng.below(5);
     match kind {
-        0 => add_lasting(plan, Fault::Starved { node, events: rng.between(6, 12) as u32 }),
+        // With many events the node keeps up with its work, and each answer is less than 100 ms late.
+        0 => add_lasting(plan, Fault::Starved { node, events: *rng.pick(&[6, 9, 12, 1_000, 1_000]) }),
         1 => add_lasting(plan, Fault::SlowSyncs { node, ms: *rng.pick(&[300, 300, 5_000]) }),
         2 => {
             let rest = others(plan, &[node]);

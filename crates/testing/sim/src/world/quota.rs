@@ -1,6 +1,8 @@
 //! A process's quota of processor time, as a cgroup enforces it.
 
 const PERIOD_US: u64 = 100_000;
+/// The node runs only so long after the beginning of a period.
+const SLICE_US: u64 = 5_000;
 
 /// Each event of the node takes the same part of it.
 pub struct Quota {
@@ -21,6 +23,6 @@ impl Quota {
             self.used = 0;
         }
         self.used += 1;
-        (self.used >= self.events).then_some((self.period + 1) * PERIOD_US)
+        (self.used >= self.events || now % PERIOD_US >= SLICE_US).then_some((self.period + 1) * PERIOD_US)
     }
 }

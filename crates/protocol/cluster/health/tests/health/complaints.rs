@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_gossip::{Gossip, Message, NodeInfo, Phase, Slowness, Symptom, Version};
-use dynamo_health::{Advice, Monitor, PROBATION_MAX_US, Settings, Verdict};
+use dynamo_health::{Advice, Answer, Monitor, PROBATION_MAX_US, Settings, Verdict};
 use dynamo_ring::{NodeId, Ring};
 
 use crate::{info, ring};
@@ -14,9 +14,10 @@ struct Behaviour {
     /// `None`: it answers nothing.
     answer_ms: Option<u64>,
     disk_ms: u64,
+    cpu_percent: u64,
 }
 
-const WELL: Behaviour = Behaviour { answer_ms: Some(1), disk_ms: 2 };
+const WELL: Behaviour = Behaviour { answer_ms: Some(1), disk_ms: 2, cpu_percent: 5 };
 const SILENT: Behaviour = Behaviour { answer_ms: None, ..WELL };
 const SLOW_DISK: Behaviour = Behaviour { disk_ms: 300, ..WELL };
 const SLOW: Behaviour = Behaviour { answer_ms: Some(401), ..WELL };
@@ -55,7 +56,9 @@ impl Observer {
                 nodes[peer.0 as usize].answer_ms.is_some_and(|answer_ms| now_ms >= *sent_ms + answer_ms)
             };
             for (peer, _) in self.probes.extract_if(.., is_due) {
-                self.monitor.on_answer(peer, nodes[peer.0 as usize].disk_ms * 1000, now_ms * 1000);
+                let Behaviour { disk_ms, cpu_percent, .. } = nodes[peer.0 as usize];
+                let answer = Answer { disk_us: disk_ms * 1000, processor_us: now_ms * 10 * cpu_percent };
+                self.monitor.on_answer(peer, answer, now_ms * 1000);
             }
             if now_ms.is_multiple_of(100) {
                 self.tick(nodes[0]);
@@ -111,6 +114,14 @@ fn no_node_is_an_outlier_if_all_are_slow_or_the_others_are_idle() {
 }
 
 #[test]
+fn a_short_wait_is_a_symptom_only_if_the_peers_own_work_does_not_explain_it() {
+    let starved = Behaviour { answer_ms: Some(81), ..WELL };
+    assert_eq!(Observer::new().run(30, [WELL, Behaviour { cpu_percent: 50, ..starved }, WELL]), None);
+    let complaint = Observer::new().run(7, [WELL, starved, WELL]);
+    assert_eq!(complaint, Some(Symptom::SlowAnswers(Slowness { took_ms: 80, usual_ms: 0 })));
+}
+
+#[test]
 fn a_distant_site_is_not_slow() {
     let mut observer = Observer::new();
     observer.monitor.on_stream_end(NodeId(1));
@@ -139,7 +150,7 @@ fn a_node_that_stands_still_itself_blames_no_peer() {
             observer.tick(WELL);
         }
         observer.probes.remove(&NodeId(2));
-        observer.monitor.on_answer(NodeId(2), 0, observer.now_ms * 1000);
+        observer.monitor.on_answer(NodeId(2), Answer { disk_us: 0, processor_us: 0 }, observer.now_ms * 1000);
         observer.now_ms += 3_000;
         assert_eq!(observer.run(1, [WELL; 3]), None);
     }

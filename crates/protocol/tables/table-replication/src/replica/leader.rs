@@ -31,6 +31,8 @@ use crate::{
 
 /// A peer with more unanswered writes than this gets no more. It catches up later.
 const BACKLOG_MAX: usize = 64 << 20;
+/// The same for an avoided peer whose answers are this late, until it has answered all writes.
+const LAG_MAX_US: u64 = 1_000_000;
 
 /// A replica's state while it leads.
 pub(super) struct Leader {
@@ -134,15 +136,27 @@ impl Leader {
         }
     }
 
+    /// Whether a replica is so far behind that it gets no writes for now. An avoided one that can't keep up would only
+    /// fill this node's memory, and its votes would wait behind those writes (rule 15).
+    fn leaves_behind(&self, replica: NodeId, node: &Node) -> bool {
+        let can_do_without = || self.has_majority(|other| other.in_sync && !node.avoids(other.node));
+        node.peers.backlog(replica) > BACKLOG_MAX
+            || (node.avoids(replica)
+                && node.peers.lag_us(replica) > LAG_MAX_US + node.durable_after_us()
+                && can_do_without())
+    }
+
     /// Sends the next write, which this node's operating system has.
     pub fn replicate(&mut self, changes: &[Change], record: Option<&IdempotencyRecord>, node: &mut Node) {
         self.last += 1;
         let ballot = self.ballot;
         let position = self.ballot.at(self.last);
         let chosen = self.chosen;
-        for other in &mut self.others {
-            let Stream::Open { id: stream } = other.stream else { continue };
-            if node.peers.backlog(other.node) > BACKLOG_MAX {
+        for index in 0..self.others.len() {
+            let Stream::Open { id: stream } = self.others[index].stream else { continue };
+            let is_left_behind = self.leaves_behind(self.others[index].node, node);
+            let other = &mut self.others[index];
+            if is_left_behind {
                 other.close(node);
             } else {
                 let changes = changes.to_vec();
@@ -225,6 +239,9 @@ impl Leader {
             }
             _ => return,
         };
+        if self.leaves_behind(self.others[index].node, node) {
+            return;
+        }
 
         let stream = node.next_id();
         let other = &mut self.others[index];

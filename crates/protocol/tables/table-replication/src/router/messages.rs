@@ -111,9 +111,13 @@ impl Tables {
     pub(super) fn end_calls(&mut self, which: impl Fn(&Call) -> bool, maybe_begun: bool) {
         let ended: Vec<u64> = self.node.calls.iter().filter(|(_, call)| which(call)).map(|(id, _)| *id).collect();
         for id in ended {
-            if let Some(call) = self.node.close_call(id) {
-                self.on_call_ended(&call, None, maybe_begun);
-            }
+            self.end_call(id, maybe_begun);
+        }
+    }
+
+    pub(super) fn end_call(&mut self, id: u64, maybe_begun: bool) {
+        if let Some(call) = self.node.close_call(id) {
+            self.on_call_ended(&call, None, maybe_begun);
         }
     }
 

@@ -218,7 +218,10 @@ impl Tables {
             self.end_calls(|call| call.to == peer, true);
         }
         let timeout = CALL_US.max(self.node.settings.deadline_us);
-        self.end_calls(|call| now >= call.since + timeout, true);
+        // The calls are in the order of their beginnings.
+        while let Some((id, _)) = self.node.calls.first_key_value().filter(|(_, call)| now >= call.since + timeout) {
+            self.end_call(*id, true);
+        }
         for peer in self.node.peers.begin_pings(now) {
             self.node.call(peer, 0, ReplicationRequest::WallPing, PendingRequest::Ping);
         }

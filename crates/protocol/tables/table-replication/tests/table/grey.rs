@@ -2,7 +2,7 @@
 
 use dynamo_health::Advice;
 use dynamo_item::Error;
-use dynamo_table_replication::Event;
+use dynamo_table_replication::{Event, message::PartitionRequest};
 
 use crate::cluster::{Cluster, Message, id, put};
 
@@ -92,6 +92,30 @@ fn a_demoted_leader_that_does_not_give_way_is_deposed() {
     cluster.run(10_000);
     assert_eq!((leader(&cluster), elections(&cluster)), (Some(1), 1));
     assert_eq!(cluster.get(0).unwrap(), "old");
+}
+
+#[test]
+fn a_demoted_replica_that_lags_gets_no_writes_and_catches_up_later() {
+    fn is_append_from(message: &Message, sequence: u64) -> bool {
+        let Some(PartitionRequest::Append { position, .. }) = message.ask() else { return false };
+        message.between == (0, 2) && position.sequence >= sequence
+    }
+    for (advice, is_left_behind) in [(demoted(2), true), (Advice::default(), false)] {
+        let mut cluster = Cluster::new(3);
+        cluster.advise(0..3, &advice);
+        cluster.hold = |message| is_append_from(message, 2);
+        cluster.request(0, put("a", "late")).unwrap();
+        cluster.request(0, put("b", "later")).unwrap();
+        cluster.run(1_200);
+        cluster.hold = |message| is_append_from(message, 3);
+        cluster.run(10);
+        cluster.request(0, put("c", "missed")).unwrap();
+
+        cluster.hold = |_| false;
+        cluster.run(2_000);
+        assert_eq!(cluster.nodes[2].events.contains(&Event::Copied(1)), is_left_behind);
+        assert_eq!(cluster.nodes[2].items(), cluster.nodes[0].items());
+    }
 }
 
 #[test]

@@ -148,6 +148,11 @@ impl ServerHost for SimHost<'_> {
     fn disk_us(&self) -> u64 {
         self.node.syncs.present_us(self.kernel.clock_us())
     }
+
+    /// A simulated node computes in no time. The variant claims a whole core.
+    fn processor_us(&self) -> u64 {
+        if self.kernel.known_bad == Some(KnownBad::StarvedPassesForBusy) { self.kernel.clock_us() } else { 0 }
+    }
 }
 
 impl Host for SimHost<'_> {

@@ -180,9 +180,10 @@ fn falsify_request(variant: BadTable, request: &mut ReplicationRequest) {
             let ReplicationRequest::Relay { request: inner, at_least, .. } = request.clone() else { return };
             *request = ReplicationRequest::Forward { request: inner, at_least, before: None, promised: None };
         }
-        (BadTable::CutOffReplicaReads, ReplicationRequest::Forward { request, before, .. })
+        (BadTable::CutOffReplicaReads, ReplicationRequest::Forward { request, at_least, before, .. })
             if request.is_eventual() =>
         {
+            *at_least = Default::default();
             *before = None;
         }
         (

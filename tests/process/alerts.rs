@@ -11,6 +11,11 @@ const FILES: [&str; 3] = [
     include_str!("../../charts/dynamo-operator/dashboards/node.json"),
 ];
 
+/// The sources of the metrics that exist only with TLS or with a sick peer. With TLS, /metrics can't be read over plain
+/// HTTP.
+const NOT_SHOWN: [&str; 2] =
+    [include_str!("../../crates/node/src/tls/watch.rs"), include_str!("../../crates/node/src/health/observe.rs")];
+
 /// All metrics of nodes that these files name. `dynamo_k8s_io_*` are labels.
 fn named() -> BTreeSet<&'static str> {
     let words = FILES.into_iter().flat_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
@@ -35,10 +40,8 @@ fn alerts_and_dashboards_name_metrics_that_nodes_have() {
     let named = named();
     assert!(named.len() > 15, "{named:?}");
     let has = |name: &str| {
-        // These metrics exist only with TLS, and /metrics can't be read over plain HTTP then.
-        let described = include_str!("../../crates/node/src/tls/watch.rs").contains(&format!("\"{name}\""));
         let is_shown = |line: &str| line.strip_prefix(name).is_some_and(|rest| rest.starts_with(['{', ' ']));
-        if name.starts_with("dynamo_tls_") { described } else { shown.lines().any(is_shown) }
+        shown.lines().any(is_shown) || NOT_SHOWN.iter().any(|source| source.contains(&format!("\"{name}\"")))
     };
     let missing: Vec<_> = named.into_iter().filter(|name| !has(name)).collect();
     assert!(missing.is_empty(), "{missing:?} are not in {shown}");

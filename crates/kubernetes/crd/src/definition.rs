@@ -220,7 +220,7 @@ mod tests {
         }
         let count = there.matches("\"messageExpression\"").count() + there.matches("\"rule\":").count();
         // Some rules are used in several places.
-        assert_eq!(count, rules::ALL.len() + 5, "a rule stands in the definition and not in rules::ALL");
+        assert_eq!(count, rules::ALL.len() + 6, "a rule stands in the definition and not in rules::ALL");
     }
 
     #[test]

@@ -1,8 +1,7 @@
 //! Passes what arrives on the links between nodes to the part of the node that it is for.
 //!
-//! Buckets, tables, hinted handoff, maintenance and health probes share the two streams to a peer. A new kind of message
-//! between nodes gets its route here. This module does not open streams, and does not look into the
-//! messages.
+//! Buckets, tables, hinted handoff, maintenance and health probes share the two streams to a peer. A new kind of
+//! message between nodes gets its route here. This module does not open streams, and does not look into the messages.
 
 use dynamo_bucket_requests::{Availability, Notice, hinted_handoff, replica};
 use dynamo_peer_link::{Class, Lost};

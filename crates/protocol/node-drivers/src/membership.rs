@@ -151,7 +151,7 @@ impl Driver {
         &self.verdict
     }
 
-    /// A node for whose strain the background tasks slow down. They wait for a demoted node as little as for a dead one.
+    /// A node for whose strain the background tasks slow down. They wait for no demoted node.
     pub fn strained(&self) -> Option<&NodeInfo> {
         self.machine.strained().find(|info| !self.verdict.is_demoted(info.id))
     }

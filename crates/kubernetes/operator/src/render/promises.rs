@@ -189,7 +189,7 @@ fn services_and_probes_and_addresses_name_ports_that_the_pods_have() {
 
 /// The configuration of a sample's nodes.
 fn node_yaml(sample: &Sample) -> Value {
-    let config = sample.rendered(Kind::ConfigMap).pop().unwrap();
+    let config = sample.rendered(Kind::ConfigMap).remove(0);
     let yaml: serde_yaml::Value = serde_yaml::from_str(config.object["data"]["node.yaml"].as_str().unwrap()).unwrap();
     serde_json::to_value(yaml).unwrap()
 }

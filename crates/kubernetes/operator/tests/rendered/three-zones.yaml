@@ -62,6 +62,26 @@ metadata:
     uid: 1a2b3c4d-0000-4000-8000-000000000000
 ---
 apiVersion: v1
+data:
+  seeds: '[shop-a-0.shop-nodes.prod.svc:8400, shop-b-0.shop-nodes.prod.svc:8400, shop-c-0.shop-nodes.prod.svc:8400]'
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: shop
+    app.kubernetes.io/managed-by: dynamo-operator
+    app.kubernetes.io/name: dynamo
+    dynamo-k8s.io/cluster: shop
+  name: shop-seeds
+  namespace: prod
+  ownerReferences:
+  - apiVersion: dynamo-k8s.io/v1alpha1
+    controller: true
+    kind: DynamoCluster
+    name: shop
+    uid: 1a2b3c4d-0000-4000-8000-000000000000
+---
+apiVersion: v1
 automountServiceAccountToken: false
 kind: ServiceAccount
 metadata:
@@ -287,7 +307,10 @@ spec:
         - name: DYNAMO_NODE__NODE__ZONE
           value: a
         - name: DYNAMO_NODE__CLUSTER__SEEDS
-          value: '[shop-a-0.shop-nodes.prod.svc:8400, shop-b-0.shop-nodes.prod.svc:8400, shop-c-0.shop-nodes.prod.svc:8400]'
+          valueFrom:
+            configMapKeyRef:
+              key: seeds
+              name: shop-seeds
         - name: DYNAMO_NODE__NODE__ADVERTISE_PEER
           value: $(POD_NAME).shop-nodes.prod.svc:8400
         - name: DYNAMO_NODE__NODE__ADVERTISE_CLIENT
@@ -504,7 +527,10 @@ spec:
         - name: DYNAMO_NODE__NODE__ZONE
           value: b
         - name: DYNAMO_NODE__CLUSTER__SEEDS
-          value: '[shop-a-0.shop-nodes.prod.svc:8400, shop-b-0.shop-nodes.prod.svc:8400, shop-c-0.shop-nodes.prod.svc:8400]'
+          valueFrom:
+            configMapKeyRef:
+              key: seeds
+              name: shop-seeds
         - name: DYNAMO_NODE__NODE__ADVERTISE_PEER
           value: $(POD_NAME).shop-nodes.prod.svc:8400
         - name: DYNAMO_NODE__NODE__ADVERTISE_CLIENT
@@ -721,7 +747,10 @@ spec:
         - name: DYNAMO_NODE__NODE__ZONE
           value: c
         - name: DYNAMO_NODE__CLUSTER__SEEDS
-          value: '[shop-a-0.shop-nodes.prod.svc:8400, shop-b-0.shop-nodes.prod.svc:8400, shop-c-0.shop-nodes.prod.svc:8400]'
+          valueFrom:
+            configMapKeyRef:
+              key: seeds
+              name: shop-seeds
         - name: DYNAMO_NODE__NODE__ADVERTISE_PEER
           value: $(POD_NAME).shop-nodes.prod.svc:8400
         - name: DYNAMO_NODE__NODE__ADVERTISE_CLIENT

@@ -13,6 +13,10 @@ impl World {
         let shape = self.kernel.shape.clone();
         let Some(promise) = &shape.plan.progress else { return };
         let until_us = ProgressPlan::until_us(shape.plan.run_ms);
+        // A run that was cut short has no time with promises.
+        if until_us <= u64::from(promise.from_ms) * 1000 {
+            return;
+        }
         let healthy = Vec::from_iter((0..shape.nodes()).filter(|node| promise.sick != Some(*node)));
 
         let mut found = None;

@@ -53,6 +53,9 @@ pub struct Flags {
     /// The program of our nodes: a build of `dynamo-node`, of `dynamo` or of this program [default: this one]
     #[arg(long, value_name = "PROGRAM")]
     node: Option<PathBuf>,
+    /// How often `dead` and the faults that are compared with it run. The machine's speed may change between two runs
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = at_least(1))]
+    rounds: u64,
     /// Seconds of load before the fault
     #[arg(long, default_value_t = 3, value_name = "S", value_parser = at_least(0))]
     warmup: u64,
@@ -96,12 +99,13 @@ pub struct Flags {
 impl Flags {
     /// The faults in the order in which they run.
     fn faults(&self) -> Vec<Fault> {
-        let mut faults = if self.faults.is_empty() { Fault::all() } else { self.faults.clone() };
-        if faults.iter().any(|fault| fault.has_sick_node()) {
-            faults.retain(|fault| *fault != Fault::Dead);
-            faults.insert(0, Fault::Dead);
+        let chosen = if self.faults.is_empty() { Fault::all() } else { self.faults.clone() };
+        let (mut round, others): (Vec<_>, Vec<_>) = chosen.into_iter().partition(|fault| fault.has_sick_node());
+        if !round.is_empty() {
+            round.retain(|fault| *fault != Fault::Dead);
+            round.insert(0, Fault::Dead);
         }
-        faults
+        [round.repeat(self.rounds as usize), others].concat()
     }
 
     /// Without a limit, a dead node would leave its CPU to the others, which it can't do on machines of their own.

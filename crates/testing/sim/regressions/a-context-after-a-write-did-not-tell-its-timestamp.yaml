@@ -1,5 +1,5 @@
 scenario: clocks
-seed: 38
+seed: 10
 cluster:
   nodes: 5
   spares: 0

@@ -1,5 +1,5 @@
 scenario: operator-chaos
-seed: 7232
+seed: 2
 cluster:
   nodes: 6
   spares: 1

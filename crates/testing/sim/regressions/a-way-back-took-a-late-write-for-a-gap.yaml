@@ -1,5 +1,5 @@
 scenario: copy
-seed: 13
+seed: 35
 cluster:
   nodes: 2
   spares: 0

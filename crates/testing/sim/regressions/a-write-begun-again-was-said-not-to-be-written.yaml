@@ -1,5 +1,5 @@
 scenario: ring-full-disks
-seed: 1795281862104
+seed: 3
 cluster:
   nodes: 7
   spares: 2

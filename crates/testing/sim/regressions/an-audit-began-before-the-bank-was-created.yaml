@@ -1,5 +1,5 @@
 scenario: transaction-faults
-seed: 1
+seed: 2
 cluster:
   nodes: 3
   spares: 0

@@ -1,5 +1,5 @@
 scenario: trigger
-seed: 493
+seed: 2
 cluster:
   nodes: 2
   spares: 0

@@ -1,5 +1,5 @@
 scenario: wiped-disk
-seed: 0
+seed: 2
 cluster:
   nodes: 5
   spares: 0

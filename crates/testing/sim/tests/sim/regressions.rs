@@ -47,16 +47,16 @@ const FILES: &[(&str, &[&str])] = &[
 
 /// The runs whose plans are too long to be saved: the scenario, the seeds, and the branches that each seed must take.
 const SEEDS: &[(&str, &[u64], &[&str])] = &[
-    ("archive-faults", &[7_000_201], &["archive.commit_without_time", "archive.first_base_locked"]),
+    ("archive-faults", &[0], &["archive.commit_without_time", "archive.first_base_locked"]),
     ("archive-faults", &[7_000_534], &["archive.commit_without_time"]),
-    ("copy", &[264], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
+    ("copy", &[156], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
     ("index-faults", &[289_426_156_695_149], &["door.refused_after_pause"]),
     ("index-losses", &[15], &["door.refused_after_pause"]),
     ("long-life", &[1290], &["archive.span_after_loss"]),
     ("long-life", &[1583], &["ring.admitted_in_change"]),
     ("loss-after-join", &[32, 263, 275], &["loss.join_forgotten", "loss.write_lost"]),
     ("loss-after-join", &[87, 515], &["loss.partition_moved", "loss.write_lost"]),
-    ("loss-after-join", &[48], &["loss.join_missed"]),
+    ("loss-after-join", &[60], &["loss.join_missed"]),
     ("loss-after-join", &[87, 153], &["loss.founder_gave_up_vote", "loss.votes_recovered"]),
     ("loss-after-join", &[596, 730], &["loss.votes_recovered"]),
     ("loss-after-join", &[1160], &["loss.join_forgotten"]),
@@ -64,7 +64,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
     ("loss-most-disks", &[1, 248], &["loss.votes_recovered", "loss.write_lost"]),
     ("loss-most-disks", &[790, 1478, 1650, 4906], &["loss.only_replica_emptied", "loss.write_lost"]),
     ("loss-most-disks", &[74], &["loss.found_after_acceptance"]),
-    ("loss-old-copy", &[10, 110, 260, 312, 416, 524, 926, 1185, 1225, 1278], &["loss.old_copy", "loss.set_aside"]),
+    ("loss-old-copy", &[10, 110, 260, 312, 416, 524, 1, 1185, 1225, 1278], &["loss.old_copy", "loss.set_aside"]),
     ("operator-scale", &[1_033_347_001_502_568], &["loss.rejoins_excuse_nothing"]),
     ("overload-transactions", &[397_042_242_220_188], &["transaction.too_old_after_turn"]),
     ("region-faults", &[7_000_239], &["transaction.late_unlock", "region.promise_held_by_lock"]),
@@ -75,7 +75,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
 /// Runs that keep the plan of one seed, and draw their delays from another. After a drift, new delays for the same plan
 /// reach a rare branch far sooner than new plans do.
 const RETIMED: &[Retimed] =
-    &[Retimed { scenario: "one-fsync", plan_seed: 703_369_716_672_614, seed: 3, branch: "get.missed_lost_copy" }];
+    &[Retimed { scenario: "one-fsync", plan_seed: 703_369_716_672_614, seed: 158, branch: "get.missed_lost_copy" }];
 
 struct Retimed {
     scenario: &'static str,

@@ -46,7 +46,7 @@ machine_dies "$a"
 wait_for 180 "Kubernetes has noticed" machine_is_not_ready "$a"
 undoes "$kubectl taint node $a node.kubernetes.io/out-of-service-"
 "$kubectl" taint node "$a" node.kubernetes.io/out-of-service=nodeshutdown:NoExecute >/dev/null
-wait_for 300 "the other zones confirm the ring, so a disk is given up" event_told shop DiskDeleted
+wait_for 300 "the other zones confirm the ring, so a disk is given up" event_told shop DiskDeleted shop-a-
 both_write
 
 begins "the zone gets another machine, and heals without a person"

@@ -81,7 +81,8 @@ image_also_called() { # IMAGE NAME
 }
 
 # cluster_applied NAME: applies a DynamoCluster with the spec on standard input, sized for a small machine.
-# more_config='KEY: VALUE, ...' adds to the nodes' configuration.
+# more_config='KEY: VALUE, ...' adds to the nodes' configuration. With a smaller request for CPU, a pod beside the
+# control plane starves on a busy host, and is demoted.
 cluster_applied() {
   applies <<Y
 apiVersion: dynamo-k8s.io/v1alpha1
@@ -90,7 +91,7 @@ metadata: {name: $1}
 spec:
   partitions: 64
   zones: [{name: a}, {name: b}, {name: c}]
-  resources: {requests: {cpu: 20m, memory: 64Mi}, limits: {memory: 512Mi}}
+  resources: {requests: {cpu: 150m, memory: 64Mi}, limits: {memory: 512Mi}}
   config: {storage.cache_mib: "16", storage.memtable_mib: "8", storage.reserve_mib: "16"${more_config:+, $more_config}}
   buckets: [{name: e2e-sloppy}, {name: e2e-strict, sloppy: false}]
 $(sed 's/^/  /')

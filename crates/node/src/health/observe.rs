@@ -69,9 +69,11 @@ impl Observer {
 }
 
 fn log_changes(before: &[HealthProblem], now: &[HealthProblem]) {
-    let is_same_text =
-        |one: &HealthProblem, other: &HealthProblem| one.summary == other.summary && one.effect == other.effect;
-    for problem in now.iter().filter(|problem| !before.iter().any(|former| is_same_text(former, problem))) {
+    // The figures of a sick node may change each second, and are no news.
+    let is_same = |one: &HealthProblem, other: &HealthProblem| {
+        one.nodes == other.nodes && one.effect == other.effect && one.advice == other.advice
+    };
+    for problem in now.iter().filter(|problem| !before.iter().any(|former| is_same(former, problem))) {
         let HealthProblem { summary, effect, advice, .. } = problem;
         tracing::warn!(target: "dynamo_node::health", "{summary}. {effect}. {advice}");
     }

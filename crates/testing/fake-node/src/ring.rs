@@ -36,6 +36,7 @@ pub enum RingResponse {
 
 /// The reaction to such a call.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "a test has only a few of these")]
 pub enum RingReply {
     /// Answers.
     Respond(RingResponse),

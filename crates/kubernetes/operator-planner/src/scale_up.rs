@@ -220,7 +220,10 @@ fn add_pods(wanted: &Wanted, observed: &Observed, zone: &Zone, view: &SetView, f
     }
 
     let size_bytes = if zone.step.is_some() { zone.new_volume_bytes } else { zone.storage_bytes };
-    let needs_own_claims = view.storage_bytes < size_bytes || volumes::makes_other_claims(wanted, zone, view);
+    // A small claim that can grow is good enough for a new node, and may fit a quota that refuses the larger one.
+    let grows_later = zone.step.is_none() && observed.expandable != Some(false);
+    let is_too_small = view.storage_bytes < size_bytes && !grows_later;
+    let needs_own_claims = is_too_small || volumes::makes_wrong_claims(wanted, zone, view);
     let mut end = first_new;
     for pod in PodId::each(&zone.set, first_new..zone.pods.end) {
         if !may_start(observed, &pod) {

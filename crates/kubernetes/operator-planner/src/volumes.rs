@@ -109,10 +109,10 @@ pub fn plan(inputs: Inputs<'_>, shape: &Shape, plan: &mut Plan) {
     }
 }
 
-/// Whether a StatefulSet's claim template would make other claims than a zone needs.
-pub fn makes_other_claims(wanted: &Wanted, zone: &Zone, view: &SetView) -> bool {
+/// Whether a StatefulSet's claim template would make claims that no growth can mend.
+pub fn makes_wrong_claims(wanted: &Wanted, zone: &Zone, view: &SetView) -> bool {
     let is_too_large = wanted.storage.max_bytes.is_some_and(|max_bytes| view.storage_bytes > max_bytes);
-    view.storage_bytes < zone.storage_bytes || is_too_large || view.storage_class != zone.storage_class
+    is_too_large || view.storage_class != zone.storage_class
 }
 
 /// Whether all pods of a StatefulSet have the present template, and would come back from it.
@@ -127,8 +127,9 @@ fn recreate_sets(wanted: &Wanted, observed: &Observed, shape: &Shape, plan: &mut
     for (set, view) in &observed.sets {
         let Some(zone) = shape.zone(set) else { continue };
         let loses_seed = view.has_fixed_seeds && (zone.step.is_some() || view.start > 0);
+        let makes_other_claims = view.storage_bytes < zone.storage_bytes || makes_wrong_claims(wanted, zone, view);
         // Only a finished move has shown that the new claims get a volume. Until then a lost disk gets the former kind.
-        let needs_other_claims = zone.step.is_none() && makes_other_claims(wanted, zone, view);
+        let needs_other_claims = zone.step.is_none() && makes_other_claims;
         if !loses_seed && !needs_other_claims {
             continue;
         }

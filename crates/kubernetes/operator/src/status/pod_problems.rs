@@ -129,8 +129,9 @@ fn class_advice(cluster: &DynamoCluster, pods: &[&PodId]) -> String {
     if cluster.status.as_ref().is_some_and(|status| status.ring.is_some() && !status.nodes.iter().any(is_member)) {
         return advice.to_owned();
     }
-    let claims = Vec::from_iter(pods.iter().map(|pod| names::volume_claim(&pod.to_string()))).join(" ");
-    format!("{advice}, and then run `kubectl delete pvc {claims}`")
+    // A StatefulSet does not watch claims, so it makes a new one only for a new pod.
+    let objects = pods.iter().map(|pod| format!("pvc/{} pod/{pod}", names::volume_claim(&pod.to_string())));
+    format!("{advice}, and then run `kubectl delete {}`", Vec::from_iter(objects).join(" "))
 }
 
 fn without_class(claim: &PersistentVolumeClaim, classes: &BTreeMap<String, Arc<StorageClass>>) -> Option<PodProblem> {

@@ -21,18 +21,23 @@ async fn sets_get_the_class(world: &World) {
     .await;
 }
 
+async fn delete_with_claim(world: &World, pod: &str) {
+    world.discard::<PersistentVolumeClaim>(&format!("data-{pod}")).await;
+    world.discard::<Pod>(pod).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mistyped_storage_class_can_be_corrected() {
     let world = World::start().await;
     let _operator = world.operator().await;
     world.create(3, json!({"storage": {"size": "1Gi", "storageClassName": "missing"}})).await;
-    let advice = "and then run `kubectl delete pvc data-c-a-0 data-c-b-0 data-c-c-0`";
+    let advice = "run `kubectl delete pvc/data-c-a-0 pod/c-a-0 pvc/data-c-b-0 pod/c-b-0 pvc/data-c-c-0 pod/c-c-0`";
     let reported = async || world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
     eventually("it names all claims", async || reported().await.contains(advice)).await;
     world.edit(json!({"storage": {"storageClassName": "static"}})).await;
     sets_get_the_class(&world).await;
-    for claim in world.claims().await {
-        world.discard::<PersistentVolumeClaim>(&claim.name_any()).await;
+    for pod in ["c-a-0", "c-b-0", "c-c-0"] {
+        delete_with_claim(&world, pod).await;
     }
     world.settles_at(3).await;
 
@@ -63,10 +68,10 @@ async fn a_class_that_is_mistyped_for_one_founder_can_be_corrected() {
     })
     .await;
     let reported = world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
-    assert!(reported.contains("and then run `kubectl delete pvc data-c-c-0`"), "{reported}");
+    assert!(reported.contains("and then run `kubectl delete pvc/data-c-c-0 pod/c-c-0`"), "{reported}");
     world.edit(zones("static")).await;
     sets_get_the_class(&world).await;
-    world.discard::<PersistentVolumeClaim>("data-c-c-0").await;
+    delete_with_claim(&world, "c-c-0").await;
     world.settles_at(3).await;
 }
 

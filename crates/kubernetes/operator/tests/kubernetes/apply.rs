@@ -148,7 +148,7 @@ async fn what_is_rendered_is_written_once_and_put_back_when_somebody_changes_it(
     let mut sample = world.found(json!({"clients": {"serviceAnnotations": {"theirs": "before"}}})).await;
 
     let changed = world.pass(&sample).await.unwrap();
-    assert_eq!((changed.applied.len(), changed.deleted.len()), (5, 0), "{changed:?}");
+    assert_eq!((changed.applied.len(), changed.deleted.len()), (6, 0), "{changed:?}");
     world.is_settled(&sample).await;
 
     // A user edits the objects by hand.
@@ -282,7 +282,8 @@ async fn a_former_configuration_stays_while_a_pod_may_come_back_that_reads_it() 
     world.api::<ControllerRevision>().delete("shop-a-1", &DeleteParams::default()).await.unwrap();
     let changed = world.pass(&sample).await.unwrap();
     assert_eq!((changed.applied.len(), changed.deleted.len()), (0, 1), "{changed:?}");
-    assert_eq!(world.fresh(&sample).await.of(Kind::ConfigMap, "shop", "shop").len(), 1);
+    let left = world.fresh(&sample).await.of(Kind::ConfigMap, "shop", "shop").len();
+    assert_eq!(left, 2, "the present configuration and the seeds");
 }
 
 #[tokio::test]

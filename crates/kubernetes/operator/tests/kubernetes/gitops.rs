@@ -113,7 +113,7 @@ async fn a_manifest_with_fewer_replicas_does_not_overfill_the_volumes() {
     world.settles_at(5).await;
     world.apply(Some(3)).await;
     let advice = world.reports::<DynamoCluster>("c", "Degraded", "DataWouldNotFit").await;
-    assert!(advice.contains("c-a-0") && advice.contains("spec.replicas"), "{advice}");
+    assert!(advice.contains("c-a-0") && advice.contains("take the edit back"), "{advice}");
 }
 
 #[tokio::test]

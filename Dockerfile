@@ -8,7 +8,7 @@
 #
 # `e2e/images/try TAG` starts both images. `--build-arg TRAIN=yes` builds the nodes twice, the second time with a
 # profile of a running cluster (e2e/images/train). Releases do not use that, because no test has run such a build.
-ARG RUST=rust:1.95-bookworm
+ARG RUST=rust:1.100-bookworm
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot
 
 # A release takes the programs of its archive and its wheel from /out, too.

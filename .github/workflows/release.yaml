@@ -29,7 +29,7 @@ jobs:
       ONLY: ${{ matrix.only }}
     steps:
       - uses: actions/checkout@v4
-      - run: rustup default 1.95 # for the notices
+      - run: rustup default 1.100 # for the notices
       - name: Build and try the images
         run: |
           version=$(sed -n 's/^appVersion: //p' charts/dynamo-operator/Chart.yaml)

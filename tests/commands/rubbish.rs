@@ -8,7 +8,7 @@ use dynamo_test_cluster::cluster::Cluster;
 use dynamo_wire::{CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PEER_PROTOCOL, PROTOCOL_METADATA, SESSION_PATH, v1};
 use http::HeaderMap;
 use prost::Message;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

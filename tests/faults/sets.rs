@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use dynamo_client::{Client, Config, Put};
 use dynamo_test_cluster::cluster::Cluster;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 const SETS: usize = 8;
 const WRITERS: usize = 16;

@@ -115,7 +115,7 @@ async fn the_plugin_says_when_the_status_is_old_and_when_a_backup_has_failed() {
     // An operator works, and its clock is years behind.
     renew(&client, 1_000_000_000).await;
     let operator = async {
-        for second in 1_000_000_001.. {
+        for second in 1_000_000_001..2_000_000_000 {
             renew(&client, second).await;
             sleep(Duration::from_millis(200)).await;
         }

@@ -11,6 +11,7 @@ use dynamo_test_cluster::{pki::Authority, user::User};
 use parking_lot::Mutex;
 use rustls::{
     ServerConfig, ServerConnection, StreamOwned,
+    crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use serde_json::json;
@@ -37,7 +38,13 @@ impl Mock {
         let (certificate, key) = authority.sign_server();
         let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()];
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
-        let config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
+        let builder = ServerConfig::builder_with_provider(Arc::new(default_provider()));
+        let config = builder
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(chain, key)
+            .unwrap();
         Self::listen(Some(Arc::new(config)), Arc::new(rule))
     }
 

@@ -14,7 +14,7 @@ use dynamo_test_cluster::{
     load::Load,
     nodes::{Nodes, zone},
 };
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IteratorRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IteratorRandom};
 
 /// The length of the test in CI. `DYNAMO_TEST_SECONDS` sets another one.
 const SECONDS: u64 = 40;
@@ -32,7 +32,7 @@ fn kill_and_restart(nodes: &Nodes, spared: &Spared, stop: &AtomicBool, random: &
         let victims: Vec<String> = {
             let mut spared = spared.lock().unwrap();
             let victims = nodes.running().into_iter().filter(|name| !spared.contains(name));
-            let victims: Vec<String> = victims.choose_multiple(random, count);
+            let victims: Vec<String> = victims.sample(random, count);
             spared.extend(victims.iter().cloned());
             victims
         };

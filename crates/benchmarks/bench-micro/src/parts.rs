@@ -44,7 +44,7 @@ pub fn value(number: u64) -> Bytes {
 }
 
 /// Finds a key's partition and replicas (§4.2, 4.3). Each request begins with this.
-pub fn look_up(ring: &Ring, key: &[u8]) -> (Partition, SmallVec<[NodeId; 8]>) {
+pub fn look_up(ring: &Ring, key: &[u8]) -> (Partition, SmallVec<NodeId, 8>) {
     let partition = ring.partitions().partition_of(Position::of(key));
     (partition, ring.preference_list(partition))
 }

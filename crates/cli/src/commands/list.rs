@@ -110,7 +110,7 @@ impl Command {
             let before = if index == 0 { &format!("{{\"bucket\":{},\"keys\":[", json!(self.bucket)) } else { "," };
             text.extend(format!("{before}\n{}", output::bytes_to_json(key)).bytes());
         } else if !self.null {
-            text.extend(output::key_line(key).bytes().chain([b'\n']));
+            text.extend(output::key_line(key).bytes().chain(*b"\n"));
         } else if key.contains(&0) {
             return Err(Failure::usage(format!(
                 "the key {} has a zero byte, so --null would print it as two: the listing is incomplete. Use -o json",

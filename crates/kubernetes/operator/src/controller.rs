@@ -120,7 +120,7 @@ fn reconcile_all(context: &Arc<Context>, queue: Queue) -> impl stream::Stream<It
     let Queue { store, triggers } = queue;
     let triggers = stream::unfold(triggers, async |mut triggers| {
         let cluster: ObjectRef<DynamoCluster> = triggers.recv().await?;
-        Some((Ok::<_, std::convert::Infallible>(cluster), triggers))
+        Some((Ok::<_, !>(cluster), triggers))
     });
     let config = controller::Config::default().concurrency(CONCURRENCY);
     let outcomes = applier(

@@ -42,7 +42,7 @@ struct Admitted {
 #[derive(Default)]
 struct Notes {
     /// Its bucket or its tables. Most names need no allocation.
-    dataset: SmallVec<[u8; 32]>,
+    dataset: SmallVec<u8, 32>,
     /// When the call arrived, or [`NEVER_BEGUN`].
     began_us: u64,
     /// Its part of the window. A call without cost has none.

@@ -160,7 +160,7 @@ impl Queue {
 
     /// Begins all waiting calls for which the window has room.
     fn begin_next(&self, mut fair_queue: MutexGuard<'_, FairQueue<Waiter>>, now_us: u64) {
-        let admitted: SmallVec<[_; 4]> = std::iter::from_fn(|| fair_queue.admit_next()).collect();
+        let admitted: SmallVec<_, 4> = std::iter::from_fn(|| fair_queue.admit_next()).collect();
         drop(fair_queue);
 
         for (Waiter { permit, next }, queue_permit) in admitted {

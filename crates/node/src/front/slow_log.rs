@@ -72,7 +72,7 @@ impl SlowLog {
     /// Counts a slow call. If it gets a line, returns the number of calls since the last line that got none.
     fn admit(&self, now_us: u64) -> Option<u64> {
         self.total.increment(1);
-        if self.next_us.fetch_update(Relaxed, Relaxed, |next| (now_us >= next).then_some(now_us + PAUSE_US)).is_ok() {
+        if self.next_us.try_update(Relaxed, Relaxed, |next| (now_us >= next).then_some(now_us + PAUSE_US)).is_ok() {
             return Some(self.skipped.swap(0, Relaxed));
         }
         self.skipped.fetch_add(1, Relaxed);

@@ -144,7 +144,6 @@ fn counted_response(mut body: Body, pool: &Pool, timeout: Duration) -> Body {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use tonic::Code;
 
@@ -157,8 +156,7 @@ mod tests {
     async fn a_message_is_counted_from_its_prefix_on_and_refused_if_it_finds_no_memory_or_stalls() {
         let memory = Arc::new(of_16_mib());
         let stalling = || {
-            let chunks =
-                [&[0, 0][..], &[32, 0], &[0, 9]].map(|chunk| Ok::<_, Infallible>(Bytes::copy_from_slice(chunk)));
+            let chunks = [&[0, 0][..], &[32, 0], &[0, 9]].map(|chunk| Ok::<_, !>(Bytes::copy_from_slice(chunk)));
             let body = Body::from_stream(stream::iter(chunks).chain(stream::pending()));
             counted_message(body, memory.clone(), Arc::default(), TIMEOUT)
         };

@@ -51,7 +51,7 @@ fn percent() -> u64 {
     let now_ms = pressure.began.elapsed().as_millis() as u64;
     // Only the thread that moves the time on takes the next reading. All others use the last one.
     let move_on = |due_ms| (due_ms <= now_ms).then_some(now_ms + READING_MS);
-    if pressure.next_reading_ms.fetch_update(Relaxed, Relaxed, move_on).is_ok() {
+    if pressure.next_reading_ms.try_update(Relaxed, Relaxed, move_on).is_ok() {
         let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
         let tasks = Handle::try_current().map_or(0, |runtime| runtime.metrics().num_alive_tasks() as u64);
         pressure.percent.store(percent_in(&status, tasks, pressure.limit_bytes), Relaxed);

@@ -45,7 +45,7 @@ pub(super) struct Caller {
 pub(super) struct TablesHost<'a> {
     node: &'a Arc<LocalNode>,
     pub now_us: u64,
-    deferred: SmallVec<[Deferred; 2]>,
+    deferred: SmallVec<Deferred, 2>,
 }
 
 /// What the host does after it has released the lock, because it may take long and its order does not matter.

@@ -21,7 +21,7 @@ pub(crate) struct Merge {
 /// The different states of one key.
 pub(crate) struct States {
     pub key: RecordKey,
-    states: SmallVec<[State; 1]>,
+    states: SmallVec<State, 1>,
 }
 
 struct State {

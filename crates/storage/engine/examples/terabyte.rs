@@ -16,7 +16,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_engine::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Pace, Space, SpaceBudget};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 const SCALE: u64 = 2048;
 const TABLE_BYTES: u64 = (64 << 20) / SCALE;

@@ -28,7 +28,7 @@ use lsm_tree::compaction::PullDown;
 use super::{compaction::merge, database::flush, stored_settings};
 
 /// The versions whose source was read.
-const READ: [(&str, &str); 2] = [("fjall", "3.1.13"), ("lsm-tree", "3.1.10")];
+const READ: [(&str, &str); 2] = [("fjall", "3.1.14"), ("lsm-tree", "3.1.14")];
 
 const MIB: usize = 1 << 20;
 

@@ -60,7 +60,8 @@ impl HighWaterFile {
     pub fn open(path: &Path) -> io::Result<(HighWaterFile, Option<HighWater>)> {
         let file = OpenOptions::new().create(true).truncate(false).read(true).write(true).open(path)?;
         let bytes = read_small(path)?;
-        let newest = bytes.chunks_exact(SLOT_BYTES).filter_map(decode).max_by_key(|(sequence, _)| *sequence);
+        let slots = bytes.as_chunks::<SLOT_BYTES>().0.iter();
+        let newest = slots.filter_map(|slot| decode(slot)).max_by_key(|(sequence, _)| *sequence);
         // A crash before the first write leaves an empty file, which counts as none. Any other content is damage.
         if newest.is_none() && !bytes.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "no slot of the high-water file is whole"));

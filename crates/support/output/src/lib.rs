@@ -146,7 +146,6 @@ fn record_lost_output(error: &io::Error) {
 }
 
 /// Ends the output, and gives the exit code of the process: `code`, or a failure if a result was lost.
-#[must_use]
 pub fn finish(code: ExitCode) -> ExitCode {
     flush();
     if IS_OUTPUT_LOST.load(Ordering::Relaxed) { ExitCode::FAILURE } else { code }

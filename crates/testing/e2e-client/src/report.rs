@@ -324,9 +324,10 @@ mod tests {
     #[test]
     fn a_pause_is_what_lies_between_acknowledgements_of_one_run() {
         let pause = |began_us, length_us| Pause { began_us, length_us };
-        assert_eq!(longest_pause(&[10, 30, 35], &[0..=40]), pause(10, 20));
+        let in_one_run = |acknowledged: &[u64], run| longest_pause(acknowledged, &[run]);
+        assert_eq!(in_one_run(&[10, 30, 35], 0..=40), pause(10, 20));
         assert_eq!(longest_pause(&[10, 30, 100, 110], &[0..=40, 90..=110]), pause(10, 20), "no client ran in between");
-        assert_eq!(longest_pause(&[10], &[0..=90]), pause(10, 80), "it never went on");
-        assert_eq!(longest_pause(&[], &[0..=90]), pause(0, 0));
+        assert_eq!(in_one_run(&[10], 0..=90), pause(10, 80), "it never went on");
+        assert_eq!(in_one_run(&[], 0..=90), pause(0, 0));
     }
 }

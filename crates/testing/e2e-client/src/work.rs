@@ -19,7 +19,7 @@ use dynamo_client::{Client, Config, Delete, Error, Put};
 use dynamo_history::{Bucket, WriteId, value_of};
 use dynamo_process::signals;
 use dynamo_wire::v1;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::{
     sync::watch,
     time::{Instant, interval, sleep, sleep_until},

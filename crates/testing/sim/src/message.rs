@@ -37,7 +37,7 @@ pub struct ClientRequest {
 pub struct ClientReply {
     pub response: dynamo_bucket_requests::ClientResult,
     /// What a context covers beside values: the deletes among the siblings, or all updates of a typed key.
-    pub covered: SmallVec<[WriteId; 1]>,
+    pub covered: SmallVec<WriteId, 1>,
 }
 
 /// A request to a peer.

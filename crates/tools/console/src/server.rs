@@ -8,7 +8,7 @@
 //! | a header has the token | other users of the machine would get your rights. A cookie would go to every port |
 //! | the policy allows no HTML from strings | a stored key could run as a script |
 
-use std::{convert::Infallible, net::Ipv4Addr, sync::Arc};
+use std::{net::Ipv4Addr, sync::Arc};
 
 use axum::{
     Router,
@@ -85,7 +85,7 @@ struct Server {
 }
 
 /// Opens the port. Returns the URL with a new token, and the future that serves it.
-pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl Future<Output = Infallible>), Failure> {
+pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl Future<Output = !>), Failure> {
     let port = port.unwrap_or(0);
     let cannot_listen =
         |error| Failure::usage(format!("the console can't listen on port {port}: {error}. Choose another port"));
@@ -101,7 +101,7 @@ pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl F
 
 /// The calls run here, because the client's futures for administration can't move between axum's threads. A write goes
 /// on if its page is closed.
-async fn respond_to_all(console: Console, mut queue: mpsc::Receiver<QueuedCall>) -> Infallible {
+async fn respond_to_all(console: Console, mut queue: mpsc::Receiver<QueuedCall>) -> ! {
     let answer = async |QueuedCall { call, mut reply }: QueuedCall| {
         let only_reads = call.only_reads();
         tokio::select! {

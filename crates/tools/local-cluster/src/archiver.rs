@@ -1,6 +1,6 @@
 //! The archiver of a local cluster. It writes to DIR/backups, and creates that folder only when a table asks for it.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use dynamo_backup::{
     Error, Repository,
@@ -15,7 +15,7 @@ use crate::layout::Layout;
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// Runs for as long as the cluster does.
-pub async fn run(layout: &Layout, endpoints: Vec<String>) -> Infallible {
+pub async fn run(layout: &Layout, endpoints: Vec<String>) -> ! {
     loop {
         // The archive's age shows a lasting failure, and a test that kills nodes should not be told of each.
         let _ = Box::pin(archive(layout, endpoints.clone())).await;

@@ -2,7 +2,6 @@
 //! a Service in Kubernetes does. It passes bytes on unread, so TLS and signatures work as they do without it.
 
 use std::{
-    convert::Infallible,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     time::Duration,
 };
@@ -59,8 +58,8 @@ pub async fn twin(address: SocketAddr) -> Option<TcpListener> {
 }
 
 /// Passes each connection on to a node. `targets` gives the present nodes. Without a listener it only waits.
-pub async fn serve(listener: Option<TcpListener>, targets: impl Fn() -> Vec<Target>) -> Infallible {
-    let Some(listener) = listener else { return std::future::pending().await };
+pub async fn serve(listener: Option<TcpListener>, targets: impl Fn() -> Vec<Target>) -> ! {
+    let Some(listener) = listener else { std::future::pending().await };
     let mut connections: usize = 0;
     loop {
         match listener.accept().await {

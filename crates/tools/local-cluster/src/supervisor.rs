@@ -3,7 +3,6 @@
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     fs, io,
     path::PathBuf,
     process::{Command, ExitStatus},
@@ -238,7 +237,7 @@ impl Supervisor {
     }
 
     /// Reports nodes that end, and handles requests, for ever.
-    pub async fn supervise(&mut self, requests: &mut mpsc::Receiver<PendingRequest>) -> Infallible {
+    pub async fn supervise(&mut self, requests: &mut mpsc::Receiver<PendingRequest>) -> ! {
         loop {
             tokio::select! {
                 event = self.events.recv() => self.on_event(event.expect("this holds a sender itself")),

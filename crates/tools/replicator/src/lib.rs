@@ -4,7 +4,6 @@
 mod links;
 
 use std::{
-    convert::Infallible,
     path::Path,
     time::{Duration, Instant},
 };
@@ -42,7 +41,7 @@ pub struct Replicator<'a> {
 
 impl Replicator<'_> {
     /// Runs until it is dropped.
-    pub async fn run(self) -> Infallible {
+    pub async fn run(self) -> ! {
         let endpoints = self.links.iter().map(|(name, link)| (name.clone(), link.endpoint())).collect();
         let process = self.may_stand_by.then(rand::random);
         let settings = Settings { process, ..Settings::new(self.region.clone(), endpoints) };

@@ -63,7 +63,7 @@ impl Scratch<'_> {
         };
         let Err(failure) = deleted else { return measured };
         if let Err(earlier) = measured {
-            earlier.report();
+            let _ = earlier.report();
         }
         let kind = self.kind();
         let name = self.name();

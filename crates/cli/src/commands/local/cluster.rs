@@ -1,7 +1,7 @@
 //! What `dynamo local` does once it has started the nodes: it waits for them, loads the seeds, tells the user, and
 //! then runs the archiver, the replicator and the listeners beside them.
 
-use std::{convert::Infallible, fs, time::Duration};
+use std::{fs, time::Duration};
 
 use dynamo_client::{Client, Config};
 use dynamo_local_cluster::{
@@ -38,7 +38,7 @@ impl Cluster<'_> {
         &self,
         supervisor: &mut Supervisor,
         requests: &mut mpsc::Receiver<control::PendingRequest>,
-        listeners: impl Future<Output = Infallible>,
+        listeners: impl Future<Output = !>,
     ) -> Result<(), Failure> {
         let Self { layout, kept, .. } = self;
         supervisor.ready(self.is_new).await?;

@@ -1,6 +1,6 @@
 //! `dynamo local link`: cuts, delays and heals the way to another region. The replicator uses these ways.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use dynamo_client::Config;
@@ -60,8 +60,8 @@ pub async fn replicate(
     endpoints: Vec<String>,
     region: Option<String>,
     others: &[(String, String)],
-) -> Infallible {
-    let Some(region) = region else { return std::future::pending().await };
+) -> ! {
+    let Some(region) = region else { std::future::pending().await };
     let own = Region { name: region.clone(), dir: layout.dir().to_owned() };
     let mut links = Links::new();
     for (name, dir) in others {

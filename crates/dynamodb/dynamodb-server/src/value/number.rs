@@ -74,10 +74,9 @@ impl Number {
         };
         let mut digits = [0; DIGITS_MAX];
         let used = digits.get_mut(..2 * pairs.len())?;
-        for (two_digits, byte) in used.chunks_exact_mut(2).zip(pairs) {
+        for (two_digits, byte) in used.as_chunks_mut().0.iter_mut().zip(pairs) {
             let pair = (byte ^ mask).checked_sub(1).filter(|pair| *pair < 100)?;
-            two_digits[0] = pair / 10;
-            two_digits[1] = pair % 10;
+            *two_digits = [pair / 10, pair % 10];
         }
         let length = used.iter().rposition(|digit| *digit != 0)? + 1;
         if used[0] == 0 {
@@ -93,8 +92,8 @@ impl Number {
         }
         let (sign, mask) = if self.negative { (NEGATIVE, 0xff) } else { (POSITIVE, 0) };
         out.extend([sign, (self.power - POWER_MIN) as u8 ^ mask]);
-        let pairs = self.digits.chunks_exact(2).take(self.length.div_ceil(2));
-        out.extend(pairs.map(|two_digits| (two_digits[0] * 10 + two_digits[1] + 1) ^ mask));
+        let pairs = self.digits.as_chunks().0.iter().take(self.length.div_ceil(2));
+        out.extend(pairs.map(|[tens, ones]| (tens * 10 + ones + 1) ^ mask));
         // Without this end, a shorter magnitude would sort lower than a longer one that begins with it.
         if self.negative {
             out.push(0xff);

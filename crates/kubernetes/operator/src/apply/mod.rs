@@ -91,7 +91,7 @@ pub enum ApplyError {
         /// What the operator has tried to do, for the message.
         call: Call,
         /// The API server's response.
-        source: kube::Error,
+        source: Box<kube::Error>,
     },
     /// The operator lacks a right.
     #[error("{0}: the object was left as it is; give the operator's ServiceAccount that right")]
@@ -113,7 +113,7 @@ impl ApplyError {
     fn of(call: Call, source: kube::Error) -> ApplyError {
         match missing_permission(&source) {
             Some(right) => ApplyError::Forbidden(right.to_owned()),
-            None => ApplyError::Api { call, source },
+            None => ApplyError::Api { call, source: Box::new(source) },
         }
     }
 

@@ -6,7 +6,6 @@
 //! port, with or without the Lease. It reads the signing authority from the API server for each request.
 
 use std::{
-    convert::Infallible,
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -194,7 +193,7 @@ async fn not_found() -> ErrorResponse {
     ErrorResponse::new(StatusCode::NOT_FOUND, "there is only POST /sign here")
 }
 
-async fn sign(Shared(signer): Shared<Arc<Signer>>, request: Request) -> Result<Response, Infallible> {
+async fn sign(Shared(signer): Shared<Arc<Signer>>, request: Request) -> Result<Response, !> {
     Ok(match signer.handle(request).await {
         Ok(certificate) => {
             metrics::counter!("dynamo_operator_signed_total", "outcome" => "signed").increment(1);

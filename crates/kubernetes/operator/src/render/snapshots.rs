@@ -43,7 +43,7 @@ fn clusters_are_rendered_as_they_are_kept() {
             kept == text,
             "{} is not as {name} is rendered now (first at line {}): look at the difference that DYNAMO_RENDER=1 makes",
             file.display(),
-            differs.map_or(kept.lines().count().min(text.lines().count()), |line| line) + 1,
+            differs.unwrap_or(kept.lines().count().min(text.lines().count())) + 1,
         );
     }
     let kept: BTreeSet<_> = fs::read_dir(folder()).unwrap().map(|entry| entry.unwrap().path()).collect();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::body::Body;
 use bytes::Bytes;
 use dynamo_dynamodb_server::whole_json;
+use lz4_flex::block::{compress_prepend_size, decompress_size_prepended};
 
 use crate::net::{
     budget::{Pool, Reservation},
@@ -31,7 +32,7 @@ impl Packed {
             packed.checksum.update(&chunk);
             for block in chunk.chunks(BLOCK_BYTES) {
                 // A copy, because the compressor's vector has room for the worst case.
-                let compressed = lz4_flex::compress_prepend_size(block);
+                let compressed = compress_prepend_size(block);
                 packed.blocks.push(compressed[..].into());
             }
         }
@@ -42,7 +43,7 @@ impl Packed {
     pub fn into_body(self, reservation: Reservation, pool: &Pool, transfer: Duration) -> Body {
         drop(reservation);
         let debt = pool.owe(2 * BLOCK_BYTES + self.blocks.iter().map(|block| block.len()).sum::<usize>());
-        let unpack = |block: Box<[u8]>| lz4_flex::decompress_size_prepended(&block).expect("it was packed here").into();
+        let unpack = |block: Box<[u8]>| decompress_size_prepended(&block).expect("it was packed here").into();
         expiring::body(self.blocks.into_iter().map(unpack), debt, ClientTimeout::Total(transfer))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! HTTP/1.1 reaches only this API. With TLS, many clients choose HTTP/2, so the gRPC server routes to it too.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use axum::{body::Body, routing::any};
 use bytes::Bytes;
@@ -62,7 +62,7 @@ impl HttpApi {
                 if self.node.demotion.ends_connection(opened) {
                     response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
                 }
-                Ok::<_, Infallible>(response)
+                Ok::<_, !>(response)
             })
         });
         let buffer_bytes = HEAD_BYTES + 3 * self.node.limits.key_bytes;

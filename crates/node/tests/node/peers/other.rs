@@ -156,7 +156,7 @@ impl Other {
 
 /// Counts down. Returns whether the count was above 0.
 fn is_one_of(many: &AtomicU32) -> bool {
-    many.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+    many.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
 }
 
 /// Receives the messages of one connection.

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use crate::{Availability, Host, NodeContext, Observation, PeerStatus};
 
 /// The nodes for a request: the replicas first, then the fallbacks.
-pub(crate) type Candidates = SmallVec<[Candidate; 8]>;
+pub(crate) type Candidates = SmallVec<Candidate, 8>;
 
 /// The latency of a node that is only asked for want of others.
 pub(crate) const LAST_RESORT_US: u32 = u32::MAX;

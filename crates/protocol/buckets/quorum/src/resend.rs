@@ -49,8 +49,8 @@ impl Resend {
     }
 }
 
-fn sorted(replicas: &[NodeId]) -> SmallVec<[NodeId; 4]> {
-    let mut sorted: SmallVec<[NodeId; 4]> = replicas.into();
+fn sorted(replicas: &[NodeId]) -> SmallVec<NodeId, 4> {
+    let mut sorted: SmallVec<NodeId, 4> = replicas.into();
     sorted.sort();
     sorted
 }

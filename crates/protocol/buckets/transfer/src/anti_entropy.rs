@@ -59,7 +59,7 @@ pub enum ScheduleEffect {
 }
 
 /// Effects in the order in which to carry them out.
-pub type ScheduleEffects = SmallVec<[ScheduleEffect; 2]>;
+pub type ScheduleEffects = SmallVec<ScheduleEffect, 2>;
 
 /// An exponential back-off after failures.
 #[derive(Clone, Copy, Default, Debug)]

@@ -117,7 +117,7 @@ pub enum ComparisonEffect {
 }
 
 /// Effects in the order in which to carry them out.
-pub type ComparisonEffects = SmallVec<[ComparisonEffect; 4]>;
+pub type ComparisonEffects = SmallVec<ComparisonEffect, 4>;
 
 /// The result of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -107,7 +107,7 @@ pub enum Effect {
 }
 
 /// Effects in the order in which to carry them out.
-pub type Effects = SmallVec<[Effect; 4]>;
+pub type Effects = SmallVec<Effect, 4>;
 
 /// What was done so far, for people and metrics.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

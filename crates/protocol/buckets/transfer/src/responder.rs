@@ -106,7 +106,7 @@ pub enum ResponderEffect {
 }
 
 /// Effects in the order in which to carry them out.
-pub type ResponderEffects = SmallVec<[ResponderEffect; 2]>;
+pub type ResponderEffects = SmallVec<ResponderEffect, 2>;
 
 /// A request that waits for the store.
 #[derive(Debug)]

@@ -30,17 +30,10 @@ const LINEAR_SEARCH_MAX: usize = 8;
 /// other.insert(dot(1, 3));
 /// assert!(other.covers(&dot(1, 3)) && !other.covers(&dot(1, 2)));
 /// ```
-#[derive(Debug, PartialEq, Eq, Default, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Hash)]
 pub struct Causality {
-    pub(crate) vector: SmallVec<[(Actor, u64); 4]>,
-    pub(crate) detached: SmallVec<[Dot; 1]>,
-}
-
-impl Clone for Causality {
-    /// Copies each list as a whole. `SmallVec::clone` goes item by item.
-    fn clone(&self) -> Self {
-        Self { vector: SmallVec::from_slice(&self.vector), detached: SmallVec::from_slice(&self.detached) }
-    }
+    pub(crate) vector: SmallVec<(Actor, u64), 4>,
+    pub(crate) detached: SmallVec<Dot, 1>,
 }
 
 impl Causality {

@@ -73,7 +73,7 @@ pub enum Relation {
 pub struct SiblingSet {
     pub(crate) causality: Causality,
     /// Sorted by dot.
-    pub(crate) siblings: SmallVec<[Sibling; 1]>,
+    pub(crate) siblings: SmallVec<Sibling, 1>,
 }
 
 impl SiblingSet {
@@ -98,8 +98,8 @@ impl SiblingSet {
     }
 
     /// The live values in the order of their dots. Byte-identical values (from a retried write) count once.
-    pub fn values(&self) -> SmallVec<[&Bytes; 2]> {
-        let mut values: SmallVec<[&Bytes; 2]> = SmallVec::new();
+    pub fn values(&self) -> SmallVec<&Bytes, 2> {
+        let mut values: SmallVec<&Bytes, 2> = SmallVec::new();
         for sibling in &self.siblings {
             if let Payload::Value(value) = &sibling.payload
                 && !values.contains(&value)

@@ -39,7 +39,7 @@ pub enum Effect {
 }
 
 /// Effects in the order in which to carry them out.
-pub type Effects = SmallVec<[Effect; 2]>;
+pub type Effects = SmallVec<Effect, 2>;
 
 /// How an exchange ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -24,7 +24,7 @@ pub enum ResponderEffect {
 }
 
 /// Effects in the order in which to carry them out.
-pub type ResponderEffects = SmallVec<[ResponderEffect; 1]>;
+pub type ResponderEffects = SmallVec<ResponderEffect, 1>;
 
 /// A request about pages that is being worked on.
 #[derive(Debug)]

@@ -179,7 +179,7 @@ impl Ring {
     ///
     /// # Panics
     /// As [`Ring::walk_ids`].
-    pub fn preference_list(&self, partition: Partition) -> SmallVec<[NodeId; 8]> {
+    pub fn preference_list(&self, partition: Partition) -> SmallVec<NodeId, 8> {
         self.walk(partition).take(self.replicas()).map(|member| member.id).collect()
     }
 

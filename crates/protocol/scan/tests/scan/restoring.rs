@@ -94,7 +94,8 @@ impl Scene {
         let (vacancy, requests) = Vacancy::new(keys, &self.cluster)?;
         let ask = |(to, request)| {
             let node = (0..3).find(|node| self.id(*node) == to).expect("only replicas are asked");
-            (to, Some(self.ask(node, request, |_| {}).0).filter(|_| silent != Some(node)))
+            let (answer, ..) = self.ask(node, request, |_| {});
+            (to, (silent != Some(node)).then_some(answer))
         };
         Some(vacancy.vacant(&Vec::from_iter(requests.into_iter().map(ask))))
     }

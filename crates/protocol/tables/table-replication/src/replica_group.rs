@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 
 use crate::message::Status;
 
-pub(crate) type Nodes = SmallVec<[NodeId; 8]>;
+pub(crate) type Nodes = SmallVec<NodeId, 8>;
 
 /// How a replica that agrees counts in a quorum (TABLES.md, "Replication", rule 8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

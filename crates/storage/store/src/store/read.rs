@@ -16,7 +16,7 @@ pub enum Read {
         key: RecordKey,
         /// The nodes whose hints are merged into the response, if this node is no replica of the key. The node's own
         /// record is always read, too.
-        hints: SmallVec<[NodeId; 2]>,
+        hints: SmallVec<NodeId, 2>,
         /// The mode in which the states are merged.
         mode: Mode,
         /// As in [`Op::Write`](super::Op::Write). `u64::MAX` if this node is not asked as a replica.

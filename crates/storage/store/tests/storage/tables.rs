@@ -14,7 +14,7 @@ use dynamo_store::{
 };
 use dynamo_test_long::long;
 use dynamo_version::SiblingSet;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use crate::support::{Notifier, end_of, in_memory, on_both, open, run, small, submit};
 

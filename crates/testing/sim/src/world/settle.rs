@@ -202,7 +202,7 @@ impl World {
     }
 
     /// What each replica of a key has.
-    pub fn replicas(&self, key: u16) -> SmallVec<[Replica; 3]> {
+    pub fn replicas(&self, key: u16) -> SmallVec<Replica, 3> {
         let shape = &self.kernel.shape;
         let storage_key = shape.key(key).record.as_bytes();
         let state = |node: u8| {

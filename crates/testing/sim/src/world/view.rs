@@ -11,7 +11,7 @@ use super::index_of;
 pub struct View {
     pub version: u64,
     pub ring_config: Arc<RingConfig>,
-    walks: Vec<SmallVec<[u8; 8]>>,
+    walks: Vec<SmallVec<u8, 8>>,
 }
 
 impl View {

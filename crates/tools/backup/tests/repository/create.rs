@@ -7,7 +7,7 @@ use dynamo_wire::{
     fingerprint,
     v1::{Bucket, Coverage, PossibleLoss, Record},
 };
-use rand::{Rng, RngCore, SeedableRng, rngs::StdRng};
+use rand::{Rng, RngExt, SeedableRng, rngs::StdRng};
 
 use crate::{
     assert_refused,

@@ -4,7 +4,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use dynamo_backup::{CreateOptions, Error, RestoreOptions, Selection, State, Winner};
 use dynamo_test_long::long;
 use parking_lot::Mutex;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use crate::{
     cluster::{Memory, table},

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dynamo_backup::{Counts, CreateOptions, Selection, Winner};
 use dynamo_test_long::long;
 use dynamo_wire::v1::{Bucket, Record};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use crate::{
     cluster::{Content, Memory, bucket, table},

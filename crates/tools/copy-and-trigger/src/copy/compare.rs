@@ -4,8 +4,6 @@
 //! A key that was refreshed meanwhile may differ in the two scans, and is equal afterwards. Any other difference has
 //! no cause in the stream. Such a key is refreshed, and then the table is compared again.
 
-use std::convert::Infallible;
-
 use dynamo_dynamodb_client::{
     BATCH_ITEMS, Error, Result,
     host::{POLL_MS, unless},
@@ -64,7 +62,7 @@ fn is_needed(table: &TableCopy<'_>) -> bool {
 
 /// Compares the tables that need it, one at a time. The quiet seconds before a cut are enough to compare small tables,
 /// too. That finds what no stream of the source shows, such as another writer at the target.
-pub(super) async fn keep_compared(Move { run, tables }: &Move<'_>) -> Result<Infallible> {
+pub(super) async fn keep_compared(Move { run, tables }: &Move<'_>) -> Result<!> {
     let mut is_wanted = vec![run.settings.goal == Goal::Finish; tables.len()];
     loop {
         let Some(next) =

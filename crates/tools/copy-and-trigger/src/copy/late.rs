@@ -5,7 +5,7 @@
 //! the other keys, the way back remembers what it has left there, and checks that before each write and after each
 //! record. A late write does no harm once both tables have the same item.
 
-use std::{cell::Cell, convert::Infallible, future::pending};
+use std::{cell::Cell, future::pending};
 
 use dynamo_dynamodb_client::{
     BATCH_ITEMS, Error, Result,
@@ -169,7 +169,7 @@ impl<'a> LateWrites<'a> {
     }
 
     /// Runs beside a way back, and ends it at a late write.
-    pub async fn watch(&self, table: &TableCopy<'_>) -> Result<Infallible> {
+    pub async fn watch(&self, table: &TableCopy<'_>) -> Result<!> {
         let judge = async {
             let mut search = Search::Thorough;
             loop {
@@ -200,7 +200,7 @@ impl<'a> LateWrites<'a> {
         }
     }
 
-    async fn read(&self, table: &TableCopy<'_>) -> Result<Infallible> {
+    async fn read(&self, table: &TableCopy<'_>) -> Result<!> {
         let TableAt { end, table: name } = &self.old;
         let why = loop {
             match self.reader.run(Start::Oldest, |shard| self.read_shard(table, shard)).await {

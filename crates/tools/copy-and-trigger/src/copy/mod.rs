@@ -36,7 +36,7 @@ mod table;
 mod transfer;
 mod writer;
 
-use std::{convert::Infallible, future::pending, rc::Rc};
+use std::{future::pending, rc::Rc};
 
 use dynamo_dynamodb_client::{
     Error, Result,
@@ -208,7 +208,7 @@ impl Move<'_> {
         beside(compare::keep_compared(self), reach).await
     }
 
-    async fn keep_saved(&self) -> Result<Infallible> {
+    async fn keep_saved(&self) -> Result<!> {
         loop {
             self.run.host.sleep(SAVING_MS).await;
             self.save()?;
@@ -237,7 +237,7 @@ impl Move<'_> {
 
 /// The result of some work, unless the background work that it needs fails first.
 fn beside<'a, T: 'a>(
-    background: impl Future<Output = Result<Infallible>> + 'a,
+    background: impl Future<Output = Result<!>> + 'a,
     work: impl Future<Output = Result<T>> + 'a,
 ) -> LocalBoxFuture<'a, Result<T>> {
     race(background.map(|Err(error)| Err(error)), work)

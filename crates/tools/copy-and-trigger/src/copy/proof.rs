@@ -4,8 +4,6 @@
 //! The user has stopped the writers before the run began. So all that begins in this run begins after the last write,
 //! and no clock is compared. A write or a gap that shows up anyway voids the proof.
 
-use std::convert::Infallible;
-
 use dynamo_dynamodb_client::{
     Error, Result, Rule,
     host::POLL_MS,
@@ -170,7 +168,7 @@ async fn close_stream(table: &TableCopy<'_>) -> Result<()> {
 }
 
 /// Fails when the writers have had their time to stop, and a table still gets writes.
-async fn refuse_live_writers(Move { run, tables }: &Move<'_>) -> Result<Infallible> {
+async fn refuse_live_writers(Move { run, tables }: &Move<'_>) -> Result<!> {
     let host = &run.host;
     let mut since_ms = host.now_ms();
     loop {

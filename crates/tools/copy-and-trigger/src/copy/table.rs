@@ -2,7 +2,6 @@
 
 use std::{
     cell::{Cell, Ref, RefCell},
-    convert::Infallible,
     future::pending,
 };
 
@@ -219,7 +218,7 @@ impl<'a> TableCopy<'a> {
     }
 
     /// Follows the stream, and refreshes its keys once the scan has ended.
-    pub(super) async fn keep_up(&self) -> Result<Infallible> {
+    pub(super) async fn keep_up(&self) -> Result<!> {
         let watch = async {
             match &self.late_writes {
                 Some(late_writes) => late_writes.watch(self).await,
@@ -282,7 +281,7 @@ impl<'a> TableCopy<'a> {
         }
     }
 
-    async fn follow(&self) -> Result<Infallible> {
+    async fn follow(&self) -> Result<!> {
         loop {
             let stream = race(self.until_stream_is_replaced(), self.until_stream_ends()).await?;
             self.reader.as_ref().expect("only a stream that is read can end").switch_to(&stream);

@@ -3,7 +3,7 @@
 //! Keys wait in *rounds*. New ones join the open round, and only closed rounds are refreshed, one after the other. So
 //! no two writes of one key are under way at once, and a key that changes during its refresh is read again.
 
-use std::{cell::Cell, convert::Infallible};
+use std::cell::Cell;
 
 use dynamo_dynamodb_client::{
     BATCH_ITEMS, Result, Rule,
@@ -118,7 +118,7 @@ pub(super) async fn scan(table: &TableCopy<'_>) -> Result<()> {
 }
 
 /// Refreshes round after round. It begins after the scan, whose writes may be older.
-pub(super) async fn refresh(table: &TableCopy<'_>) -> Result<Infallible> {
+pub(super) async fn refresh(table: &TableCopy<'_>) -> Result<!> {
     let queue = &table.queue;
     queue.host.until(|| table.is_scanned()).await;
     queue.host.sleep_until(queue.settled_ms).await;

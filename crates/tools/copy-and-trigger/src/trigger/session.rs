@@ -2,7 +2,6 @@
 
 use std::{
     cell::{Cell, RefCell},
-    convert::Infallible,
     future::pending,
 };
 
@@ -107,7 +106,7 @@ impl<'a> Session<'a> {
         Err(error)
     }
 
-    fn work(&self) -> LocalBoxFuture<'_, Result<Infallible>> {
+    fn work(&self) -> LocalBoxFuture<'_, Result<!>> {
         let keep_state = async {
             let failed = race(self.keep_lease(), self.count_dead_letters()).await;
             self.finish_calls().await;
@@ -194,7 +193,7 @@ impl<'a> Session<'a> {
     }
 
     /// Stores the position when it has moved, and in time to keep the lease.
-    async fn keep_lease(&self) -> Result<Infallible> {
+    async fn keep_lease(&self) -> Result<!> {
         let Trigger { host, problems, settings, handler, .. } = self.trigger;
         let mut saved: Option<Bookmark> = None;
         let mut is_announced = false;
@@ -221,7 +220,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    async fn count_dead_letters(&self) -> Result<Infallible> {
+    async fn count_dead_letters(&self) -> Result<!> {
         loop {
             self.dead_letters.set(self.store.count_dead_letters().await?);
             self.trigger.host.sleep(COUNTING_MS).await;
@@ -229,7 +228,7 @@ impl<'a> Session<'a> {
     }
 
     /// Reads the position's stream to its end, and then the table's next one.
-    async fn deliver(&self) -> Result<Infallible> {
+    async fn deliver(&self) -> Result<!> {
         let Trigger { host, problems, settings, .. } = self.trigger;
         let mut start = self.start;
         loop {

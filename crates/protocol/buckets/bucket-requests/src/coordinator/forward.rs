@@ -19,9 +19,9 @@ use crate::{Host, Observation, Refused, client::forwarded_response, preference_l
 /// A write that a replica coordinates for this node.
 pub(super) struct Forward {
     /// The replica that has the write now, followed by those to try next.
-    replicas: SmallVec<[NodeId; 4]>,
+    replicas: SmallVec<NodeId, 4>,
     /// Replicas that have reported a full disk.
-    full: SmallVec<[NodeId; 4]>,
+    full: SmallVec<NodeId, 4>,
     pub deadline_us: u64,
 }
 
@@ -34,7 +34,7 @@ impl Forward {
     /// The replicas are tried in the order of the preference list, those in this node's zone first and suspects last.
     pub fn new(candidates: &[Candidate], host: &mut impl Host) -> Self {
         host.observe(Observation::Forwarded);
-        let mut replicas: SmallVec<[&Candidate; 4]> =
+        let mut replicas: SmallVec<&Candidate, 4> =
             candidates.iter().filter(|replica| can_coordinate(replica)).collect();
         // `false` sorts first, and the sort is stable.
         replicas.sort_by_key(|replica| {

@@ -62,7 +62,7 @@ struct GetAttempt {
     epoch: u64,
     began_us: u64,
     /// Replicas that refused because they are being filled. The error names them.
-    filling: SmallVec<[NodeId; 2]>,
+    filling: SmallVec<NodeId, 2>,
     /// The size of the different states that have come in.
     held_bytes: usize,
     /// The digest of the last of them.

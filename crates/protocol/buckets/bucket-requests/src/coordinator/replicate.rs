@@ -61,7 +61,7 @@ pub(super) struct Replication {
     quorum: Put,
     /// The epoch under which the write was last sent, and the key's replicas in it.
     epoch: u64,
-    replicas: SmallVec<[NodeId; 4]>,
+    replicas: SmallVec<NodeId, 4>,
     began_us: u64,
     deletes: bool,
     /// Empty while the stage is [`Stage::Minting`].
@@ -423,6 +423,6 @@ pub(super) fn put_settings(
     })
 }
 
-fn replicas(candidates: &[Candidate]) -> SmallVec<[NodeId; 4]> {
+fn replicas(candidates: &[Candidate]) -> SmallVec<NodeId, 4> {
     candidates.iter().filter(|candidate| candidate.replica).map(|candidate| candidate.node).collect()
 }

@@ -79,7 +79,7 @@ pub(super) enum Next {
     /// The write has no version, and begins again once there is memory for it.
     AwaitMemory,
     /// No replica took the forwarded write. These replicas have reported a full disk.
-    CoordinateHere { full: SmallVec<[NodeId; 4]> },
+    CoordinateHere { full: SmallVec<NodeId, 4> },
 }
 
 impl Write {

@@ -14,7 +14,7 @@ pub(super) struct Join {
     /// The same, decoded. None until states differed.
     decoded: Option<Box<SiblingSet>>,
     /// Digests of the states in the join, and of the join itself.
-    digests: SmallVec<[u64; 4]>,
+    digests: SmallVec<u64, 4>,
 }
 
 /// What happened to a state.

@@ -73,7 +73,7 @@ pub enum GetEffect {
 }
 
 /// Effects in the order in which to carry them out. Up to 8 are kept without an allocation.
-pub type GetEffects = SmallVec<[GetEffect; 8]>;
+pub type GetEffects = SmallVec<GetEffect, 8>;
 
 /// The digest of a key that was never written.
 const NEVER_WRITTEN: u64 = 0;
@@ -124,7 +124,7 @@ const NEVER_WRITTEN: u64 = 0;
 pub struct Get {
     /// In the order of asking, each node once: the coordinator if it is a replica, then replicas by speed, then
     /// fallbacks in walk order.
-    peers: SmallVec<[Peer; 16]>,
+    peers: SmallVec<Peer, 16>,
     /// How many of the first peers may be asked as a hedge: the usable replicas, and the fallbacks that replace absent
     /// ones. A replica that is merely slow is not replaced by a fallback that knows nothing of the key.
     hedgeable: u8,

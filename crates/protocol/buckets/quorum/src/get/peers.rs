@@ -41,7 +41,7 @@ impl Peer {
 impl Get {
     /// Fills `peers` from the ring's walk, in the order in which they are to be asked.
     pub(super) fn select_peers(&mut self, me: NodeId, candidates: &[Candidate]) {
-        let mut replicas: SmallVec<[&Candidate; 16]> = SmallVec::new();
+        let mut replicas: SmallVec<&Candidate, 16> = SmallVec::new();
         for candidate in candidates.iter().filter(|candidate| candidate.replica) {
             if replicas.iter().all(|known| known.node != candidate.node) {
                 replicas.push(candidate);

@@ -59,7 +59,7 @@ pub enum PutEffect {
 }
 
 /// Effects in the order in which to carry them out. Up to 8 are kept without an allocation.
-pub type PutEffects = SmallVec<[PutEffect; 8]>;
+pub type PutEffects = SmallVec<PutEffect, 8>;
 
 /// One write (§4.5, 4.6).
 ///
@@ -105,7 +105,7 @@ pub type PutEffects = SmallVec<[PutEffect; 8]>;
 pub struct Put {
     /// The replicas in walk order, then the coordinator if it writes a copy and is no replica, then the usable
     /// fallbacks in walk order. Each node once.
-    targets: SmallVec<[Target; 16]>,
+    targets: SmallVec<Target, 16>,
     deadline: u64,
     replica_timeout: u64,
     refusals: Refusals,

@@ -34,7 +34,7 @@ struct Trim<S> {
 impl<S: TableSchema> Work<'_, S> {
     /// The trimming loop. It never ends.
     pub async fn trim(&self) {
-        for pass in 0.. {
+        for pass in 0..u64::MAX {
             self.backend.sleep(EVERY_MS).await;
             if self.delivery.state.lock().feeds.is_empty() {
                 continue;

@@ -121,7 +121,7 @@ impl Leader {
 
     /// The highest number that a majority of the replicas has reached.
     fn reached(&self, own: u64, of: impl Fn(&Progress) -> Option<u64>) -> Option<u64> {
-        let mut numbers: SmallVec<[u64; 8]> = self.other_replicas().filter_map(of).chain([own]).collect();
+        let mut numbers: SmallVec<u64, 8> = self.other_replicas().filter_map(of).chain([own]).collect();
         numbers.sort_unstable();
         numbers.iter().rev().nth(self.group.majority() - 1).copied()
     }

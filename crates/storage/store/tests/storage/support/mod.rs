@@ -152,7 +152,7 @@ pub fn fence(partitions: &[Partition], epoch: u64) -> Op {
 }
 
 pub fn request(key: RecordKey, hints: &[NodeId]) -> Read {
-    Read::State { key, hints: SmallVec::from_slice(hints), mode: Mode::Siblings, epoch: 0, digest_only: false }
+    Read::State { key, hints: SmallVec::from(hints), mode: Mode::Siblings, epoch: 0, digest_only: false }
 }
 
 /// Reads a record from the store, and checks that the response from memory is the same.

@@ -22,11 +22,11 @@ use crate::{
 pub struct Notes {
     pub about: About,
     /// As in the response to a client.
-    pub covered: SmallVec<[WriteId; 1]>,
+    pub covered: SmallVec<WriteId, 1>,
     /// Only in a known-bad variant: the state that a fetch has found.
     pub found: Option<Box<SiblingSet>>,
     /// The nodes that the present attempt of a write was sent to.
-    sent: SmallVec<[u8; 8]>,
+    sent: SmallVec<u8, 8>,
     /// Whether the write was sent again.
     pub is_resent: bool,
     /// Whether the write no longer needs this node as a replica: a fallback has its place, or the attempt has failed.

@@ -1,6 +1,6 @@
 //! The faults, and how each is made. They are the same for each store.
 
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{future::pending, time::Duration};
 
 use anyhow::Result;
 use clap::{ValueEnum, value_parser};
@@ -97,13 +97,7 @@ impl Fault {
 
     /// Makes the fault, and keeps it up until the future is dropped and the machines are healed. A cut link is that
     /// between `sick` and the next node.
-    pub async fn inflict(
-        self,
-        severity: &Severity,
-        machines: &Machines,
-        store: &Contender,
-        sick: usize,
-    ) -> Result<Infallible> {
+    pub async fn inflict(self, severity: &Severity, machines: &Machines, store: &Contender, sick: usize) -> Result<!> {
         let slow_syncs = |ms| Speed::SlowSyncs(Duration::from_millis(ms));
         let next = (sick + 1) % NODES;
         match self {
@@ -132,7 +126,7 @@ impl Fault {
     }
 }
 
-async fn flap(pid: u32, half_period: Duration) -> Result<Infallible> {
+async fn flap(pid: u32, half_period: Duration) -> Result<!> {
     loop {
         let paused = Paused::pause(pid)?;
         sleep(half_period).await;

@@ -1,6 +1,7 @@
 //! The suite `clients`: the Kinesis Client Library, OpenTofu, Vault and Airflow, against real local clusters.
 //!
-//! The first run installs them under `~/.cache`, which needs Java 17, Maven and micromamba.
+//! The first run installs them under `~/.cache`, which needs Java 25, Maven and micromamba. Airflow has no release
+//! for Python 3.15, so `.python-version` in this folder names 3.14.
 
 use std::{
     fs,

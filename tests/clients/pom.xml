@@ -3,6 +3,9 @@
   <groupId>test</groupId>
   <artifactId>consumer</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>com.amazonaws</groupId>

@@ -8,7 +8,7 @@ use dynamo_dynamodb_server::{
 };
 use dynamo_test_cluster::{
     released::api::Api,
-    sdk::{cluster, ok, python_with},
+    sdk::{cluster, ok, python},
 };
 use serde_json::{Value, json};
 
@@ -75,8 +75,7 @@ impl Leaf<'_> {
 
 #[test]
 fn each_field_of_the_newest_sdk_is_obeyed_or_refused_or_listed_as_harmless() {
-    let python = python_with("tests/sdk/model-requirements.txt");
-    let models: Vec<Value> = serde_json::from_str(&ok(Command::new(python).args(["-c", PRINT_MODELS]))).unwrap();
+    let models: Vec<Value> = serde_json::from_str(&ok(Command::new(python()).args(["-c", PRINT_MODELS]))).unwrap();
     let cluster = cluster(1, &[]);
     let api = Api::of_cluster(&cluster);
     let mut faults = Vec::new();

@@ -10,12 +10,22 @@ runs:
   steps:
     - uses: actions/setup-go@v5
       with:
-        go-version: stable
+        go-version: "1.27"
         cache: false
+    - uses: actions/setup-python@v6
+      with:
+        python-version: "3.15"
+    - uses: actions/setup-node@v5
+      with:
+        node-version: 26
+    - uses: actions/setup-java@v5
+      with:
+        distribution: temurin
+        java-version: 25
     - uses: mamba-org/setup-micromamba@v2
     - shell: bash
       run: |
-        rustup toolchain install 1.95 --component clippy,rustfmt && rustup default 1.95
+        rustup toolchain install 1.100 --component clippy,rustfmt && rustup default 1.100
         sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring
     - shell: bash
       run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ inputs.arguments }}

@@ -24,7 +24,7 @@ import software.amazon.kinesis.processor.RecordProcessorCheckpointer;
 public final class Consumer implements DynamoDBStreamsShardRecordProcessor {
     private Consumer() {}
 
-    public static void main(String[] arguments) {
+    static void main(String[] arguments) {
         var endpoint = URI.create(arguments[1]);
         var streams = new AmazonDynamoDBStreamsAdapterClient(
                 DynamoDbStreamsClient.builder().endpointOverride(endpoint).build(), Region.US_EAST_1);
@@ -47,7 +47,7 @@ public final class Consumer implements DynamoDBStreamsShardRecordProcessor {
     @Override
     public void processRecords(DynamoDBStreamsProcessRecordsInput input) {
         for (var record : input.records()) {
-            System.out.println(record.getRecord().eventName() + " " + record.getRecord().dynamodb().keys());
+            IO.println(record.getRecord().eventName() + " " + record.getRecord().dynamodb().keys());
         }
         checkpoint(input.checkpointer());
     }

@@ -9,7 +9,7 @@ use dynamo_wire::v1::{
     admin_client::AdminClient, batch_get_response, batch_put_response, kv_client::KvClient,
     records_client::RecordsClient, session_request::Request,
 };
-use rand::{RngCore, SeedableRng, rngs::StdRng};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
 use super::listeners::{Listeners, Reply, failed};

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use dynamo_client::{Client, Error, Put};
 use dynamo_history::WriteId;
 use dynamo_load_generator::workload::for_each_key;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tokio::{runtime::Runtime, task::JoinHandle};
 
 use crate::{

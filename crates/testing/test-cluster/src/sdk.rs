@@ -88,13 +88,19 @@ pub fn python() -> PathBuf {
     python_with("tests/sdk/requirements.txt")
 }
 
-/// The same with another file of the repository.
+/// The same with another file of the repository. A `.python-version` beside that file chooses the interpreter.
 pub fn python_with(requirements: &str) -> PathBuf {
-    let requirements = &fs::read_to_string(repository(requirements)).unwrap();
+    let file = repository(requirements);
+    let python = |arguments: &[&str]| {
+        let mut command = Command::new("python3");
+        command.args(arguments).current_dir(file.parent().unwrap());
+        command
+    };
+    let requirements = &fs::read_to_string(&file).unwrap();
     // A virtual environment works only with the interpreter that made it.
-    let interpreter = ok(Command::new("python3").arg("-VV"));
+    let interpreter = ok(&mut python(&["-VV"]));
     let folder = installed("python", &(interpreter + requirements), |folder| {
-        run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
+        run(python(&["-m", "venv"]).arg(folder))?;
         fs::write(folder.join("requirements.txt"), requirements).unwrap();
         let install = ["install", "--quiet", "--no-compile", "--disable-pip-version-check", "-r", "requirements.txt"];
         run(Command::new(folder.join("bin/pip")).args(install).current_dir(folder))?;

@@ -33,7 +33,7 @@ pub fn minio() -> PathBuf {
 
 /// The script of Azurite's blob server, which `.ci/clouds` installs.
 pub fn azurite() -> PathBuf {
-    find("azurite-blob", &[cache("dynamo-clouds/azurite-3.35.0/node_modules/.bin")], "clouds")
+    find("azurite-blob", &[cache("dynamo-clouds/azurite-3.38.0/node_modules/.bin")], "clouds")
 }
 
 /// The emulator of Google Cloud Storage that `.ci/clouds` installs.

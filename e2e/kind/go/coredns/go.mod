@@ -1,6 +1,6 @@
 module dynamo-k8s/e2e/kind/coredns
 
-go 1.24.0
+go 1.27.0
 
 require github.com/coredns/coredns v1.12.4
 

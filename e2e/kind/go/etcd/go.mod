@@ -1,6 +1,6 @@
 module dynamo-k8s/e2e/kind/etcd
 
-go 1.24.0
+go 1.27.0
 
 require go.etcd.io/etcd/server/v3 v3.6.6
 

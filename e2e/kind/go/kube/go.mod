@@ -1,6 +1,6 @@
 module dynamo-k8s/e2e/kind/kube
 
-go 1.24.0
+go 1.27.0
 
 require k8s.io/kubernetes v1.34.3
 

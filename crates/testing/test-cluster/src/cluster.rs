@@ -23,9 +23,9 @@ const START_ATTEMPTS: u32 = 20;
 
 /// The path of the `dynamo` that cargo has built with this test.
 pub fn dynamo() -> &'static str {
-    static PATH: LazyLock<PathBuf> =
-        LazyLock::new(|| env::current_exe().unwrap().parent().unwrap().with_file_name("dynamo"));
-    PATH.to_str().unwrap()
+    static PATH: LazyLock<String> =
+        LazyLock::new(|| env::var("CARGO_BIN_EXE_dynamo").expect("cargo runs this as a test of dynamo-cli"));
+    &PATH
 }
 
 /// A running cluster.

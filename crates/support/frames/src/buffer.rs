@@ -163,8 +163,8 @@ mod tests {
         let mut bytes = BytesMut::new();
         put(&vec![1u8; 100], &mut bytes);
         let mut received = ReceiveBuffer { bytes };
-        let before = received.bytes.as_ptr();
+        let buffer = received.bytes.as_ptr_range();
         let Some(Frame::Message(message)) = received.next(1000).unwrap() else { panic!("there is one") };
-        assert!(message.as_ptr() < before || message.as_ptr() > before.wrapping_add(200));
+        assert!(!buffer.contains(&message.as_ptr()));
     }
 }

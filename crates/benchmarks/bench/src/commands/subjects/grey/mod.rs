@@ -86,8 +86,8 @@ pub struct Flags {
     /// What a healthy node may use of one core [default: a quarter of all cores]
     #[arg(long, value_name = "PERCENT", value_parser = at_least(10))]
     node_cpu: Option<u64>,
-    /// The size of each node's disk
-    #[arg(long, default_value_t = 4, value_name = "GIB", value_parser = at_least(1))]
+    /// The size of each node's disk. `large-items` writes several GiB
+    #[arg(long, default_value_t = 16, value_name = "GIB", value_parser = at_least(1))]
     disk_gib: u64,
     /// Which member of etcd gets the fault
     #[arg(long, value_enum, default_value = "leader", value_name = "ROLE")]

@@ -95,6 +95,10 @@ impl Host for MaintenanceHost {
         open.map(|peer| peer.id).collect()
     }
 
+    fn demoted(&self) -> BTreeSet<NodeId> {
+        self.membership.verdict().borrow().demoted().collect()
+    }
+
     fn send(&mut self, to: NodeId, call: u64, request: &MaintenanceRequest) -> Result<(), Unsent> {
         let view = self.node.cluster.view();
         let link = view.link(to, Class::Background).ok_or(Unsent)?;

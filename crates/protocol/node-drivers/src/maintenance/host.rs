@@ -45,6 +45,8 @@ pub trait Host {
     fn is_in_view(&self, node: NodeId) -> bool;
     /// Those of these peers whose background stream is open.
     fn reachable(&self) -> BTreeSet<NodeId>;
+    /// The nodes that are sick and demoted. This node may be one of them.
+    fn demoted(&self) -> BTreeSet<NodeId>;
     /// Queues a request on the background stream, as [`request_to_wire`](super::request_to_wire) encodes it. The
     /// driver itself ends a call that has had no reply for too long.
     ///

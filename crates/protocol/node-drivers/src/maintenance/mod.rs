@@ -103,14 +103,14 @@ impl<ReplyPermit> Driver<ReplyPermit> {
             self.end_call(call, None, host);
         }
 
-        let reachable = host.reachable();
+        let (reachable, demoted) = (host.reachable(), host.demoted());
         let replicas_needed = host.replicas_needed();
         let durable = host.store_status().durable;
         let support = host.with_gossip(|gossip| voter_support(gossip, self.machine.ring_config()));
         self.step(host, |machine, context, effects| {
             machine.on_voter_support(support);
             machine.on_durable(durable);
-            machine.on_reachable(reachable, replicas_needed, context, effects);
+            machine.on_reachable(reachable, &demoted, replicas_needed, context, effects);
             machine.on_time(context, effects);
         });
 

@@ -18,11 +18,13 @@ use crate::{
 /// Decides when this node compares which partition with which replica.
 pub(crate) struct AntiEntropy {
     schedule: Schedule,
+    /// The peers with which this node compares now.
+    partners: BTreeSet<NodeId>,
 }
 
 impl AntiEntropy {
     pub(crate) fn new(me: NodeId, settings: ScheduleSettings, now: u64, random: u64) -> Self {
-        Self { schedule: Schedule::new(me, settings, now, random) }
+        Self { schedule: Schedule::new(me, settings, now, random), partners: BTreeSet::new() }
     }
 
     /// The settled ring has changed, so other replicas have to be equal.
@@ -73,10 +75,14 @@ impl AntiEntropy {
         self.schedule.stalest().map_or(0, |(_, _, since)| now.saturating_sub(since))
     }
 
-    pub(crate) fn on_reachable(&mut self, before: &BTreeSet<NodeId>, after: &BTreeSet<NodeId>) {
-        for id in before.symmetric_difference(after) {
-            self.schedule.set_up(*id, after.contains(id));
+    /// A demoted node is not compared, like one that is down. It misses writes all the time, and hints bring them. So
+    /// comparisons would never end, and would take from the other nodes what their clients need.
+    pub(crate) fn choose_partners(&mut self, me: NodeId, reachable: &BTreeSet<NodeId>, demoted: &BTreeSet<NodeId>) {
+        let partners = if demoted.contains(&me) { BTreeSet::new() } else { reachable - demoted };
+        for id in self.partners.symmetric_difference(&partners) {
+            self.schedule.set_up(*id, partners.contains(id));
         }
+        self.partners = partners;
     }
 
     /// A peer compares a partition with this node.

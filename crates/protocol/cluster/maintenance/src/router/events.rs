@@ -341,16 +341,17 @@ impl Maintenance {
         self.outbox.flush(effects);
     }
 
-    /// Says which nodes answer now, and how many old replicas a step needs: max(R, N - R + 1), the largest over the
-    /// buckets.
+    /// Says which nodes answer now, which are demoted, and how many old replicas a step needs: max(R, N - R + 1), the
+    /// largest over the buckets.
     pub fn on_reachable(
         &mut self,
         reachable: BTreeSet<NodeId>,
+        demoted: &BTreeSet<NodeId>,
         needed: usize,
         context: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
-        self.anti_entropy.on_reachable(self.peers.reachable(), &reachable);
+        self.anti_entropy.choose_partners(self.me, &reachable, demoted);
         self.losses.on_reachable(&reachable);
         self.peers.set_reachable(reachable, needed);
         let mut out = Vec::new();

@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
 
 mod admin;
+mod anti_entropy;
 mod compaction;
 mod messages;
 mod quarantine;

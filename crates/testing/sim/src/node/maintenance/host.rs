@@ -99,6 +99,10 @@ impl Host for MaintenanceHost<'_> {
         peers.filter(|peer| self.node.is_open(index_of(*peer), Class::Background)).collect()
     }
 
+    fn demoted(&self) -> BTreeSet<NodeId> {
+        self.node.verdict().demoted().collect()
+    }
+
     fn send(&mut self, to: NodeId, call: u64, request: &MaintenanceRequest) -> Result<(), Unsent> {
         self.note_request(index_of(to), request);
         self.node.maintenance.forged_votes.on_request(to, call, request, self.kernel.clock_us());

@@ -79,6 +79,10 @@ impl Host for WorldHost<'_> {
         self.world.reachable(self.node)
     }
 
+    fn demoted(&self) -> BTreeSet<NodeId> {
+        self.world.demoted.clone()
+    }
+
     fn send(&mut self, to: NodeId, call: u64, request: &MaintenanceRequest) -> Result<(), Unsent> {
         assert_ne!(to, self.node, "no node has a link to itself: {request:?}");
         let body = request.encode();

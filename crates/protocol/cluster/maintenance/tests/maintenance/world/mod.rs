@@ -165,6 +165,7 @@ pub struct World {
     pub collect_every_us: u64,
     /// Nodes whose disks refuse fences, and how many they refused.
     pub full: BTreeSet<NodeId>,
+    pub demoted: BTreeSet<NodeId>,
     pub fences_refused: usize,
     /// Whether the nodes that propose changes accept a loss.
     pub accept_loss: bool,
@@ -212,6 +213,7 @@ impl World {
             deletes: deletes::Deletes::default(),
             collect_every_us,
             full: BTreeSet::new(),
+            demoted: BTreeSet::new(),
             fences_refused: 0,
             accept_loss: false,
             budget: BUDGET,

@@ -207,21 +207,22 @@ impl Shared {
         if first_replica == 0 { None } else { map.walk(key).nth(first_replica) }
     }
 
-    /// The addresses of all nodes. Nodes that have just failed come last.
+    /// The addresses of all nodes. Nodes that are demoted or have just failed come last.
     pub(crate) fn all_addresses(&self) -> Vec<Arc<str>> {
+        let map = self.map();
         let mut addresses = self.endpoints.clone();
         if self.config.routing == Routing::Coordinator {
-            for address in self.map().addresses() {
+            for address in map.addresses() {
                 if !addresses.contains(address) {
                     addresses.push(address.clone());
                 }
             }
         }
-        addresses.sort_by_cached_key(|address| self.nodes.is_avoided(address));
+        addresses.sort_by_cached_key(|address| (self.nodes.is_avoided(address), map.is_demoted(address)));
         addresses
     }
 
-    /// The same for a call about a partition, whose replicas come first unless they are demoted.
+    /// The same for a call about a partition, whose replicas come first among equals.
     pub(crate) fn nodes_for(self: &Arc<Self>, partition: Option<Partition>) -> Vec<Arc<str>> {
         let map = self.map();
         if map.is_old() {

@@ -31,6 +31,19 @@ async fn the_next_node_is_asked_when_one_is_down_or_not_ready() {
 }
 
 #[tokio::test]
+async fn a_demoted_node_is_asked_last_even_if_it_is_the_first_endpoint() {
+    let cluster = Cluster::start(2).await;
+    for node in &cluster.nodes {
+        let mut described = node.state.description.lock().unwrap();
+        described.as_mut().unwrap().members.iter_mut().for_each(|member| member.demoted = member.name == "node-1");
+    }
+    let client = cluster.client().await;
+    assert_eq!(client.status().await.unwrap().asked, "node-2");
+    cluster.nodes[1].die().await;
+    assert_eq!(client.status().await.unwrap().asked, "node-1");
+}
+
+#[tokio::test]
 async fn nodes_that_are_no_endpoints_are_asked_too_unless_the_server_is_to_choose() {
     let cluster = Cluster::start(2).await;
     let mut config = cluster.config();

@@ -54,9 +54,14 @@ impl Verdict {
         let own_complaints = gossip.info(me).map_or(&[][..], |info| &info.complaints);
         let is_cut = |id| own_complaints.iter().any(|own| own.peer == id && own.symptom == Symptom::Cut);
         let answers = |info: &&NodeInfo| matches!(gossip.state(info.id), PeerState::Up | PeerState::Suspect);
-        let running = members().filter(|info| answers(info) || is_cut(info.id)).collect();
-        let serving = members().filter(answers).filter(|info| info.phase == Phase::Serving).map(|info| info.id);
-        Self::of_members(ring, running, serving.collect())
+        let running = || members().filter(|info| answers(info) || is_cut(info.id));
+        let verdict = |counted_on: &dyn Fn(&&NodeInfo) -> bool| {
+            let serving = running().filter(counted_on).filter(|info| info.phase == Phase::Serving);
+            Self::of_members(ring, running().collect(), serving.map(|info| info.id).collect())
+        };
+        let seen = verdict(&answers);
+        // The others can do without this node, even if it does not reach them all.
+        if seen.sick.iter().any(|sick| sick.id == me) { verdict(&|_| true) } else { seen }
     }
 
     /// The verdict from what the `running` members say. This node can count on those that are `serving`.
@@ -75,8 +80,9 @@ impl Verdict {
 
         let mut verdict = Self::default();
         for (id, evidence) in by_peer {
-            let witnesses = evidence.iter().filter(|evidence| evidence.symptom != Symptom::Cut).count();
-            if 2 * witnesses >= running.len() {
+            // A node that does not reach the member can't say how it works.
+            let cut_off = evidence.iter().filter(|evidence| evidence.symptom == Symptom::Cut).count();
+            if 2 * (evidence.len() - cut_off) >= running.len() - cut_off {
                 verdict.sick.push(SickNode { id, is_demoted: false, evidence });
             } else {
                 let is_about_link = |evidence: &Evidence| !matches!(evidence.symptom, Symptom::SlowDisk(_));

@@ -44,6 +44,13 @@ fn a_cut_demotes_no_node_and_a_disk_is_no_link() {
 }
 
 #[test]
+fn a_cut_link_does_not_hide_that_one_of_its_ends_is_sick() {
+    let complaints = [(0, 1, Symptom::Cut), (1, 0, Symptom::Cut), (2, 0, Symptom::SlowDisk(SLOWNESS))];
+    assert_eq!(Vec::from_iter(verdict(&ring(3, 3), &[], &complaints).demoted()), [NodeId(0)]);
+    assert_eq!(verdict(&ring(5, 3), &[], &complaints).sick, []);
+}
+
+#[test]
 fn a_dead_node_is_not_sick_and_a_sick_one_beside_it_is_needed() {
     let found = verdict(&ring(3, 3), &[2], &[(0, 1, SLOW), (0, 2, SLOW), (1, 2, SLOW)]);
     assert_eq!(Vec::from_iter(found.sick.iter().map(|sick| (sick.id, sick.is_demoted))), [(NodeId(1), false)]);

@@ -35,6 +35,9 @@ const WRITE_BYTES: usize = 8 << 10;
 const DEPOSE_AFTER_US: u64 = 4_000_000;
 /// Timeouts follow the disks up to this time for a sync. With slower disks, no write ends within its deadline.
 const SYNC_MAX_US: u64 = 2_500_000;
+/// A healthy store may stand still for so many syncs. Each of its two trees stops for five when it changes its list of
+/// files, and an operation then needs two.
+const PAUSE_SYNCS: u64 = 16;
 
 /// What does not change while a node runs.
 #[derive(Debug, Clone, Copy)]
@@ -390,7 +393,7 @@ impl Node {
         if oldest != self.oldest_operation.map(|operation| operation.io_id) {
             self.oldest_operation = oldest.map(|io_id| OldestOperation { io_id, since: self.now });
         }
-        let timeout_us = SILENCE_US.max(2 * self.durable_after_us());
+        let timeout_us = SILENCE_US.max(PAUSE_SYNCS * self.advice.usual_disk_us.min(SYNC_MAX_US));
         self.stalled = self.oldest_operation.is_some_and(|operation| self.now >= operation.since + timeout_us);
     }
 

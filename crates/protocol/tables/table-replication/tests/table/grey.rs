@@ -130,12 +130,12 @@ fn a_demoted_replica_leads_if_no_other_can() {
 
 #[test]
 fn a_leader_whose_disk_stands_still_gives_way_only_if_the_others_are_quicker() {
-    for (usual_disk_us, expected) in [(2_000, 1), (2_000_000, 0)] {
+    for (usual_disk_us, for_ms, expected) in [(2_000, 4_000, 1), (1_500_000, 18_000, 0), (1_500_000, 28_000, 1)] {
         let mut cluster = Cluster::new(3);
         cluster.advise(0..3, &Advice { usual_disk_us, ..Advice::default() });
         cluster.nodes[0].disk_busy = true;
         cluster.begin(0, put("x", "new"));
-        cluster.run(4_000);
-        assert_eq!(elections(&cluster), expected);
+        cluster.run(for_ms);
+        assert_eq!(elections(&cluster), expected, "{usual_disk_us} µs, after {for_ms} ms");
     }
 }

@@ -54,18 +54,13 @@ impl Verdict {
         let own_complaints = gossip.info(me).map_or(&[][..], |info| &info.complaints);
         let is_cut = |id| own_complaints.iter().any(|own| own.peer == id && own.symptom == Symptom::Cut);
         let answers = |info: &&NodeInfo| matches!(gossip.state(info.id), PeerState::Up | PeerState::Suspect);
-        let running = || members().filter(|info| answers(info) || is_cut(info.id));
-        let verdict = |counted_on: &dyn Fn(&&NodeInfo) -> bool| {
-            let serving = running().filter(counted_on).filter(|info| info.phase == Phase::Serving);
-            Self::of_members(ring, running().collect(), serving.map(|info| info.id).collect())
-        };
-        let seen = verdict(&answers);
-        // The others can do without this node, even if it does not reach them all.
-        if seen.sick.iter().any(|sick| sick.id == me) { verdict(&|_| true) } else { seen }
+        let running = members().filter(|info| answers(info) || is_cut(info.id)).collect();
+        let answering = members().filter(answers).map(|info| info.id).collect();
+        Self::of_members(me, ring, running, &answering)
     }
 
-    /// The verdict from what the `running` members say. This node can count on those that are `serving`.
-    pub fn of_members(ring: &Ring, running: Vec<&NodeInfo>, serving: BTreeSet<NodeId>) -> Self {
+    /// The verdict from what the `running` members say. The node `me` reaches those that are `answering`.
+    pub fn of_members(me: NodeId, ring: &Ring, running: Vec<&NodeInfo>, answering: &BTreeSet<NodeId>) -> Self {
         let mut by_peer: BTreeMap<NodeId, Vec<Evidence>> = running.iter().map(|info| (info.id, Vec::new())).collect();
         for witness in &running {
             for complaint in witness.complaints.iter().filter(|complaint| complaint.peer != witness.id) {
@@ -92,7 +87,12 @@ impl Verdict {
         // To a sick node, all its links look bad.
         verdict.bad_links.retain(|link| verdict.sick.iter().all(|sick| sick.id != link.witness));
         verdict.sick.sort_by_key(|sick| Reverse(sick.evidence.len()));
-        verdict.demote(ring, serving);
+
+        // The others can do without this node, even if it does not reach them all.
+        let is_me_sick = verdict.sick.iter().any(|sick| sick.id == me);
+        let counted_on = running.iter().filter(|info| is_me_sick || answering.contains(&info.id));
+        let serving = counted_on.filter(|info| info.phase == Phase::Serving).map(|info| info.id);
+        verdict.demote(ring, serving.collect());
         verdict
     }
 

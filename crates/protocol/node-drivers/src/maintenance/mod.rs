@@ -103,7 +103,8 @@ impl<ReplyPermit> Driver<ReplyPermit> {
             self.end_call(call, None, host);
         }
 
-        let (reachable, demoted) = (host.reachable(), host.demoted());
+        let reachable = host.reachable();
+        let demoted = host.demoted();
         let replicas_needed = host.replicas_needed();
         let durable = host.store_status().durable;
         let support = host.with_gossip(|gossip| voter_support(gossip, self.machine.ring_config()));

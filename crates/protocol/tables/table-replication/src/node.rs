@@ -35,8 +35,8 @@ const WRITE_BYTES: usize = 8 << 10;
 const DEPOSE_AFTER_US: u64 = 4_000_000;
 /// Timeouts follow the disks up to this time for a sync. With slower disks, no write ends within its deadline.
 const SYNC_MAX_US: u64 = 2_500_000;
-/// A healthy store may stand still for so many syncs. Each of its two trees stops for five when it changes its list of
-/// files, and an operation then needs two.
+/// A store counts as healthy while it stands still for so many syncs. It may need twelve: each of its two trees stops
+/// for five when it changes its list of files, and an operation then needs two.
 const PAUSE_SYNCS: u64 = 16;
 
 /// What does not change while a node runs.

@@ -13,6 +13,11 @@ const SLOW: Symptom = Symptom::SlowAnswers(SLOWNESS);
 
 /// Each complaint has its witness, its peer and its symptom.
 fn verdict(ring: &Ring, dead: &[u128], complaints: &[(u128, u128, Symptom)]) -> Verdict {
+    verdict_of(0, &[], ring, dead, complaints)
+}
+
+/// The verdict of the node `me`, which does not reach the nodes that are `cut_off`.
+fn verdict_of(me: u128, cut_off: &[u128], ring: &Ring, dead: &[u128], complaints: &[(u128, u128, Symptom)]) -> Verdict {
     let running = ring.members().iter().map(|member| member.id.0).filter(|node| !dead.contains(node));
     let publish = |node| {
         let own = complaints.iter().filter(|(witness, ..)| *witness == node);
@@ -20,7 +25,8 @@ fn verdict(ring: &Ring, dead: &[u128], complaints: &[(u128, u128, Symptom)]) -> 
         NodeInfo { complaints, ..info(node) }
     };
     let infos = Vec::from_iter(running.map(publish));
-    Verdict::of_members(ring, infos.iter().collect(), infos.iter().map(|info| info.id).collect())
+    let answering = infos.iter().map(|info| info.id).filter(|id| !cut_off.contains(&id.0)).collect();
+    Verdict::of_members(NodeId(me), ring, infos.iter().collect(), &answering)
 }
 
 #[test]
@@ -46,7 +52,10 @@ fn a_cut_demotes_no_node_and_a_disk_is_no_link() {
 #[test]
 fn a_cut_link_does_not_hide_that_one_of_its_ends_is_sick() {
     let complaints = [(0, 1, Symptom::Cut), (1, 0, Symptom::Cut), (2, 0, Symptom::SlowDisk(SLOWNESS))];
-    assert_eq!(Vec::from_iter(verdict(&ring(3, 3), &[], &complaints).demoted()), [NodeId(0)]);
+    for (me, cut_off) in [(0, &[1][..]), (1, &[0]), (2, &[])] {
+        let found = verdict_of(me, cut_off, &ring(3, 3), &[], &complaints);
+        assert_eq!(Vec::from_iter(found.demoted()), [NodeId(0)], "at node {me}");
+    }
     assert_eq!(verdict(&ring(5, 3), &[], &complaints).sick, []);
 }
 

@@ -18,13 +18,11 @@ use crate::{
 /// Decides when this node compares which partition with which replica.
 pub(crate) struct AntiEntropy {
     schedule: Schedule,
-    /// The peers with which this node compares now.
-    partners: BTreeSet<NodeId>,
 }
 
 impl AntiEntropy {
     pub(crate) fn new(me: NodeId, settings: ScheduleSettings, now: u64, random: u64) -> Self {
-        Self { schedule: Schedule::new(me, settings, now, random), partners: BTreeSet::new() }
+        Self { schedule: Schedule::new(me, settings, now, random) }
     }
 
     /// The settled ring has changed, so other replicas have to be equal.
@@ -77,12 +75,17 @@ impl AntiEntropy {
 
     /// A demoted node is not compared, like one that is down. It misses writes all the time, and hints bring them. So
     /// comparisons would never end, and would take from the other nodes what their clients need.
-    pub(crate) fn choose_partners(&mut self, me: NodeId, reachable: &BTreeSet<NodeId>, demoted: &BTreeSet<NodeId>) {
-        let partners = if demoted.contains(&me) { BTreeSet::new() } else { reachable - demoted };
-        for id in self.partners.symmetric_difference(&partners) {
-            self.schedule.set_up(*id, partners.contains(id));
+    pub(crate) fn on_reachable(
+        &mut self,
+        me: NodeId,
+        before: &BTreeSet<NodeId>,
+        after: &BTreeSet<NodeId>,
+        demoted: &BTreeSet<NodeId>,
+    ) {
+        for peer in before.union(after) {
+            let is_either_demoted = demoted.contains(&me) || demoted.contains(peer);
+            self.schedule.set_up(*peer, after.contains(peer) && !is_either_demoted);
         }
-        self.partners = partners;
     }
 
     /// A peer compares a partition with this node.

@@ -351,7 +351,7 @@ impl Maintenance {
         context: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
-        self.anti_entropy.choose_partners(self.me, &reachable, demoted);
+        self.anti_entropy.on_reachable(self.me, self.peers.reachable(), &reachable, demoted);
         self.losses.on_reachable(&reachable);
         self.peers.set_reachable(reachable, needed);
         let mut out = Vec::new();

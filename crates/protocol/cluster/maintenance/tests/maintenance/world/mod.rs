@@ -165,8 +165,9 @@ pub struct World {
     pub collect_every_us: u64,
     /// Nodes whose disks refuse fences, and how many they refused.
     pub full: BTreeSet<NodeId>,
-    pub demoted: BTreeSet<NodeId>,
     pub fences_refused: usize,
+    /// The nodes that all take for demoted.
+    pub demoted: BTreeSet<NodeId>,
     /// Whether the nodes that propose changes accept a loss.
     pub accept_loss: bool,
     /// What background work may do, and the percentile of the requests of these nodes. The other nodes have no

@@ -1,31 +1,25 @@
 //! What this engine relies on in fjall and lsm-tree, each as a test.
 //!
-//! [`journal`](super::journal), `journal_check`, `preallocate`, `new_journal`, `gradual_sync`, `presence` and
-//! `stored_settings` work directly on fjall's files. Another version of fjall could change these files without changing
-//! its interface, and nodes would then lose acknowledged writes. `compaction`, `steps`, `blob_files` and `scan_window`
-//! use calls that fjall hides, and `space_needs` predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
+//! `old_journal`, `blob_reader`, `gradual_sync`, `presence` and `stored_settings` work directly on fjall's files. Another
+//! version of fjall could change these files without changing its interface, and nodes would then lose acknowledged
+//! writes. `flush`, `tree_files`, `compaction`, `steps` and `blob_files` use calls that fjall hides, and `space_needs`
+//! predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
 //!
 //! 1. Read the places in fjall and lsm-tree that are named here.
 //! 2. Run these tests and those of `crates/storage/engine/tests` and `crates/storage/store/tests`, the long ones too.
 //! 3. Change the versions in `Cargo.toml` and here together.
 //!
-//! Two more assumptions are tested where they are used: the format of a journal
-//! (`journal_check::tests::a_journal_of_fjall_is_found_whole`), and that fjall skips a journal's entries of tree 0
-//! (`new_journal::tests::what_is_written_behind_a_filling_is_found_again`).
+//! The formats of a journal and of a blob are tested where they are read.
 
 use std::{path::Path, sync::Arc};
 
-use dynamo_test_support::{
-    file_operations,
-    processes::{child_argument, this_test},
-};
 use fjall::{
-    AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, Readable,
+    AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions,
     compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict},
 };
-use lsm_tree::compaction::PullDown;
+use lsm_tree::{SeqNo, compaction::PullDown};
 
-use super::{compaction::merge, database::flush, stored_settings};
+use super::stored_settings;
 
 /// The versions whose source was read.
 const READ: [(&str, &str); 2] = [("fjall", "3.1.14"), ("lsm-tree", "3.1.14")];
@@ -41,6 +35,14 @@ fn write(keyspace: &Keyspace, mib: std::ops::Range<usize>) {
     for number in mib {
         keyspace.insert(number.to_be_bytes(), vec![7; MIB]).unwrap();
     }
+}
+
+fn flush(keyspace: &Keyspace) {
+    keyspace.tree.flush_active_memtable(SeqNo::MAX).unwrap();
+}
+
+fn merge(keyspace: &Keyspace, upper: u8, lower: u8) -> lsm_tree::Result<()> {
+    keyspace.tree.compact(Arc::new(PullDown(upper, lower)), SeqNo::MAX)
 }
 
 /// The names in a folder, sorted.
@@ -79,7 +81,7 @@ fn files_have_the_names_that_are_looked_for() {
     assert!(tables.len() == 1 && tables[0].parse::<u64>().is_ok(), "{tables:?}");
 }
 
-/// `journal::SEALED_LENGTH_MIN`, `new_journal` and `preallocate` rely on both lengths. In fjall: `worker_pool.rs`,
+/// `old_journal::SEALED_LENGTH_MIN` relies on both lengths. In fjall: `worker_pool.rs`,
 /// `WorkerMessage::Flush`; `journal/writer.rs`, `PRE_ALLOCATED_BYTES`.
 #[test]
 fn a_journal_has_its_length_from_the_start_and_a_successor_beyond_64_million_bytes() {
@@ -94,81 +96,43 @@ fn a_journal_has_its_length_from_the_start_and_a_successor_beyond_64_million_byt
     assert_eq!(dir.path().join("1.jnl").metadata().unwrap().len(), 64 << 20);
 }
 
-/// Runs in a child process.
-fn child_fills_a_journal(folder: &Path) {
-    let (keyspace, _database) = database(folder);
-    write(&keyspace, 0..62);
-    keyspace.rotate_memtable_and_wait().unwrap();
-    write(&keyspace, 62..63);
-}
-
-/// `journal::JournalSync` syncs only the newest journal. If fjall synced a journal after its successor is in use, a
-/// power cut could remove an acknowledged write from both. In fjall: `journal/writer.rs`, `Writer::rotate`.
-#[test]
-fn a_journal_is_synced_in_full_before_it_has_a_successor() {
-    if let Some(argument) = child_argument() {
-        return child_fills_a_journal(argument.as_ref());
-    }
-    let dir = tempfile::tempdir().unwrap();
-    let library = file_operations::library(dir.path());
-    let log = dir.path().join("log");
-    let folder = dir.path().join("engine");
-    let child = this_test(&folder)
-        .env("LD_PRELOAD", &library)
-        .env("FILES_IN", &folder)
-        .env("FILES_LOG", &log)
-        .output()
-        .unwrap();
-    assert!(child.status.success(), "{child:?}");
-    let log = std::fs::read_to_string(log).unwrap();
-    let (before, after) = log.split_once("open /1.jnl\n").expect("a second journal was made");
-    let last = before.lines().rfind(|line| line.ends_with(" /0.jnl"));
-    assert_eq!(last, Some("sync /0.jnl"), "the first journal had a successor before all of it was synced");
-    assert!(
-        !after.contains("write /0.jnl") && after.contains("write /1.jnl"),
-        "the successor is the one that is written"
-    );
-}
-
 fn tables_by_level(keyspace: &Keyspace) -> Vec<usize> {
     keyspace.tree.current_version().iter_levels().map(|level| level.table_count()).collect()
 }
 
 /// A tree with two keys in the last level, and in level 0 the tombstone of one of them.
-fn one_deleted(keyspace: &Keyspace, database: &Database) {
+fn one_deleted(keyspace: &Keyspace) {
     write(keyspace, 0..2);
-    flush(database, keyspace).unwrap();
-    (0..6).for_each(|level| merge(database, keyspace, Arc::new(PullDown(level, level + 1))).unwrap());
+    flush(keyspace);
+    (0..6).for_each(|level| merge(keyspace, level, level + 1).unwrap());
     keyspace.remove(0usize.to_be_bytes()).unwrap();
-    flush(database, keyspace).unwrap();
+    flush(keyspace);
     assert_eq!(tables_by_level(keyspace), [1, 0, 0, 0, 0, 0, 1]);
 }
 
 fn tree(folder: &Path, filter: Option<Arc<dyn Factory>>) -> (Keyspace, Database) {
     let builder = Database::builder(folder).with_compaction_filter_factories(Arc::new(move |_| filter.clone()));
-    let database = builder.open().unwrap();
+    let database = builder.worker_threads_unchecked(0).open().unwrap();
     (database.keyspace("records", KeyspaceCreateOptions::default).unwrap(), database)
 }
 
-/// `compaction` merges level by level for this reason, and flushes after each merge. In lsm-tree:
-/// `compaction/worker.rs`, `evict_tombstones`; in fjall: `Keyspace::inner_rotate_memtable`.
+/// `compaction` merges level by level for this reason, and `tree_files` keeps files by their handles. In lsm-tree:
+/// `compaction/worker.rs`, `evict_tombstones`; `table/inner.rs`.
 #[test]
-fn markers_go_in_the_last_level_and_old_files_at_the_next_flush_without_an_older_snapshot() {
+fn tombstones_go_in_the_last_level_and_a_replaced_file_with_its_last_handle() {
     let dir = tempfile::tempdir().unwrap();
-    let (keyspace, database) = tree(dir.path(), None);
-    one_deleted(&keyspace, &database);
-    let last = keyspace.tree.current_version().iter_tables().last().unwrap().path.clone();
-    let snapshot = database.snapshot();
+    let (keyspace, _database) = tree(dir.path(), None);
+    one_deleted(&keyspace);
+    let last = keyspace.tree.current_version().iter_tables().last().unwrap().clone();
+    let path = last.path.clone();
     for level in 0..6 {
         assert_eq!(keyspace.tree.tombstone_count(), 1);
-        merge(&database, &keyspace, Arc::new(PullDown(level, level + 1))).unwrap();
+        merge(&keyspace, level, level + 1).unwrap();
     }
     assert_eq!((keyspace.tree.tombstone_count(), tables_by_level(&keyspace)), (0, vec![0, 0, 0, 0, 0, 0, 1]));
-    flush(&database, &keyspace).unwrap();
-    assert!(last.exists() && snapshot.contains_key(&keyspace, 1usize.to_be_bytes()).unwrap());
-    drop(snapshot);
-    flush(&database, &keyspace).unwrap();
-    assert!(!last.exists());
+    assert!(path.exists() && last.iter().count() == 2);
+    drop(last);
+    assert!(!path.exists());
 }
 
 thread_local! {
@@ -199,15 +163,14 @@ impl CompactionFilter for Calls {
 fn a_filter_runs_on_the_merging_thread_without_locks_and_its_error_only_ends_the_merge() {
     let dir = tempfile::tempdir().unwrap();
     let (keyspace, database) = tree(dir.path(), Some(Arc::new(Calls)));
-    one_deleted(&keyspace, &database);
+    one_deleted(&keyspace);
     let inner = keyspace.clone();
-    let inner_database = database.clone();
     IN_FILTER.set(Some(Box::new(move || {
-        merge(&inner_database, &inner, Arc::new(PullDown(0, 1))).unwrap();
-        merge(&inner_database, &inner, Arc::new(PullDown(5, 6))).expect("it declines files that are being merged");
+        merge(&inner, 0, 1).unwrap();
+        merge(&inner, 5, 6).expect("it declines files that are being merged");
         false
     })));
-    merge(&database, &keyspace, Arc::new(PullDown(5, 6))).unwrap_err();
+    merge(&keyspace, 5, 6).unwrap_err();
     assert_eq!(tables_by_level(&keyspace), [0, 1, 0, 0, 0, 0, 1]);
     keyspace.insert("still", "writable").unwrap();
     let files = || names(&dir.path().join("keyspaces/1/tables")).len();
@@ -217,33 +180,21 @@ fn a_filter_runs_on_the_merging_thread_without_locks_and_its_error_only_ends_the
     assert_eq!(files(), keyspace.table_count(), "until the next opening");
 }
 
-/// Why `OpenDatabase::snapshot` may wait for a commit. In lsm-tree: `SuperVersions::upgrade_version`.
-#[test]
-fn a_merge_makes_all_earlier_sequence_numbers_visible() {
-    let dir = tempfile::tempdir().unwrap();
-    let (keyspace, database) = tree(dir.path(), None);
-    one_deleted(&keyspace, &database);
-    let of_unfinished_batch = database.supervisor.seqno.next();
-    assert!(database.snapshot().seqno() <= of_unfinished_batch);
-    merge(&database, &keyspace, Arc::new(PullDown(0, 1))).unwrap();
-    assert!(database.snapshot().seqno() > of_unfinished_batch);
-}
-
 /// `stored_settings` writes these options. In fjall: `keyspace/config/{compression,block_size}.rs`.
 #[test]
 fn compression_is_switched_on_by_the_stored_option_and_old_files_stay_readable() {
     let dir = tempfile::tempdir().unwrap();
     {
-        let (keyspace, database) = tree(dir.path(), None);
+        let (keyspace, _database) = tree(dir.path(), None);
         write(&keyspace, 0..2);
-        flush(&database, &keyspace).unwrap();
+        flush(&keyspace);
     }
-    stored_settings::set(dir.path(), 64 << 20, true).unwrap();
-    let (keyspace, database) = tree(dir.path(), None);
+    stored_settings::set(dir.path(), true).unwrap();
+    let (keyspace, _database) = tree(dir.path(), None);
     assert_eq!(*keyspace.config.data_block_compression_policy, [CompressionType::Lz4]);
     assert_eq!(*keyspace.config.data_block_size_policy, [stored_settings::COMPRESSED_BLOCK_BYTES]);
     assert!(keyspace.disk_space() > 2 * MIB as u64);
-    (0..6).for_each(|level| merge(&database, &keyspace, Arc::new(PullDown(level, level + 1))).unwrap());
+    (0..6).for_each(|level| merge(&keyspace, level, level + 1).unwrap());
     assert!(keyspace.disk_space() < MIB as u64);
     assert_eq!(*keyspace.get(1usize.to_be_bytes()).unwrap().unwrap(), vec![7; MIB]);
 }
@@ -256,22 +207,12 @@ fn a_blob_file_goes_one_merge_after_its_values() {
     let (_, database) = database(dir.path());
     let options = || KeyspaceCreateOptions::default().with_kv_separation(Some(KvSeparationOptions::default()));
     let keyspace = database.keyspace("large", options).unwrap();
-    one_deleted(&keyspace, &database);
+    one_deleted(&keyspace);
     keyspace.remove(1usize.to_be_bytes()).unwrap();
-    flush(&database, &keyspace).unwrap();
+    flush(&keyspace);
     assert_eq!(names(&dir.path().join("keyspaces/2/blobs")), ["0"]);
-    (0..6).for_each(|level| merge(&database, &keyspace, Arc::new(PullDown(level, level + 1))).unwrap());
+    (0..6).for_each(|level| merge(&keyspace, level, level + 1).unwrap());
     assert_eq!((keyspace.blob_file_count(), keyspace.fragmented_blob_bytes() > 0), (1, true));
-    merge(&database, &keyspace, Arc::new(PullDown(6, 6))).unwrap();
+    merge(&keyspace, 6, 6).unwrap();
     assert_eq!((keyspace.blob_file_count(), keyspace.fragmented_blob_bytes()), (0, 0));
-}
-
-/// `database::wait_for_flush` counts on it. In lsm-tree: `Tree::rotate_memtable`.
-#[test]
-fn memtables_are_numbered_without_gaps() {
-    let dir = tempfile::tempdir().unwrap();
-    let (keyspace, database) = database(dir.path());
-    let first = keyspace.tree.active_memtable().id();
-    (0..3).for_each(|_| flush(&database, &keyspace).unwrap());
-    assert_eq!(keyspace.tree.active_memtable().id(), first + 3);
 }

@@ -1,6 +1,6 @@
 //! Gives back the space of dead large values, by moving the live ones out of their blob files.
 //!
-//! fjall would do that in its own merges, for half of all stale files at once, however little room the disk has. So it
+//! lsm-tree would do that in any merge, for half of all stale files at once, however little room the disk has. So it
 //! is switched off ([`super::stored_settings`]). Here the files with the most dead values go first, as many at a time
 //! as there is room for. A merge of their keys writes the live values again ([`super::checkpoint`]), and the next merge
 //! drops the files.
@@ -8,13 +8,13 @@
 use std::{collections::BTreeSet, rc::Rc};
 
 use fjall::{AbstractTree, Keyspace};
-use lsm_tree::{ValueType, blob_tree::FragmentationMap};
+use lsm_tree::blob_tree::FragmentationMap;
 
 use super::{
     EngineError,
+    blob_reader::Pointer,
     checkpoint::RelocatedKeys,
     compaction::{Compaction, LAST_LEVEL, Shortfall},
-    database::engine_error,
     file_stats::{level_sizes, tables_in},
 };
 
@@ -49,7 +49,7 @@ fn stale_files(keyspace: &Keyspace, dead_share_min: f64) -> Vec<StaleFile> {
 }
 
 /// The keys of a level whose values are in these files. `None` if it has none.
-fn keys_in(keyspace: &Keyspace, level: u8, files: &BTreeSet<u64>) -> lsm_tree::Result<Option<RelocatedKeys>> {
+fn keys_in(keyspace: &Keyspace, level: u8, files: &BTreeSet<u64>) -> Result<Option<RelocatedKeys>, EngineError> {
     let mut keys: Option<RelocatedKeys> = None;
     for table in tables_in(keyspace, level) {
         let linked = table.list_blob_file_references()?.unwrap_or_default();
@@ -58,19 +58,12 @@ fn keys_in(keyspace: &Keyspace, level: u8, files: &BTreeSet<u64>) -> lsm_tree::R
         }
         for entry in table.scan()? {
             let entry = entry?;
-            if entry.key.value_type == ValueType::Indirection && files.contains(&file_of(&entry.value)) {
+            if Pointer::of(&entry)?.is_some_and(|pointer| files.contains(&pointer.file)) {
                 keys.get_or_insert_default().add(&entry.key.user_key);
             }
         }
     }
     Ok(keys)
-}
-
-/// The file that a pointer to a large value names. It is the second of its numbers, which have 7 bits in each byte. In
-/// lsm-tree: `vlog/handle.rs`.
-fn file_of(pointer: &[u8]) -> u64 {
-    let number = pointer.split_inclusive(|byte| byte & 0x80 == 0).nth(1).unwrap_or_default();
-    number.iter().rev().fold(0, |id, byte| id << 7 | u64::from(byte & 0x7f))
 }
 
 impl Compaction {
@@ -98,7 +91,7 @@ impl Compaction {
 
             // The files of level 0 have not been in a merge, so none of their values is known to be dead.
             for level in 1..=LAST_LEVEL {
-                if let Some(keys) = keys_in(keyspace, level, &files).map_err(|error| engine_error(error.into()))? {
+                if let Some(keys) = keys_in(keyspace, level, &files)? {
                     self.merge_level_in_place(keyspace, level, &keys)?;
                 }
             }
@@ -110,17 +103,6 @@ impl Compaction {
     /// Any merge drops the files that were dead before it. Level 1 is empty or small.
     fn drop_dead_files(self: &Rc<Compaction>, keyspace: &Keyspace) -> Result<(), EngineError> {
         self.merge_level_in_place(keyspace, 1, &RelocatedKeys::default())?;
-        self.flush_and_delete_replaced(keyspace)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pointer_names_its_file_behind_its_offset() {
-        assert_eq!(file_of(&[0, 5, 9, 9]), 5);
-        assert_eq!(file_of(&[0x80, 0x80, 1, 0xac, 2, 0x81, 1, 9]), 300);
+        self.delete_replaced()
     }
 }

@@ -3,8 +3,9 @@
 //! In our own merges the filter calls a *checkpoint*: a function that can slow the merge down or stop it. It also moves
 //! large values out of the blob files that are to be deleted.
 //!
-//! In fjall's merges the filter watches the free space, and ends the merge before the disk is full. That is a last
-//! resort, because fjall then refuses writes until it is opened again. [`super::space_needs`] keeps it from happening.
+//! In an automatic merge the filter watches the free space, and ends the merge before the disk is full. That is a last
+//! resort, because the engine then refuses writes until it is opened again. [`super::space_needs`] keeps it from
+//! happening. The filter also ends such a merge when the engine is closed.
 
 use std::{
     cell::{Cell, RefCell},
@@ -18,7 +19,7 @@ use std::{
 use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{compaction::MergeState, database::COMPACTION_BARRIER_KEY, large_values};
+use super::{compaction::MergeState, large_tree::COMPACTION_BARRIER_KEY, large_values};
 use crate::disk::free_bytes;
 
 /// The work between two checkpoints.
@@ -117,6 +118,9 @@ impl Filter {
             return Ok(());
         }
 
+        if self.factory.merges.is_closing.load(Ordering::Acquire) {
+            return Err(io::Error::other("the engine is closing"));
+        }
         if self.probed_at.elapsed() >= WORK_SLICE {
             self.probed_at = Instant::now();
             if free_bytes(&self.factory.folder).is_ok_and(|free| free < self.factory.floor_bytes) {
@@ -141,7 +145,7 @@ impl CompactionFilter for Filter {
             return Ok(Verdict::Keep);
         }
         // A damaged value stays in its file until the node has mended the record.
-        match large_values::unless_damaged(item.value().map(Some).map_err(fjall::Error::from)) {
+        match large_values::unless_damaged(item.value().map(|value| Some(value.into())).map_err(Into::into)) {
             // lsm-tree writes a replaced value into a new blob file.
             Ok(Some(value)) => Ok(Verdict::ReplaceValue(value.into())),
             Ok(None) => Ok(Verdict::Keep),
@@ -151,6 +155,5 @@ impl CompactionFilter for Filter {
 
     fn finish(self: Box<Self>) {
         self.factory.merges.entries.fetch_add(self.entries, Ordering::Relaxed);
-        self.factory.merges.has_ended.store(true, Ordering::Release);
     }
 }

@@ -1,7 +1,7 @@
-//! Rewrites the engine's files without what was deleted. fjall by itself compacts only as far as new writes push it.
+//! Rewrites the engine's files without what was deleted. Automatic merges go only as far as new writes push them.
 //!
 //! Each keyspace is merged from the top, one level into the next. Only neighbouring levels can be merged safely beside
-//! fjall's own compactions, and only a merge into the last level removes tombstones. Each merge is
+//! the automatic merges, and only a merge into the last level removes tombstones. Each merge is
 //! atomic, so a crash costs only the one that was under way. A merge begins only if the disk has room for it. Levels
 //! that are too large for that are merged [in steps](super::steps), and so is a [large tree](super::large_tree).
 //!
@@ -18,13 +18,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use fjall::{AbstractTree, Database, Keyspace};
+use fjall::{AbstractTree, Keyspace};
 use lsm_tree::compaction::{CompactionStrategy, MoveDown, PullDown};
 
 use super::{
     EngineError,
     checkpoint::{ENTRIES_PER_CHECK, MergeEdits, RelocatedKeys, WORK_SLICE, with_checkpoint},
-    database::{LEVEL_0_RUNS_MERGED, OpenDatabase, engine_error},
+    database::{LEVEL_0_RUNS_MERGED, OpenDatabase},
     file_stats::{level_bytes, level_sizes, tables_in},
     large_tree,
     large_values::DEAD_SHARE,
@@ -36,9 +36,7 @@ pub(super) const LAST_LEVEL: u8 = 6;
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Deleted files give their space back [gradually](super::gradual_sync). Some of it comes within this time.
 const FREEING_TIME: Duration = Duration::from_millis(100);
-/// Each flush that waits for a snapshot's end leaves a small file, so they are seldom.
-const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
-/// With this many runs in level 0, fjall's own compactions are held up by ours.
+/// With this many runs in level 0, the automatic merges are held up by ours.
 const LEVEL_0_RUNS_CROWDED: usize = LEVEL_0_RUNS_MERGED as usize + 3;
 /// What was written during a long merge is brought down by further passes. Each is shorter than the one before.
 const PASSES_MAX: usize = 8;
@@ -116,10 +114,10 @@ pub enum Pace {
 /// What the threads that merge share with the others.
 #[derive(Default)]
 pub(super) struct MergeState {
-    /// Our compaction has to stop, and drop its handles.
+    /// All merges have to stop, and drop their handles.
     pub is_closing: AtomicBool,
-    /// One of our merges, or one of fjall's, has ended.
-    pub has_ended: AtomicBool,
+    /// The automatic merges that are under way.
+    pub automatic: AtomicUsize,
     /// The values that finished merges have written.
     pub entries: AtomicU64,
     /// How often a level had [several runs](super::runs), and was merged into one.
@@ -132,24 +130,14 @@ pub(super) struct MergeState {
     has_relieved: AtomicBool,
 }
 
-/// Runs one merge on this thread. fjall declines it without an error if one of its files is in another merge.
-pub(super) fn merge(
-    database: &Database,
-    keyspace: &Keyspace,
-    strategy: Arc<dyn CompactionStrategy>,
-) -> Result<(), EngineError> {
-    let safe_to_drop_below = database.supervisor.snapshot_tracker.get_seqno_safe_to_gc();
-    keyspace.tree.compact(strategy, safe_to_drop_below).map_err(|error| engine_error(error.into()))
-}
-
-/// Empties level 0 if our compaction keeps fjall from doing so. fjall merges level 0 into the highest level with files,
-/// and our compaction holds that level. So this merges level 0 into level 1.
+/// Empties level 0 if our compaction keeps the automatic merges from doing so. They merge level 0 into the highest level
+/// with files, and our compaction holds that level. So this merges level 0 into level 1.
 pub(super) fn relieve_level_0(open: &OpenDatabase, keyspace: &Keyspace) -> Result<(), EngineError> {
     if keyspace.tree.l0_run_count() < LEVEL_0_RUNS_CROWDED || open.merges.running_deep.load(Ordering::Acquire) == 0 {
         return Ok(());
     }
     open.merges.has_relieved.store(true, Ordering::Release);
-    merge(&open.database, keyspace, Arc::new(PullDown(0, 1)))
+    open.merge(keyspace, Arc::new(PullDown(0, 1)))
 }
 
 /// Estimates the entries that all merges of a keyspace will write. It assumes that each tombstone removes one.
@@ -210,8 +198,8 @@ impl Compaction {
         let mut shortfalls = Vec::new();
         // The large values go first. They free the most, and need the least room.
         if let Some(large) = &self.open.large_values {
-            shortfalls.extend(self.merge_all_levels(&large.keyspace)?);
-            shortfalls.extend(self.rewrite_blob_files(&large.keyspace)?);
+            shortfalls.extend(self.merge_all_levels(large)?);
+            shortfalls.extend(self.rewrite_blob_files(large)?);
         }
 
         let mut shortfall_of_records = None;
@@ -233,15 +221,16 @@ impl Compaction {
     /// Only rewrites the blob files that are known to be stale.
     pub(super) fn rewrite_blob_files_only(self: &Rc<Compaction>) -> Result<(), EngineError> {
         if let Some(large) = &self.open.large_values {
-            self.rewrite_blob_files(&large.keyspace)?;
+            self.rewrite_blob_files(large)?;
         }
         Ok(())
     }
 
     fn merge_all_levels(self: &Rc<Compaction>, keyspace: &Keyspace) -> Result<Shortfall, EngineError> {
-        // The estimate could not see the tombstones in the memtable, so it is made again after a flush.
+        // The estimate could not see the tombstones in the buffers, so it is made again after a flush.
         let planned_for_others = self.planned.get().saturating_sub(planned_entries(keyspace));
-        self.flush_and_delete_replaced(keyspace)?;
+        self.open.flush(keyspace)?;
+        self.delete_replaced()?;
         self.planned.set(planned_for_others + planned_entries(keyspace));
 
         let mut shortfall = self.pass(keyspace, LAST_LEVEL)?;
@@ -333,19 +322,19 @@ impl Compaction {
     /// Merges two whole levels without a look at the free space, and deletes their old files.
     fn pull_down(self: &Rc<Compaction>, keyspace: &Keyspace, upper: u8, lower: u8) -> Result<(), EngineError> {
         if self.merge_whole_level(keyspace, upper, lower)? {
-            self.flush_and_delete_replaced(keyspace)?;
+            self.delete_replaced()?;
         }
         Ok(())
     }
 
-    /// Returns false if the upper level is empty. The old files stay until the next flush.
+    /// Returns false if the upper level is empty.
     pub(super) fn merge_whole_level(
         self: &Rc<Compaction>,
         keyspace: &Keyspace,
         upper: u8,
         lower: u8,
     ) -> Result<bool, EngineError> {
-        assert_eq!(lower, upper + 1, "only neighbouring levels can be merged beside fjall's own merges");
+        assert_eq!(lower, upper + 1, "only neighbouring levels can be merged beside the automatic merges");
         while keyspace.tree.level_table_count(upper.into()) > Some(0) {
             if self.merge(keyspace, upper, Arc::new(PullDown(upper, lower)), &RelocatedKeys::default())? {
                 return Ok(true);
@@ -400,7 +389,7 @@ impl Compaction {
         let deep = usize::from(upper > 1);
         merges.running_deep.fetch_add(deep, Ordering::AcqRel);
         merges.running.fetch_add(1, Ordering::AcqRel);
-        let (result, has_begun) = with_checkpoint(checkpoint, edits, || merge(&self.open.database, keyspace, strategy));
+        let (result, has_begun) = with_checkpoint(checkpoint, edits, || self.open.merge(keyspace, strategy));
         merges.running.fetch_sub(1, Ordering::AcqRel);
         merges.running_deep.fetch_sub(deep, Ordering::AcqRel);
 
@@ -423,19 +412,13 @@ impl Compaction {
         Ok(true)
     }
 
-    /// Flushes the keyspace, and waits until no snapshot is older. The files that were replaced are then deleted.
-    pub(super) fn flush_and_delete_replaced(&self, keyspace: &Keyspace) -> Result<(), EngineError> {
-        let supervisor = &self.open.database.supervisor;
-        let now = supervisor.seqno.get();
-        let mut wait = RETRY_INTERVAL;
-        loop {
-            self.open.flush(keyspace)?;
-            if supervisor.snapshot_tracker.get_seqno_safe_to_gc() >= now {
-                return Ok(());
-            }
-            self.wait(wait)?;
-            wait = (4 * wait).min(FLUSH_WAIT_MAX);
+    /// Waits until no snapshot has the files that were replaced so far, and deletes them.
+    pub(super) fn delete_replaced(&self) -> Result<(), EngineError> {
+        let present = self.open.write_path.files().serial;
+        while self.open.delete_replaced_files().is_some_and(|in_use| in_use < present) {
+            self.wait(RETRY_INTERVAL)?;
         }
+        Ok(())
     }
 
     /// Sleeps, unless the compaction is stopped meanwhile.

@@ -52,7 +52,7 @@ pub(super) fn early_step(open: &OpenDatabase) -> Option<EarlyStep> {
     // An empty level below means that the top is a compaction barrier, which has to stay.
     let is_barrier = sizes[usize::from(top_level) + 1] == 0;
     // Beside another merge, fjall might choose a larger step than the one that is judged here.
-    if is_barrier || open.database.active_compactions() > 0 {
+    if is_barrier || open.is_merging_automatically() {
         return None;
     }
 

@@ -1,11 +1,13 @@
 //! The sizes of the engine's files: of all of them, and of single levels.
 
+use std::sync::atomic::Ordering;
+
 use fjall::{AbstractTree, AnyTree, CompressionType, Keyspace};
 use lsm_tree::Table;
 
-use super::{compaction::LAST_LEVEL, database::OpenDatabase};
+use super::{compaction::LAST_LEVEL, database::OpenDatabase, tree_files::TreeFiles};
 
-/// The engine's files, without the journals.
+/// The engine's files, without the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FileStats {
     /// Bytes of the sorted files. A compaction rewrites all of them.
@@ -20,7 +22,7 @@ pub struct FileStats {
     pub avoidable_bytes: u64,
     /// The number of the records' sorted files in each level.
     pub by_level: [usize; LAST_LEVEL as usize + 1],
-    /// A number that changes with each flush.
+    /// The flushes since the engine was opened.
     pub flushes: u64,
     /// Whether the database was converted to the format with compression and large values.
     pub is_compressed: bool,
@@ -28,30 +30,27 @@ pub struct FileStats {
 
 impl FileStats {
     pub(super) fn of(open: &OpenDatabase) -> FileStats {
+        let files = open.write_path.files();
         let mut stats = FileStats {
-            is_compressed: open.large_values.is_some(),
-            by_level: std::array::from_fn(|level| open.records.tree.level_table_count(level).unwrap_or(0)),
+            is_compressed: files.large.is_some(),
+            by_level: std::array::from_fn(|level| files.records.tables_in(level).count()),
+            table_bytes: files.trees().flat_map(TreeFiles::level_sizes).sum(),
+            flushes: open.flushes.load(Ordering::Acquire),
             ..FileStats::default()
         };
-        for keyspace in open.keyspaces() {
-            let version = keyspace.tree.current_version();
-            stats.table_bytes += version.iter_levels().map(|level| level.size()).sum::<u64>();
-            stats.flushes += keyspace.tree.active_memtable().id();
-            stats.blob_bytes += version.blob_files.on_disk_size();
-        }
-        if let Some(large) = &open.large_values {
+        if let Some(large) = &files.large {
             // The estimate is that compression halves a file.
-            stats.avoidable_bytes = uncompressed_bytes(&open.records) / 2;
-            stats.blob_key_bytes = level_sizes(&large.keyspace.tree).iter().sum();
-            stats.dead_blob_bytes = large.keyspace.fragmented_blob_bytes();
+            stats.avoidable_bytes = uncompressed_bytes(&files.records) / 2;
+            stats.blob_bytes = large.tree.blobs.bytes;
+            stats.blob_key_bytes = large.tree.level_sizes().iter().sum();
+            stats.dead_blob_bytes = large.tree.blobs.dead_bytes;
         }
         stats
     }
 }
 
-fn uncompressed_bytes(keyspace: &Keyspace) -> u64 {
-    let version = keyspace.tree.current_version();
-    let plain = version.iter_tables().filter(|table| table.metadata.data_block_compression == CompressionType::None);
+fn uncompressed_bytes(tree: &TreeFiles) -> u64 {
+    let plain = tree.tables().filter(|table| table.metadata.data_block_compression == CompressionType::None);
     plain.map(|table| table.metadata.file_size).sum()
 }
 

@@ -2,33 +2,28 @@
 //! [database](super::database).
 
 use std::{
-    panic::{AssertUnwindSafe, catch_unwind},
     path::PathBuf,
     rc::Rc,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use super::{
-    Batch, Compacted, Engine, EngineError, EngineReader, EngineStats, FileStats, Pace, Page, Scan, Space, SpaceBudget,
-    SpaceNeeds, barrier,
+    Batch, Compacted, Engine, EngineError, EngineReader, EngineStats, FileStats, Pace, Page, Scan, Snapshot, Space,
+    SpaceBudget, SpaceNeeds, barrier,
     compaction::Compaction,
-    database::{OPENING_BYTES, OpenDatabase},
+    database::{OPENING_BYTES, OpenDatabase, catching_panics},
+    disk::free_bytes,
     early_steps::early_step,
-    journal, journal_check, large_tree, runs, space_needs,
-    view::View,
+    files::Files,
+    large_tree, runs, space_needs,
+    workers::Running,
 };
-
-/// A reload first waits up to ten seconds for fjall's merges to end. Closing would wait for them, too, but reads stop
-/// during that.
-const QUIET_POLLS: usize = 1000;
-const QUIET_POLL: Duration = Duration::from_millis(10);
 
 /// Sizes of the engine on disk.
 #[derive(Clone, Debug)]
@@ -37,15 +32,8 @@ pub struct FjallSettings {
     pub path: PathBuf,
     /// Block cache, bytes.
     pub cache_bytes: u64,
-    /// A memtable is flushed when it reaches this size, bytes. Up to three more may wait in memory.
-    pub memtable_bytes: u64,
-    /// When journals exceed this size, memtables are flushed so that old journals can be deleted. Bytes, at least 64
-    /// MiB.
-    pub journal_bytes_max: u64,
-    /// Threads that flush and compact. One of them only flushes, so that a flush never waits for a long compaction.
-    /// When this thread picks up a compaction, it puts it back. With only one other thread, and that one busy, it
-    /// would do this in a loop. So use three. A lower priority for them starves flushes when the machine is busy.
-    pub worker_threads: usize,
+    /// A write buffer is flushed when it reaches this size, bytes. Up to three may wait in memory beside the next one.
+    pub buffer_bytes: u64,
     /// How many files may be open, roughly. Half are tables that are read, of which fjall by itself keeps up to 900
     /// open. A quarter are files that are followed while they grow. The rest is for files that are written. Several
     /// nodes may share a machine, and a process may often open only 1,024 files.
@@ -53,13 +41,14 @@ pub struct FjallSettings {
     /// The database was created before. If it is missing or incomplete, opening it fails instead of creating a new
     /// one.
     pub must_exist: bool,
-    /// A sync had failed when the database was last open. Its journal is then rewritten before anything is appended to
-    /// it.
+    /// A sync had failed when the database was last open. Its log is then rewritten before anything is appended to it.
     pub sync_failed_before: bool,
+    /// The caller has noted durably that writes are lost. The opening then cuts a damaged log.
+    pub accepts_loss: bool,
     /// Compresses files, and keeps large values apart. An existing database is converted if the disk has room. A store
     /// always sets it. Without it, tests and models get a database with one plain tree, as in the formats 2 and 3.
     pub compressed: bool,
-    /// A merge that fjall has begun by itself fails if less than this is free, bytes.
+    /// An automatic merge fails if less than this is free, bytes.
     pub floor_bytes: u64,
     /// The size of the sorted files that fjall writes. Only models change it: tiny files stand for a large store. It
     /// must stay the same for a database.
@@ -72,12 +61,11 @@ impl FjallSettings {
         FjallSettings {
             path: path.into(),
             cache_bytes: 64 << 20,
-            memtable_bytes: 32 << 20,
-            journal_bytes_max: 256 << 20,
-            worker_threads: 3,
+            buffer_bytes: 32 << 20,
             files_open_max: 512,
             must_exist: false,
             sync_failed_before: false,
+            accepts_loss: false,
             compressed: false,
             floor_bytes: 0,
             table_bytes: space_needs::TABLE_BYTES,
@@ -90,33 +78,34 @@ impl FjallSettings {
 pub struct FjallEngine(Arc<Shared>);
 
 struct Shared {
+    /// For the next opening.
     settings: Mutex<FjallSettings>,
     /// `None` once closed. Each read holds the read lock for one call. Only reopening and closing take the write lock.
-    open: RwLock<Option<Arc<OpenDatabase>>>,
+    open: RwLock<Option<Running>>,
     /// Our merges hold this for reading. They have handles of the database without the lock on `open`, so closing waits
     /// here for them.
     compacting: RwLock<()>,
-    /// Counts reopenings. A snapshot from before a reopening can't be used any more.
+    /// Counts reopenings.
     generation: AtomicU64,
-    /// A sync has failed, and the journal was not rewritten since.
-    must_rewrite_journal: AtomicBool,
 }
 
 impl FjallEngine {
     /// Opens or creates the database in `settings.path`.
     ///
-    /// If a journal's end is damaged, it is first cut back to its last complete batch, because fjall refuses some such
-    /// journals. The caller's own counters show whether anything was lost by that.
+    /// The log's end is cut back to its last complete batch. The caller's own counters show whether the last sync had
+    /// covered more.
+    ///
+    /// # Errors
+    /// [`EngineError::LogDamaged`] unless [`FjallSettings::accepts_loss`] is set, other damage, or a failing disk.
     pub fn open(settings: FjallSettings) -> Result<FjallEngine, EngineError> {
-        if settings.sync_failed_before {
-            journal_check::rewrite_active(&settings.path)?;
-        }
+        let running = Running::start(OpenDatabase::new(&settings)?)?;
+        // At a later opening the caller knows its last commit, and so notices any loss.
+        let settings = FjallSettings { must_exist: true, sync_failed_before: false, accepts_loss: true, ..settings };
         Ok(FjallEngine(Arc::new(Shared {
-            open: RwLock::new(Some(Arc::new(OpenDatabase::new(&settings)?))),
-            settings: Mutex::new(FjallSettings { must_exist: true, ..settings }),
+            open: RwLock::new(Some(running)),
+            settings: Mutex::new(settings),
             compacting: RwLock::default(),
             generation: AtomicU64::new(0),
-            must_rewrite_journal: AtomicBool::new(false),
         })))
     }
 
@@ -137,13 +126,11 @@ impl FjallEngine {
 
     /// The free space that [`Engine::reopen`] needs. If a reopening fails, reads fail too.
     pub fn reopening_bytes(&self) -> u64 {
-        let rewrites_journal = self.with(|open| Ok(open.journal.failed())).unwrap_or(false);
-        let journal_bytes = if rewrites_journal { journal::newest_bytes(&self.path()) } else { 0 };
         // An opening deletes the stray files before it flushes.
-        (OPENING_BYTES + self.space_needs().flush_bytes).saturating_sub(self.stray_bytes()) + journal_bytes
+        (OPENING_BYTES + self.space_needs().flush_bytes).saturating_sub(self.stray_bytes())
     }
 
-    /// Checks that the engine takes writes. Without this call only a commit finds out that a thread of it has died.
+    /// Checks that the engine takes writes. Without this call only a commit finds out that a flush has failed.
     ///
     /// # Errors
     /// The engine needs [`Engine::reopen`].
@@ -202,8 +189,8 @@ impl FjallEngine {
         })
     }
 
-    /// Flushes the records, and returns when fjall has no more merges to make. Models of large stores use it, so that
-    /// their writes do not outrun the merges.
+    /// Flushes the buffers, and returns when no automatic merge is due. Models of large stores use it, so that their
+    /// writes do not outrun the merges.
     ///
     /// # Errors
     /// The disk failed.
@@ -214,6 +201,11 @@ impl FjallEngine {
     /// Whether all commits will soon have to wait for a merge, unless the writes slow down.
     pub fn are_merges_late(&self) -> bool {
         self.with(|open| Ok(open.are_merges_late())).unwrap_or(false)
+    }
+
+    /// Whether a second buffer waits for its flush. Commits will have to wait too, unless the writes slow down.
+    pub fn are_flushes_late(&self) -> bool {
+        self.with(|open| Ok(open.write_path.frozen() > 1)).unwrap_or(false)
     }
 
     /// The values that merges have rewritten since the engine was opened.
@@ -255,42 +247,31 @@ impl FjallEngine {
         self.with(|open| barrier::put_on(open, room_bytes))
     }
 
-    /// Deletes the old journals, by flushing what they have. If the newest one has `worth_bytes`, it goes too, by a
-    /// reload: fjall itself begins a new one only after 64 MB.
-    ///
-    /// # Errors
-    /// As for [`FjallEngine::reload`].
-    pub fn delete_journals(&self, worth_bytes: u64) -> Result<(), EngineError> {
-        let is_worth_a_reload = journal::newest_bytes(&self.path()) >= worth_bytes;
-        // A reload would end the snapshots. The second check is under the lock, and the first one saves its wait.
-        let has_reloaded = is_worth_a_reload
-            && !self.with(|open| Ok(open.has_open_snapshots()))?
-            && self.reload_unless(OpenDatabase::has_open_snapshots)?;
-        self.with(|open| {
-            if has_reloaded || open.database.journal_count() > 1 {
-                for keyspace in open.keyspaces() {
-                    open.flush(keyspace)?;
-                }
-            }
-            Ok(())
-        })
-    }
-
-    fn path(&self) -> PathBuf {
-        self.0.settings.lock().path.clone()
-    }
-
-    /// Deletes the files that fjall's merges have replaced. fjall itself does that only when it flushes a memtable.
+    /// Gives back the space of the log's segments that have no batch. If the others have `worth_bytes`, it flushes the
+    /// buffers first.
     ///
     /// # Errors
     /// The disk failed.
-    pub fn delete_replaced_files(&self) -> Result<(), EngineError> {
+    pub fn shrink_log(&self, worth_bytes: u64) -> Result<(), EngineError> {
         self.with(|open| {
-            let is_quiet = open.database.active_compactions() == 0 && !open.has_open_snapshots();
-            if is_quiet && open.merges.has_ended.swap(false, Ordering::AcqRel) {
-                open.flush(&open.records)?;
+            if open.write_path.log().segment_bytes() >= worth_bytes {
+                open.empty_buffers()?;
             }
-            Ok(())
+            open.write_path.clear_free_segments()
+        })
+    }
+
+    /// Flushes all buffers, so that the sorted files have everything. No commit may be under way.
+    ///
+    /// # Errors
+    /// The disk has no room for that, or failed. The log then still has what the files lack.
+    pub fn empty_log(&self) -> Result<(), EngineError> {
+        let path = self.0.settings.lock().path.clone();
+        self.with(|open| {
+            if free_bytes(&path)? < OPENING_BYTES + open.write_path.buffered_bytes() {
+                return Err(EngineError::NoSpace);
+            }
+            open.empty_buffers()
         })
     }
 
@@ -298,55 +279,36 @@ impl FjallEngine {
     /// meanwhile, and snapshots end.
     ///
     /// # Errors
-    /// The disk failed, or a journal is damaged. The engine then needs [`Engine::reopen`].
+    /// The disk failed, or the log is damaged. The engine then needs [`Engine::reopen`].
     pub fn reload(&self) -> Result<(), EngineError> {
-        self.reload_unless(|_| false)?;
-        Ok(())
-    }
-
-    /// Returns whether it has reloaded.
-    fn reload_unless(&self, must_stay: impl Fn(&OpenDatabase) -> bool) -> Result<bool, EngineError> {
-        for _ in 0..QUIET_POLLS {
-            if self.with(|open| Ok(open.database.active_compactions() == 0))? {
-                break;
-            }
-            std::thread::sleep(QUIET_POLL);
-        }
-
         let mut current = self.0.open.write();
-        let open = current.as_ref().ok_or(EngineError::Broken)?;
-        if must_stay(open) {
-            return Ok(false);
-        }
-        // The callers keep their state, so no batch may be missing afterwards. A mark behind all of them proves that.
-        let mark = open.mark_end()?;
+        let write_path = &current.as_ref().ok_or(EngineError::Broken)?.open.write_path;
+        // The callers keep their state, so no batch may be missing afterwards.
+        write_path.sync()?;
+        let last = write_path.last();
         self.open_again(&mut current)?;
-        if current.as_ref().is_some_and(|open| open.has_mark(mark).unwrap_or(false)) {
-            return Ok(true);
+        if current.as_ref().is_some_and(|running| running.open.write_path.last() == last) {
+            return Ok(());
         }
         self.drop_database(&mut current);
-        Err(EngineError::Damaged("the journal has lost its last batches".into()))
+        Err(EngineError::Damaged("the log has lost its last batches".into()))
     }
 
-    fn open_again(&self, current: &mut Option<Arc<OpenDatabase>>) -> Result<(), EngineError> {
-        if current.as_ref().is_some_and(|open| open.journal.failed()) {
-            self.0.must_rewrite_journal.store(true, Ordering::Release);
-        }
+    fn open_again(&self, current: &mut Option<Running>) -> Result<(), EngineError> {
+        let mut settings = self.0.settings.lock();
+        // If this opening fails, the next one has to rewrite the log.
+        settings.sync_failed_before |=
+            current.as_ref().is_some_and(|running| running.open.write_path.log().has_failed());
         self.drop_database(current);
-        let settings = self.0.settings.lock().clone();
-        // If the rewrite fails, the next attempt has to do it.
-        if self.0.must_rewrite_journal.load(Ordering::Acquire) {
-            journal_check::rewrite_active(&settings.path)?;
-            self.0.must_rewrite_journal.store(false, Ordering::Release);
-        }
-        *current = Some(Arc::new(OpenDatabase::new(&settings)?));
+        *current = Some(Running::start(OpenDatabase::new(&settings)?)?);
+        settings.sync_failed_before = false;
         Ok(())
     }
 
-    fn drop_database(&self, current: &mut Option<Arc<OpenDatabase>>) {
+    fn drop_database(&self, current: &mut Option<Running>) {
         self.0.generation.fetch_add(1, Ordering::AcqRel);
-        if let Some(open) = current.take() {
-            open.merges.is_closing.store(true, Ordering::Release);
+        if let Some(running) = current.take() {
+            running.open.merges.is_closing.store(true, Ordering::Release);
             // This waits until our merges have stopped, and have dropped their handles.
             drop(self.0.compacting.write());
         }
@@ -354,39 +316,19 @@ impl FjallEngine {
 
     /// Runs one call on the database. It fails if the database is closed.
     fn with<T>(&self, act: impl FnOnce(&Arc<OpenDatabase>) -> Result<T, EngineError>) -> Result<T, EngineError> {
-        catching_panics(|| self.0.open.read().as_ref().ok_or(EngineError::Broken).and_then(act))
-    }
-
-    /// Acts as if the disk had refused an `fdatasync`.
-    #[cfg(test)]
-    pub(super) fn fail_sync(&self) {
-        self.0.open.read().as_ref().expect("open").journal.fail();
+        catching_panics(|| act(&self.0.open.read().as_ref().ok_or(EngineError::Broken)?.open))
     }
 }
 
-/// If a thread of fjall panics while it holds a lock, each later call panics, too. The caller's thread must live on,
-/// and open the engine again.
-fn catching_panics<T>(act: impl FnOnce() -> Result<T, EngineError>) -> Result<T, EngineError> {
-    catch_unwind(AssertUnwindSafe(act)).unwrap_or(Err(EngineError::Broken))
-}
-
-/// A snapshot. Its reads fail once the engine was opened again.
+/// A snapshot. Its reads fail once the engine was opened again, because its files are gone then.
 struct FjallView {
     engine: FjallEngine,
-    generation: u64,
-    view: View,
-}
-
-impl FjallView {
-    fn with<T>(&self, act: impl FnOnce(&OpenDatabase) -> Result<T, EngineError>) -> Result<T, EngineError> {
-        let is_current = || self.engine.0.generation.load(Ordering::Acquire) == self.generation;
-        self.engine.with(|open| if is_current() { act(open) } else { Err(EngineError::Broken) })
-    }
+    snapshot: Snapshot<Files>,
 }
 
 impl EngineReader for FjallView {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.with(|open| self.view.get(open, space, key))
+        self.engine.with(|_| self.snapshot.get(space, key))
     }
 
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
@@ -394,13 +336,13 @@ impl EngineReader for FjallView {
     }
 
     fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
-        self.with(|open| self.view.range(open, &scan, from, backward))
+        self.engine.with(|open| open.write_path.range_in(&self.snapshot, &scan, from, backward))
     }
 }
 
 impl EngineReader for FjallEngine {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.with(|open| open.get(space, key))
+        self.with(|open| open.write_path.get(space, key))
     }
 
     fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
@@ -408,8 +350,7 @@ impl EngineReader for FjallEngine {
     }
 
     fn range(&self, scan: Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
-        // Reads through a snapshot, because fjall's plain range can see half of a batch that is being applied.
-        self.with(|open| View::take(open).range(open, &scan, from, backward))
+        self.with(|open| open.write_path.range(&scan, from, backward))
     }
 }
 
@@ -419,7 +360,7 @@ impl Engine for FjallEngine {
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        self.with(|open| open.journal.sync())
+        self.with(|open| open.write_path.sync())
     }
 
     fn is_behind(&self) -> bool {
@@ -427,11 +368,8 @@ impl Engine for FjallEngine {
     }
 
     fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
-        self.with(|open| {
-            let generation = self.0.generation.load(Ordering::Acquire);
-            Ok(Box::new(FjallView { engine: self.clone(), generation, view: View::take(open) })
-                as Box<dyn EngineReader>)
-        })
+        let snapshot = self.with(|open| Ok(open.write_path.snapshot()))?;
+        Ok(Box::new(FjallView { engine: self.clone(), snapshot }))
     }
 
     fn reopen(&self) -> Result<(), EngineError> {
@@ -439,10 +377,10 @@ impl Engine for FjallEngine {
     }
 
     fn stats(&self) -> EngineStats {
-        let stats = |open: &Arc<OpenDatabase>| EngineStats {
-            bytes: open.database.disk_space().unwrap_or(0),
-            flushes_waiting: open.keyspaces().map(|keyspace| keyspace.sealed_memtable_count()).sum(),
-            journals: open.database.journal_count(),
+        let stats = |open: &Arc<OpenDatabase>| {
+            let files = FileStats::of(open);
+            let bytes = files.table_bytes + files.blob_bytes + open.write_path.log().files().bytes();
+            EngineStats { bytes, flushes_waiting: open.write_path.frozen() }
         };
         self.with(|open| Ok(stats(open))).unwrap_or_default()
     }
@@ -458,8 +396,37 @@ mod tests {
 
     use super::*;
 
+    /// lsm-tree holds this lock while it stores a new list of files. A slow disk makes that take many seconds.
     #[test]
-    fn after_a_panic_in_fjall_calls_fail_until_the_engine_is_opened_again() {
+    fn no_call_of_a_request_takes_the_lock_of_a_tree() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = FjallEngine::open(FjallSettings { compressed: true, ..FjallSettings::new(dir.path()) }).unwrap();
+        let batch = |key: &'static str, bytes: usize| {
+            let mut batch = Batch::new();
+            batch.put(Space::Data, key.into(), vec![7; bytes].into());
+            batch.delete(Space::Hints, key.into());
+            batch
+        };
+        engine.commit(batch("large", 50_000)).and_then(|()| engine.commit(batch("small", 5))).unwrap();
+        engine.settle().unwrap();
+
+        let open = engine.with(|open| Ok(open.clone())).unwrap();
+        let _locks = Vec::from_iter(open.keyspaces().map(|keyspace| keyspace.tree.get_version_history_lock()));
+        let (sender, ended) = std::sync::mpsc::channel();
+        let caller = engine.clone();
+        std::thread::spawn(move || {
+            for _ in 0..2 {
+                caller.commit(batch("new", 9_000)).and_then(|()| caller.sync()).and_then(|()| caller.check()).unwrap();
+            }
+            let _ = (caller.space_needs(), caller.stray_bytes(), caller.are_merges_late(), caller.is_behind());
+            let entries = caller.snapshot().unwrap().scan(Scan::all(Space::Data, b"")).unwrap().entries.len();
+            sender.send((entries, caller.get(Space::Data, b"large").unwrap().map(|value| value.len()))).unwrap();
+        });
+        assert_eq!(ended.recv_timeout(std::time::Duration::from_secs(60)), Ok((3, Some(50_000))));
+    }
+
+    #[test]
+    fn after_a_panic_in_a_merge_commits_fail_until_the_engine_is_opened_again() {
         let dir = tempfile::tempdir().unwrap();
         let engine = FjallEngine::open(FjallSettings::new(dir.path())).unwrap();
         let commit = || {
@@ -471,9 +438,10 @@ mod tests {
         let records = engine.with(|open| Ok(open.records.clone())).unwrap();
         let dying = std::thread::spawn(move || {
             let _held = records.tree.get_version_history_lock();
-            panic!("as a thread of fjall may");
+            panic!("as a merge may");
         });
         dying.join().unwrap_err();
+        assert!(engine.get(Space::Data, b"key").unwrap().is_some() && engine.settle().is_err());
         assert!(matches!((commit(), engine.check()), (Err(EngineError::Broken), Err(EngineError::Broken))));
         engine.reopen().unwrap();
         assert!(engine.get(Space::Data, b"key").unwrap().is_some() && commit().is_ok());

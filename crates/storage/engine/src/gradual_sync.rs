@@ -1,7 +1,7 @@
-//! Writes large files to the disk, and deletes them, in slices, so that the journal's syncs never wait long behind
+//! Writes large files to the disk, and deletes them, in slices, so that the log's syncs never wait long behind
 //! them.
 //!
-//! fjall writes a whole table and syncs it at the end. The next sync of the journal then waits for tens of MiB, and
+//! fjall writes a whole table and syncs it at the end. The next sync of the log then waits for tens of MiB, and
 //! all nodes on a machine flush at about the same time. Deleting a large file is no better if the file system tells
 //! the disk which blocks are free (`discard`): no sync ends before that is done.
 //!

@@ -1,6 +1,6 @@
 //! Keeps a large tree of records below about a thousand files.
 //!
-//! After each merge, lsm-tree compares each file of a level with all others, under the lock that every request needs.
+//! After each merge, lsm-tree compares each file of a level with all others, under the lock that every flush needs.
 //! fjall writes files of one size, so its levels would get too many. In a *large tree* it therefore merges only into
 //! levels 1 and 2, under [a compaction barrier](super::barrier). We keep the deeper levels far below its limits, and
 //! merge them [in steps](super::steps) whose files grow with their level. Nothing about this is stored.
@@ -10,6 +10,7 @@
 
 use std::{ops::RangeInclusive, rc::Rc, sync::Arc};
 
+use bytes::Bytes;
 use fjall::AbstractTree;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -17,11 +18,15 @@ use super::{
     EngineError,
     checkpoint::RelocatedKeys,
     compaction::{Compaction, LAST_LEVEL, RETRY_INTERVAL, Shortfall},
-    database::{COMPACTION_BARRIER_KEY, OpenDatabase},
+    database::OpenDatabase,
     file_stats::{level_bytes, level_sizes, tables_in},
+    flush::outermost_keys,
     steps::{FILE_BYTES_MIN, SPLIT_FILES, Step, smallest_step},
 };
 
+/// Only level 1 of a large tree has this key. Its file is then beyond the range of level 2, so no automatic merge can
+/// take it, and the level is never emptied.
+pub(super) const COMPACTION_BARRIER_KEY: [u8; 2] = [0xff, 0xff];
 /// The files of the last level. A tree is large once fjall would need more for it.
 const LAST_LEVEL_FILES: u64 = 384;
 /// The files of levels 4 and 5. One step can't take that many, so a few stray keys don't rewrite a whole level.
@@ -157,7 +162,7 @@ impl Compaction {
             }
             shortfalls.extend(self.drain(level, &mut locked, WIDENINGS, |bytes| self.has_room(bytes))?);
         }
-        self.flush_and_delete_replaced(&self.open.records)?;
+        self.delete_replaced()?;
         Ok(shortfalls.into_iter().min())
     }
 
@@ -196,7 +201,7 @@ impl Compaction {
             let Some(step) = next_step(&self.open, level, widenings) else { break };
             if !fits(step.bytes)? {
                 // The files that earlier steps have replaced may make the room.
-                self.flush_and_delete_replaced(records)?;
+                self.delete_replaced()?;
                 if !fits(step.bytes)? {
                     shortfall = Some(step.bytes);
                     break;
@@ -222,7 +227,7 @@ impl Compaction {
             return Ok(());
         }
         if sizes[2] > 0 {
-            self.open.flush_with(&self.open.records, Some(&COMPACTION_BARRIER_KEY))?;
+            self.flush_barrier_key()?;
             return self.merge_top(0);
         }
         self.renew_barrier()?;
@@ -238,12 +243,18 @@ impl Compaction {
         }
         self.open.flush(records)?;
         self.merge_top(0)?;
-        // fjall looks for merges after each flush. So the flush for the new compaction barrier comes while the old one
-        // is still on.
-        self.open.flush_with(records, Some(&COMPACTION_BARRIER_KEY))?;
+        // Automatic merges follow each flush. So the flush for the new compaction barrier comes while the old one is
+        // still on.
+        self.flush_barrier_key()?;
         self.merge_top(1)?;
         self.merge_top(0)?;
         Ok(None)
+    }
+
+    fn flush_barrier_key(&self) -> Result<(), EngineError> {
+        let mut keys = outermost_keys();
+        keys.insert(&COMPACTION_BARRIER_KEY, Bytes::new());
+        self.open.flush_with(&self.open.records, keys)
     }
 
     fn merge_top(self: &Rc<Compaction>, upper: u8) -> Result<(), EngineError> {

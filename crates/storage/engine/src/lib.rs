@@ -5,15 +5,16 @@
 //! - [`MemoryEngine`] is for tests and simulated nodes. One test suite checks that both keep the same promises
 //!   (`tests/engine/engine_suite.rs`).
 //! - [`RecordCache`] keeps records in memory, in front of either engine.
-//! - [`Pipeline`] commits on a thread of its own, in front of either engine.
+//! - [`WritePath`] is the log and the write buffers of the engine on disk. The simulator runs it on its own disk.
 //!
 //! The engine on disk has these parts:
 //!
 //! | job | modules |
 //! | --- | --- |
-//! | opening and committing | `fjall`, `database`, `presence`, `stored_settings`, `large_values` |
-//! | the journal | `journal`, `journal_check`, `new_journal`, `preallocate`, `gradual_sync` |
-//! | reading | `view`, `scan_window`, `gaps`, `read_effort`, `read_permits` |
+//! | committing | `write_path`, `log` |
+//! | opening | `fjall`, `database`, `presence`, `stored_settings`, `old_journal` |
+//! | flushing | `flush`, `large_values`, `workers`, `gradual_sync` |
+//! | reading | `files`, `tree_files`, `blob_reader`, `read_effort` |
 //! | merging | `compaction`, `checkpoint`, `steps`, `early_steps`, `large_tree`, `blob_files`, `runs` |
 //! | free space | `space_needs`, `barrier`, `file_stats`, `disk` |
 //!
@@ -25,33 +26,32 @@
 mod assumptions;
 mod barrier;
 mod blob_files;
+mod blob_reader;
 mod checkpoint;
 mod compaction;
 mod database;
 mod disk;
 mod early_steps;
 mod file_stats;
+mod files;
 mod fjall;
-mod gaps;
+mod flush;
 mod gradual_sync;
-mod journal;
-mod journal_check;
 mod large_tree;
 mod large_values;
+mod log;
 mod memory;
-mod new_journal;
-mod pipeline;
-mod preallocate;
+mod old_journal;
 mod presence;
 mod read_effort;
-mod read_permits;
 mod record_cache;
 mod runs;
-mod scan_window;
 mod space_needs;
 mod steps;
 mod stored_settings;
-mod view;
+mod tree_files;
+mod workers;
+mod write_path;
 
 use std::io;
 
@@ -60,13 +60,14 @@ pub use compaction::{Compacted, Pace, SpaceBudget};
 pub use disk::free_bytes;
 pub use file_stats::FileStats;
 pub use fjall::{FjallEngine, FjallSettings};
+pub use log::{LogFiles, MemoryLog, Recovery, SEGMENTS, Urgency};
 pub use memory::MemoryEngine;
-pub use pipeline::Pipeline;
 pub use presence::clear_unfinished;
 pub use read_effort::ReadEffort;
 pub use record_cache::{RecordCache, RecordCacheStats};
 use rustix::io::Errno;
 pub use space_needs::SpaceNeeds;
+pub use write_path::{Entries, Entry, Flush, Snapshot, SortedFiles, Value, WritePath};
 
 /// The key spaces of a node. A batch is atomic across all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -102,7 +103,7 @@ pub struct Change {
 
 /// Changes that become visible, and survive a crash, together or not at all.
 ///
-/// A batch changes a key at most once, because an engine may give all changes of a batch the same sequence number.
+/// A batch changes a key at most once.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     changes: Vec<Change>,
@@ -221,12 +222,10 @@ impl Page {
 /// Statistics of an engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {
-    /// Bytes on disk, journals included. For the memory engine, bytes in memory.
+    /// Bytes on disk, the log included. For the memory engine, bytes in memory.
     pub bytes: u64,
-    /// Memtables that wait to be flushed. If there are many, writes slow down.
+    /// Write buffers that wait to be flushed. If there are many, writes slow down.
     pub flushes_waiting: usize,
-    /// Number of journals.
-    pub journals: usize,
 }
 
 /// Why an engine failed.
@@ -247,6 +246,14 @@ pub enum EngineError {
     /// The stored files are damaged.
     #[error("stored files are damaged: {0}")]
     Damaged(String),
+    /// The log lacks a batch that a later one says was durable. Nothing was changed.
+    #[error("the log is damaged at batch {first_lost}, and its batches up to {durable} had been durable")]
+    LogDamaged {
+        /// The number of the first batch that can't be read.
+        first_lost: u64,
+        /// The newest batch that is known to have been durable.
+        durable: u64,
+    },
     /// Another process uses the files.
     #[error("in use by another process")]
     InUse,
@@ -307,11 +314,11 @@ pub trait Engine: EngineReader + 'static {
     /// Makes every batch durable whose `commit` returned before this call. Commits go on meanwhile.
     fn sync(&self) -> Result<(), EngineError>;
 
-    /// A view that later commits do not change. Keep it only for a short time, because the engine keeps old versions
-    /// for it.
+    /// A view that later commits do not change. Keep it only for a short time, because the engine keeps old files for
+    /// it.
     fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError>;
 
-    /// Opens the files again after an error. Reads wait meanwhile. Everything that was committed before the error is
+    /// Opens the files again after an error. Reads wait meanwhile. Everything that was synced before the error is
     /// still there.
     fn reopen(&self) -> Result<(), EngineError>;
 

@@ -187,7 +187,7 @@ impl Engine for MemoryEngine {
     }
 
     fn stats(&self) -> EngineStats {
-        EngineStats { bytes: self.inner.live.read().bytes, flushes_waiting: 0, journals: 0 }
+        EngineStats { bytes: self.inner.live.read().bytes, flushes_waiting: 0 }
     }
 
     fn close(&self) {

@@ -16,7 +16,7 @@ use std::{
 
 use dynamo_files::{Readers, write_atomically};
 
-use super::{EngineError, journal_check};
+use super::{EngineError, log, old_journal};
 
 /// The folder of the trees.
 const TREES: &str = "keyspaces";
@@ -67,11 +67,6 @@ pub(super) fn list_of_trees(folder: &Path) -> Option<PathBuf> {
     Some(folder.join(TREES).join(LIST_OF_TREES.to_string())).filter(|tree| tree.join(MANIFEST).exists())
 }
 
-/// The folder of the records' tree, if its creation has ended.
-pub(super) fn tree_of_records(folder: &Path) -> Option<PathBuf> {
-    data_trees(folder).ok()?.into_iter().next().filter(|tree| tree.join(MANIFEST).exists())
-}
-
 /// Removes a database in which no batch was ever committed. Such a database is left by an interrupted first opening,
 /// in any state.
 ///
@@ -88,9 +83,9 @@ pub fn clear_unfinished(folder: &Path) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// True if the database has no batch. A batch is first in a journal, and later in a table.
+/// True if the database has no batch. A batch is first in the log or a journal, and later in a table.
 fn holds_nothing(folder: &Path) -> io::Result<bool> {
-    if journal_check::holds_batches(folder)? {
+    if log::has_records(folder) || old_journal::holds_batches(folder)? {
         return Ok(false);
     }
     for tree in data_trees(folder)? {

@@ -8,7 +8,7 @@ use std::cell::Cell;
 
 use super::EngineError;
 
-/// A short read gives up at a run of this many dead entries. It costs about as much as the rest of a request.
+/// A short read gives up at a run of this many tombstones. It costs about as much as the rest of a request.
 pub(super) const LONG_RUN: usize = 128;
 /// Entries that a short read may pass in all.
 const SHORT_ENTRIES: usize = 4096;
@@ -53,8 +53,7 @@ impl ReadEffort {
     }
 }
 
-/// Charges this thread's budget for a [window](super::scan_window) in which a read has passed some entries and returned
-/// others.
+/// Charges this thread's budget for the tombstones that a read has passed, and credits the entries that it has found.
 ///
 /// # Errors
 /// [`EngineError::GaveUp`] if the read must not go on.

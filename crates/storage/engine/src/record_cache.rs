@@ -1,7 +1,7 @@
 //! A cache in front of an engine. It keeps records in memory, as they were last read or committed.
 //!
 //! A write reads the record before it changes it, and many reads are of keys that were just written. Both find the
-//! record here, and skip the engine's search through memtables, filters, indexes and blocks. The cache keeps only
+//! record here, and skip the engine's search through buffers, filters, indexes and blocks. The cache keeps only
 //! [`Space::Data`], and its size is bounded. The least used records go first. A scan puts nothing into the cache.
 //! Most writes make a new key, so reading ahead of a write also notes that a record is missing.
 //!
@@ -26,7 +26,7 @@ use quick_cache::{
     sync::{Cache, GuardResult},
 };
 
-use super::{Batch, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space, read_permits::HUGE_BYTES};
+use super::{Batch, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space, large_values::HUGE_BYTES};
 
 /// Memory for a record beyond its key and value: two handles with their counts, an entry, and its slot in a table.
 /// Measured, records took half as much memory again, probably because the allocator rounds sizes up.

@@ -1,17 +1,15 @@
 //! The free space that the engine needs for its own work. The store keeps that much free, beside its reserve.
 //!
-//! A merge writes its new files before the old ones go, and fjall begins one without a look at the disk. So this module
-//! works out the largest merge that fjall may begin next. In lsm-tree: `compaction/leveled/mod.rs`.
+//! A merge writes its new files before the old ones go, and an automatic one begins without a look at the disk. So this
+//! module works out the largest one that may come next. In lsm-tree: `compaction/leveled/mod.rs`.
 //! A [compaction barrier](super::barrier) can make that merge small.
 
 use std::{fs, path::Path};
 
-use fjall::{AbstractTree, AnyTree};
-
 use super::{
     database::{LEVEL_0_RUNS_MERGED, OpenDatabase},
-    file_stats::level_sizes,
     large_values::BLOB_FILE_BYTES,
+    tree_files::TreeFiles,
 };
 
 /// The size of the sorted files that fjall writes.
@@ -26,9 +24,9 @@ const STEP_DIVISOR: u64 = 16;
 /// The free space that the engine needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpaceNeeds {
-    /// To write its memtables into files.
+    /// To write its buffers into files.
     pub flush_bytes: u64,
-    /// For the merges that fjall may begin next.
+    /// For the automatic merges that may come next.
     pub merge_bytes: u64,
     /// Whether these are at most two flushes away.
     pub is_merge_near: bool,
@@ -38,27 +36,27 @@ pub struct SpaceNeeds {
 
 impl SpaceNeeds {
     pub(super) fn of(open: &OpenDatabase) -> SpaceNeeds {
+        let files = open.write_path.files();
         let mut needs = SpaceNeeds {
-            flush_bytes: open.database.write_buffer_size(),
-            step_bytes: step_bytes(&open.records.tree),
+            flush_bytes: open.write_path.buffered_bytes(),
+            step_bytes: step_bytes(&files.records),
             ..SpaceNeeds::default()
         };
-        for keyspace in open.keyspaces() {
-            needs.merge_bytes += merge_bytes(&level_sizes(&keyspace.tree));
-            needs.is_merge_near |= keyspace.l0_table_count() + 2 >= LEVEL_0_RUNS_MERGED.into();
+        for tree in files.trees() {
+            needs.merge_bytes += merge_bytes(&tree.level_sizes());
+            needs.is_merge_near |= tree.tables_in(0).count() + 2 >= LEVEL_0_RUNS_MERGED.into();
         }
-        if let Some(large) = &open.large_values {
+        if let Some(large) = &files.large {
             // The smallest rewrite of blob files takes one of them, and all keys.
-            let tree = &large.keyspace.tree;
-            let blob_file_bytes = tree.current_version().blob_files.on_disk_size().min(BLOB_FILE_BYTES);
-            needs.step_bytes = needs.step_bytes.max(level_sizes(tree).iter().sum::<u64>() + blob_file_bytes);
+            let blob_file_bytes = large.tree.blobs.bytes.min(BLOB_FILE_BYTES);
+            needs.step_bytes = needs.step_bytes.max(large.tree.level_sizes().iter().sum::<u64>() + blob_file_bytes);
         }
         needs
     }
 }
 
-/// The room for the merge of level 0, and for the merges of full levels that follow it. fjall keeps the files that they
-/// replace until its next flush, so they add up.
+/// The room for the merge of level 0, and for the merges of full levels that follow it. They may run at once, and
+/// replaced files give their space back only gradually, so they add up.
 pub(super) fn merge_bytes(levels: &[u64]) -> u64 {
     let Some(top) = (1..levels.len()).find(|level| levels[*level] > 0) else { return levels[0] };
     if top + 1 == levels.len() && levels[top] > TOP_LEVEL_BYTES {
@@ -86,9 +84,8 @@ pub(super) fn merge_bytes(levels: &[u64]) -> u64 {
 }
 
 /// The room for one step of a compaction: a share of the tree, and three files that it may only partly overlap.
-pub(super) fn step_bytes(tree: &AnyTree) -> u64 {
-    let version = tree.current_version();
-    let sizes = || version.iter_tables().map(|table| table.metadata.file_size);
+pub(super) fn step_bytes(tree: &TreeFiles) -> u64 {
+    let sizes = || tree.tables().map(|table| table.metadata.file_size);
     let tree_bytes: u64 = sizes().sum();
     let largest_file = sizes().max().unwrap_or(0);
     tree_bytes.min(tree_bytes / STEP_DIVISOR + 3 * largest_file)
@@ -98,17 +95,15 @@ pub(super) fn step_bytes(tree: &AnyTree) -> u64 {
 /// unfinished.
 pub(super) fn stray_bytes(open: &OpenDatabase) -> u64 {
     let mut bytes = 0;
-    for keyspace in open.keyspaces() {
-        let version = keyspace.tree.current_version();
-        let tables = version.iter_tables().map(lsm_tree::Table::id).collect();
-        bytes += bytes_in(&keyspace.path().join("tables"), tables);
-        bytes += bytes_in(&keyspace.path().join("blobs"), version.blob_files.list_ids().copied().collect());
+    for (keyspace, tree) in open.keyspaces().zip(open.write_path.files().trees()) {
+        bytes += bytes_in(&keyspace.path().join("tables"), tree.tables().map(lsm_tree::Table::id).collect());
+        bytes += bytes_in(&keyspace.path().join("blobs"), tree.blobs.files.keys().copied().collect());
     }
     bytes
 }
 
 /// The bytes of a folder's files, except those with these numbers.
-pub(super) fn bytes_in(folder: &Path, mut except: Vec<u64>) -> u64 {
+fn bytes_in(folder: &Path, mut except: Vec<u64>) -> u64 {
     except.sort_unstable();
     let number = |file: &fs::DirEntry| file.file_name().to_str()?.parse::<u64>().ok();
     let files = fs::read_dir(folder).into_iter().flatten().flatten();

@@ -127,12 +127,12 @@ impl Compaction {
         table_bytes: u64,
     ) -> Result<Shortfall, EngineError> {
         let upper_files = || keyspace.tree.level_table_count(level.into());
-        // The files that steps have replaced. They go at a flush, which costs as much as a small step.
+        // The files that steps have replaced. A snapshot may still have them.
         let mut replaced_bytes = 0;
         let mut shortfall = None;
         while let Some(Step { strategy, bytes, .. }) = next_step(keyspace, level, table_bytes) {
             if replaced_bytes > 0 && replaced_bytes + bytes > self.allowance.ample() {
-                self.flush_and_delete_replaced(keyspace)?;
+                self.delete_replaced()?;
                 replaced_bytes = 0;
             }
             if !self.has_room(bytes)? {
@@ -148,7 +148,7 @@ impl Compaction {
             }
         }
         if replaced_bytes > 0 {
-            self.flush_and_delete_replaced(keyspace)?;
+            self.delete_replaced()?;
         }
         Ok(shortfall)
     }
@@ -158,13 +158,13 @@ impl Compaction {
         if keyspace.tree.level_table_count(1) > Some(0) {
             return Ok(());
         }
-        self.flush_and_delete_replaced(keyspace)?;
+        self.open.flush(keyspace)?;
         self.merge_levels(keyspace, 0, 1)?;
         Ok(())
     }
 
     /// Rewrites a level as narrow files. Only a step into the level can do that, so it brings a flush down to the level
-    /// above. Each of our flushes has the lowest and the highest key, so this step takes the whole level.
+    /// above. That flush has the lowest and the highest key, so this step takes the whole level.
     fn split(self: &Rc<Compaction>, keyspace: &Keyspace, level: u8) -> Result<(), EngineError> {
         let sizes = level_sizes(&keyspace.tree);
         let at = usize::from(level);

@@ -1,4 +1,4 @@
-//! Changes options of an existing database: the size of its memtables, its blocks, and who rewrites blob files.
+//! Changes options of an existing database: its compression, its blocks, and who rewrites blob files.
 //!
 //! fjall stores the options of a keyspace when it creates the keyspace, and ignores those of later openings. It has no
 //! call to change them. So this module changes the options in fjall's own tree, before fjall opens it. The tree goes
@@ -6,7 +6,6 @@
 //! compression, so the old files stay readable.
 //!
 //! The compaction strategy is stored there, too. No setting of ours changes it, and all releases have used the same.
-//! The sizes of the cache and the journals, and the threads, are not stored.
 
 use std::{fs::File, path::Path};
 
@@ -16,8 +15,6 @@ use super::{presence, space_needs::TABLE_BYTES};
 
 /// An option's key is this byte, the number of its keyspace, and its name. In fjall: `meta_keyspace.rs`.
 const OPTIONS: &[u8] = b"c";
-/// The value is a little-endian `u64`. In fjall: `keyspace/options.rs`.
-const MEMTABLE_SIZE: &[u8] = b"max_memtable_size";
 /// The value is the number of levels that it names, and a tag for each. In fjall: `keyspace/config/compression.rs`.
 const COMPRESSION: &[u8] = b"data_block_compression_policy";
 const LZ4_IN_ALL_LEVELS: &[u8] = &[1, 1];
@@ -30,33 +27,28 @@ const PARTITIONING: &[u8] = b"_block_partitioning_policy";
 /// Whether a file's filter and index come in small blocks, from level 0 on. fjall leaves them whole in its first 8 GB.
 /// If the cache can't hold all of these, each lookup reads hundreds of KiB.
 pub(super) const PARTITIONED_LEVELS: [bool; 3] = [false, false, true];
-/// The value is a little-endian `f32`: the share of the stale blob files that one of fjall's merges rewrites.
+/// The value is a little-endian `f32`: the share of the stale blob files that an automatic merge rewrites.
 const BLOB_FILES_AT_ONCE: &[u8] = b"blob_age_cutoff";
 /// We [rewrite them](super::blob_files) ourselves.
 pub(super) const NO_BLOB_FILES: f32 = 0.0;
 
 /// Writes nothing if the database is new, is in use, or has these options already.
-pub(super) fn set(folder: &Path, memtable_bytes: u64, compressed: bool) -> lsm_tree::Result<()> {
-    let memtable_size = memtable_bytes.to_le_bytes();
+pub(super) fn set(folder: &Path, compressed: bool) -> lsm_tree::Result<()> {
     let blob_share = NO_BLOB_FILES.to_le_bytes();
     let block_size = [&[1][..], &COMPRESSED_BLOCK_BYTES.to_le_bytes()].concat();
     let partitioning = [&[PARTITIONED_LEVELS.len() as u8][..], &PARTITIONED_LEVELS.map(u8::from)].concat();
 
-    let mut wanted = vec![(MEMTABLE_SIZE, &memtable_size[..]), (BLOB_FILES_AT_ONCE, &blob_share)];
+    let mut wanted = vec![(BLOB_FILES_AT_ONCE, &blob_share[..])];
     if compressed {
         wanted.extend([(COMPRESSION, LZ4_IN_ALL_LEVELS), (BLOCK_SIZE, &block_size), (PARTITIONING, &partitioning)]);
     }
-    while_closed(folder, |list_of_trees| change(list_of_trees, &wanted))
-}
 
-/// Acts under the database's lock, unless the database is new or in use. `act` gets the folder of fjall's own tree.
-pub(super) fn while_closed(folder: &Path, act: impl FnOnce(&Path) -> lsm_tree::Result<()>) -> lsm_tree::Result<()> {
     let Some(list_of_trees) = presence::list_of_trees(folder) else { return Ok(()) };
     let lock = File::open(folder.join("lock"))?;
     if lock.try_lock().is_err() {
         return Ok(());
     }
-    let result = act(&list_of_trees);
+    let result = change(&list_of_trees, &wanted);
     // Closing the file is not enough, because a process that is being started may have a copy of its handle.
     lock.unlock()?;
     result

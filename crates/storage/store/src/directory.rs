@@ -18,9 +18,11 @@ use rustix::{fs::FlockOperation, io::Errno};
 
 use crate::error::StoreError;
 
-/// The layout of a new directory, and of each one in which a store has been opened. The engine compresses its files,
-/// and keeps large values apart.
-pub const DIRECTORY_FORMAT: u32 = 4;
+/// The layout of a directory whose store is open, or was not closed in order. Only the log has its newest writes.
+pub const DIRECTORY_FORMAT: u32 = 5;
+/// The layout while the log is empty, which release 0.5 can open too. The engine compresses its files, and keeps large
+/// values apart.
+pub(crate) const FORMAT_WITHOUT_LOG: u32 = 4;
 /// The oldest layout that a release has written. Like format 3, it has plain files, which stay readable.
 const OLDEST_FORMAT: u32 = 2;
 
@@ -73,13 +75,18 @@ impl DataDir {
         self.path.join("HIGHWATER")
     }
 
-    /// Gives an older directory the newest format, durably. No file of that format may be written before.
-    pub(crate) fn raise_format(&mut self) -> Result<(), StoreError> {
-        if self.format < DIRECTORY_FORMAT {
-            write_format(&self.path)?;
-            self.format = DIRECTORY_FORMAT;
+    /// Gives an older directory at least this format, durably. No file of that format may be written before.
+    pub(crate) fn raise_format(&mut self, format: u32) -> Result<(), StoreError> {
+        if self.format < format {
+            write_format(&self.path, format)?;
+            self.format = format;
         }
         Ok(())
+    }
+
+    /// Notes that the log is empty. Nothing may be committed afterwards.
+    pub(crate) fn lower_format(&self) -> Result<(), StoreError> {
+        write_format(&self.path, FORMAT_WITHOUT_LOG)
     }
 }
 
@@ -90,9 +97,9 @@ impl Drop for DataDir {
     }
 }
 
-fn write_format(directory: &Path) -> Result<(), StoreError> {
+fn write_format(directory: &Path, format: u32) -> Result<(), StoreError> {
     let path = directory.join("FORMAT");
-    let line = format!("dynamo storage {DIRECTORY_FORMAT}\n");
+    let line = format!("dynamo storage {format}\n");
     write_atomically(&path, line.as_bytes(), Readers::All).map_err(|error| StoreError::unusable(&path, &error))
 }
 
@@ -108,8 +115,8 @@ fn check_format(path: &Path) -> Result<u32, StoreError> {
                     what: format!("{} is missing, though this directory was in use before", format_path.display()),
                 });
             }
-            write_format(path)?;
-            return Ok(DIRECTORY_FORMAT);
+            write_format(path, FORMAT_WITHOUT_LOG)?;
+            return Ok(FORMAT_WITHOUT_LOG);
         }
         Err(error) => return Err(StoreError::unusable(&format_path, &error)),
     };

@@ -153,6 +153,7 @@ impl StoreError {
         match error {
             EngineError::InUse => StoreError::InUse(path),
             EngineError::Damaged(what) => StoreError::Damaged { path, what },
+            EngineError::LogDamaged { .. } => StoreError::Damaged { path, what: error.to_string() },
             EngineError::NoSpace => StoreError::Unusable { path, what: "no space left on the disk".into() },
             EngineError::Broken => StoreError::Unusable { path, what: "the engine is closed".into() },
             EngineError::Io(error) => StoreError::unusable(path, &error),

@@ -1,6 +1,6 @@
 //! The high-water file: records beside the engine which commit was the last durable one.
 //!
-//! An engine may open without an error although its journal has lost its end. So each batch has a commit number, and
+//! An engine may open without an error although its log has lost its end. So each batch has a commit number, and
 //! after every sync the store writes the number that was reached to this file. The write goes to the page cache: it
 //! survives a kill -9, and reaches the disk within seconds. If an opening finds a lower number in the engine,
 //! something is lost that was promised. The file also says whether the store was closed in order, and whether a sync
@@ -36,11 +36,11 @@ const LOST: u8 = 4;
 pub struct HighWater {
     /// The highest commit known to be durable.
     pub commit: u64,
-    /// Key epochs below this may have been used. The engine stores this number, too, but its journal may lose its end.
+    /// Key epochs below this may have been used. The engine stores this number, too, but its log may lose its end.
     pub epochs_end: u64,
     /// The store was closed in order at exactly this commit.
     pub clean: bool,
-    /// A sync failed, and the journal was not rewritten since.
+    /// A sync failed, and the log was not rewritten since.
     pub sync_failed: bool,
     /// An opening found durable commits missing, and the node has not confirmed yet that it has reacted.
     pub lost: bool,

@@ -59,7 +59,7 @@ fn the_progress_of_a_compaction_counts_the_deletions_that_were_not_flushed() {
     assert!(highest > Some(50), "{highest:?}");
 }
 
-/// 40 memtables are more than level 0 takes.
+/// 40 buffers are more than level 0 takes.
 #[long]
 #[test]
 fn writes_go_on_while_any_merge_is_paused() {
@@ -124,7 +124,7 @@ fn a_compaction_that_is_stopped_loses_nothing_and_a_reload_deletes_its_files() {
     let model: BTreeMap<u32, Bytes> = (0..300_000).map(|number| (number, noise(number.into(), 50))).collect();
     change(&engine, model.iter().map(|(number, value)| (*number, Some(value.clone()))));
     engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
-    // One of fjall's workers may still hold replaced files.
+    // An automatic merge may still hold replaced files.
     engine.reload().unwrap();
     let before = bytes_in(dir.path());
     let stopped =

@@ -19,7 +19,7 @@ fn value() -> Option<Bytes> {
 
 /// A merge would remove some of the tombstones that a test counts.
 fn engine_without_merges(path: &Path) -> FjallEngine {
-    FjallEngine::open(FjallSettings { memtable_bytes: 64 << 20, compressed: true, ..FjallSettings::new(path) }).unwrap()
+    FjallEngine::open(FjallSettings { buffer_bytes: 64 << 20, compressed: true, ..FjallSettings::new(path) }).unwrap()
 }
 
 fn numbers(page: &Page) -> Vec<u32> {
@@ -44,6 +44,7 @@ fn the_head_of_a_queue_takes_several_bounded_attempts_once_and_is_a_short_read_f
         let engine = engine_without_merges(dir.path());
         let at = |place: u32| if backward { 200_000 - place } else { place };
         change(&engine, (0..100_000).map(|place| (at(place), value())));
+        engine.settle().unwrap();
         let head = || patiently(|| read(&engine, first(1), &[], backward));
         assert_eq!(head().1, 0);
         change(&engine, (0..90_000).map(|place| (at(place), None)));
@@ -74,6 +75,7 @@ fn a_page_with_many_deleted_keys_between_its_entries_is_a_long_read_and_one_with
     let dir = tempfile::tempdir().unwrap();
     let engine = engine_without_merges(dir.path());
     change(&engine, (0..20_000).map(|number| (number, value())));
+    engine.settle().unwrap();
     for (kept, is_long) in [(2, false), (50, true)] {
         change(&engine, (0..20_000).filter(|number| number % kept > 0).map(|number| (number, None)));
         let (page, attempts) = patiently(|| read(&engine, first(usize::MAX), &[], false));
@@ -86,6 +88,7 @@ fn a_snapshot_from_before_the_deletions_has_their_keys() {
     let dir = tempfile::tempdir().unwrap();
     let engine = busy_engine(dir.path());
     change(&engine, (0..2_000).map(|number| (number, value())));
+    engine.settle().unwrap();
     let before = engine.snapshot().unwrap();
     change(&engine, (0..1_999).map(|number| (number, None)));
     assert_eq!(numbers(&patiently(|| read(&engine, first(1), &[], false)).0), [1_999]);

@@ -7,8 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use dynamo_engine::{
-    Batch, Engine, EngineError, EngineReader, FjallEngine, FjallSettings, MemoryEngine, Page, Pipeline, RecordCache,
-    Scan, Space,
+    Batch, Engine, EngineError, EngineReader, FjallEngine, FjallSettings, MemoryEngine, Page, RecordCache, Scan, Space,
 };
 use proptest::prelude::*;
 
@@ -20,7 +19,6 @@ fn fjall(path: &Path) -> FjallEngine {
 fn on_each(test: impl Fn(&dyn Engine)) {
     test(&MemoryEngine::new());
     test(&RecordCache::new(MemoryEngine::new(), 1 << 20));
-    test(&Pipeline::new(MemoryEngine::new()).unwrap());
     for cached in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let settings = FjallSettings { cache_bytes: 4 << 20, compressed: cached, ..FjallSettings::new(dir.path()) };
@@ -198,10 +196,9 @@ fn a_closed_engine_says_so() {
 }
 
 #[test]
-fn large_values_pass_through_memtables_and_tables() {
+fn large_values_pass_through_buffers_and_tables() {
     let dir = tempfile::tempdir().unwrap();
-    let engine =
-        FjallEngine::open(FjallSettings { memtable_bytes: 1 << 20, ..FjallSettings::new(dir.path()) }).unwrap();
+    let engine = FjallEngine::open(FjallSettings { buffer_bytes: 1 << 20, ..FjallSettings::new(dir.path()) }).unwrap();
     for key in 0..40u8 {
         let mut batch = Batch::new();
         batch.put(Space::Data, Bytes::copy_from_slice(&[key]), Bytes::from(vec![key; 300_000]));
@@ -337,47 +334,4 @@ let key = [&b"k"[..], key].concat();
             }
         }
     }
-}
-
-/// A batch that a pipeline commits on its thread. It gives 20 keys the same value.
-fn of_tables(value: &str) -> Batch {
-    let mut batch = Batch::new();
-    (0..20).rev().for_each(|key| batch.put(Space::Data, b(&format!("k{key}")), b(value)));
-    batch.set_needs_sync();
-    batch
-}
-
-#[test]
-fn each_read_and_each_sync_behind_a_pipeline_has_the_last_commit() {
-    let memory = MemoryEngine::new();
-    let pipeline = Pipeline::new(memory.clone()).unwrap();
-    for round in 0..400 {
-        let value = round.to_string();
-        pipeline.commit(of_tables(&value)).unwrap();
-        let found = match round % 4 {
-            0 => pipeline.get(Space::Data, b"k7").unwrap(),
-            1 => pipeline.scan(scan(Space::Data, b"k1", None, 5)).unwrap().entries.pop().map(|(_, value)| value),
-            2 => pipeline.snapshot().unwrap().get(Space::Data, b"k7").unwrap(),
-            _ => pipeline.sync().and_then(|()| memory.get(Space::Data, b"k7")).unwrap(),
-        };
-        assert_eq!(found, Some(b(&value)));
-    }
-}
-
-#[test]
-fn after_a_late_failure_a_pipeline_shows_nothing_older_and_syncs_nothing_until_it_is_reopened() {
-    let memory = MemoryEngine::new();
-    let pipeline = Pipeline::new(memory.clone()).unwrap();
-    pipeline.commit(of_tables("old")).and_then(|()| pipeline.sync()).unwrap();
-    memory.set_capacity(Some(0));
-    pipeline.commit(of_tables("newer")).unwrap();
-    assert!(matches!(pipeline.sync(), Err(EngineError::NoSpace)));
-    memory.set_capacity(None);
-    assert!(pipeline.commit(of_tables("next")).is_err() && pipeline.snapshot().is_err());
-    assert!(pipeline.scan(scan(Space::Data, b"k", None, 5)).is_err());
-    assert!(pipeline.scan(scan(Space::Data, b"other", None, 5)).is_ok());
-    assert_eq!(pipeline.get(Space::Data, b"k7").unwrap(), Some(b("newer")));
-    pipeline.reopen().unwrap();
-    assert_eq!(pipeline.get(Space::Data, b"k7").unwrap(), Some(b("old")));
-    pipeline.commit(of_tables("next")).and_then(|()| pipeline.sync()).unwrap();
 }

@@ -41,7 +41,7 @@ fn compact_within(engine: &FjallEngine, folder: &Path, room: u64) -> Compacted {
 fn filled(engine: &FjallEngine, length: usize) -> BTreeMap<u32, Bytes> {
     let numbers = (0..(40 * MIB) as u32 / length as u32).map(|number| number.wrapping_mul(2_654_435_761));
     let values: Vec<_> = numbers.map(|number| (number, noise(number.into(), length))).collect();
-    // Memtables that wait for their flush become one file, which would take more room to rewrite.
+    // Buffers that wait for their flush become one file, which would take more room to rewrite.
     for some in values.chunks(200) {
         change(engine, some.iter().map(|(number, value)| (*number, Some(value.clone()))));
         until("it has flushed", || engine.stats().flushes_waiting == 0);
@@ -99,13 +99,15 @@ fn a_barrier_keeps_the_merges_of_fjall_away_from_the_data_below_it() {
     change(&engine, (0..2_600).map(|number| (number, Some(value.clone()))));
     engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
     drop(engine);
-    let engine = FjallEngine::open(FjallSettings { memtable_bytes: MIB, ..FjallSettings::new(dir.path()) }).unwrap();
+    let engine = FjallEngine::open(FjallSettings { buffer_bytes: MIB, ..FjallSettings::new(dir.path()) }).unwrap();
     assert!(engine.space_needs().merge_bytes > 240 * MIB);
     until("the lid is on", || engine.keep_merges_small(10 * MIB).is_ok() && engine.space_needs().merge_bytes < MIB);
     let mut large = Vec::new();
     files(dir.path(), &mut large);
-    large.retain(|file| file.extension().is_none() && file.metadata().is_ok_and(|file| file.len() > 50 * MIB));
-    // These are more memtables than level 0 takes.
+    large.retain(|file| {
+        file.parent().unwrap().ends_with("tables") && file.metadata().is_ok_and(|file| file.len() > 50 * MIB)
+    });
+    // These are more buffers than level 0 takes.
     for first in 0..30 {
         let flushes = engine.files().flushes;
         change(&engine, (first..2_600).step_by(200).map(|number| (number, Some(value.clone()))));

@@ -6,7 +6,6 @@ mod compaction;
 mod deleted_keys;
 mod engine_suite;
 mod large_tree;
-mod large_values;
 mod little_room;
-mod memtable_size;
 mod support;
+mod write_path;

@@ -23,9 +23,9 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// A compressed engine with small memtables, so that its files and levels change during a test.
+/// A compressed engine with small buffers, so that its files and levels change during a test.
 pub fn busy_engine(path: &Path) -> FjallEngine {
-    let settings = FjallSettings { memtable_bytes: 1 << 20, compressed: true, ..FjallSettings::new(path) };
+    let settings = FjallSettings { buffer_bytes: 1 << 20, compressed: true, ..FjallSettings::new(path) };
     FjallEngine::open(settings).unwrap()
 }
 
@@ -72,10 +72,10 @@ pub fn files(of: &Path, into: &mut Vec<PathBuf>) {
     }
 }
 
-/// The bytes of all files below a folder, without the journals.
+/// The bytes of all files below a folder, without the log.
 pub fn bytes_in(folder: &Path) -> u64 {
     let mut all = Vec::new();
     files(folder, &mut all);
-    all.retain(|path| path.extension().is_none_or(|extension| extension != "jnl"));
+    all.retain(|path| !path.parent().unwrap().ends_with("log"));
     all.iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum()
 }

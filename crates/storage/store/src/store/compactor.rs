@@ -3,8 +3,8 @@
 //! It decides when a compaction is worth its cost. The node program decides when it is this node's turn. The engine
 //! does the work, as far as the disk has room ([`FjallEngine::compact`]).
 //!
-//! Writes depend on three other jobs, so these do not wait for the node's turn: rewriting stale blob files, deleting
-//! replaced files and journals, and keeping the engine's own merges small.
+//! Writes depend on three other jobs, so these do not wait for the node's turn: rewriting stale blob files, shrinking
+//! the log, and keeping the automatic merges small.
 
 use std::{
     sync::{
@@ -141,9 +141,6 @@ pub(super) struct Compactor {
     /// [`Control::written_bytes`] when the last compaction of this run began.
     written_before: Option<u64>,
     deletions: Deletions,
-    /// [`FileStats::flushes`] at the last tick, and when it last changed.
-    flushes: u64,
-    flushed_at: Instant,
     /// Nothing is tried before this, after a failure.
     paused_until: Instant,
 }
@@ -164,8 +161,6 @@ impl Compactor {
             unfinished: None,
             written_before: None,
             deletions,
-            flushes: 0,
-            flushed_at: now,
             paused_until: now,
         }
     }
@@ -291,23 +286,15 @@ impl Compactor {
 
     /// The jobs that do not wait for the node's turn.
     fn free_space_without_turn(&mut self, files: FileStats, headroom: Headroom) -> Result<(), EngineError> {
-        if self.flushes != files.flushes {
-            self.flushes = files.flushes;
-            self.flushed_at = Instant::now();
-        }
-        // A store that gets few writes would keep replaced files for hours.
-        if headroom.is_short() || self.flushed_at.elapsed() >= 2 * self.shared.settings.compaction_delay {
-            self.engine.delete_replaced_files()?;
-        }
         if headroom.is_short() {
             let room = headroom.free.saturating_sub(self.shared.merge_floor_bytes());
             self.shared.run_merge(&self.engine, || self.engine.keep_merges_small(room))?;
         }
         if headroom.is_short() && headroom.free >= self.engine.reopening_bytes() {
-            // Requests wait during a reload, so it happens only if it frees much space.
+            // A flush needs room itself, so it happens only if it frees much space.
             let is_full = self.shared.live.counters.disk() == DiskState::Full;
             let worth = if is_full { (2 * self.quarter_of_reserve()).max(TINY_BYTES) } else { u64::MAX };
-            self.engine.delete_journals(worth).inspect_err(|_| self.shared.on_reload_failed())?;
+            self.engine.shrink_log(worth)?;
         }
         self.rewrite_blob_files(files)
     }

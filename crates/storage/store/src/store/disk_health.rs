@@ -90,7 +90,7 @@ impl<C: Completion> Writer<C> {
             EngineError::Broken => self
                 .shared
                 .headroom()
-                .is_ok_and(|headroom| headroom.free < headroom.reserved().max(self.shared.settings.memtable_bytes)),
+                .is_ok_and(|headroom| headroom.free < headroom.reserved().max(self.shared.settings.buffer_bytes)),
             _ => false,
         };
         let store_error = if !short_of_space {
@@ -119,6 +119,8 @@ impl<C: Completion> Writer<C> {
             self.limit_history();
             let are_late = self.shared.on_disk.as_ref().is_some_and(FjallEngine::are_merges_late);
             self.shared.are_merges_late.store(are_late, Ordering::Relaxed);
+            let are_late = self.shared.on_disk.as_ref().is_some_and(FjallEngine::are_flushes_late);
+            self.shared.are_flushes_late.store(are_late, Ordering::Relaxed);
         }
         if self.core.is_broken() && now >= self.health.reopen_at {
             if self.may_reopen() {
@@ -143,7 +145,7 @@ impl<C: Completion> Writer<C> {
         (self.shared.settings.reserve_bytes / 16).clamp(1 << 16, PROBE_EVERY_BYTES) as usize
     }
 
-    /// A store that refuses writes, or gets none, would not notice that a thread of the engine has died.
+    /// A store that refuses writes, or gets none, would not notice that a flush or a merge has failed.
     fn check_engine(&mut self) {
         if !self.core.is_broken()
             && let Some(engine) = &self.shared.on_disk

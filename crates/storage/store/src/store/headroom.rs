@@ -39,7 +39,7 @@ pub(super) struct Headroom {
 impl Shared {
     pub(super) fn headroom(&self) -> io::Result<Headroom> {
         let reserve = self.settings.reserve_bytes;
-        let lead = 2 * self.settings.memtable_bytes;
+        let lead = 2 * self.settings.buffer_bytes;
         let needs = self.on_disk.as_ref().map(|engine| engine.space_needs()).unwrap_or_default();
         let mut headroom = Headroom { free: self.probe.lock().free_bytes()?, reserve, needs, stray: 0, lead };
         // This lists the engine's folders, so it is done only when it matters.

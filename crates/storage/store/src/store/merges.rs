@@ -63,7 +63,7 @@ impl Shared {
     }
 
     /// The applying thread then opens the engine again, and finds out whether commits are missing.
-    pub(super) fn on_reload_failed(&self) {
+    fn on_reload_failed(&self) {
         self.update_high_water(|state| state.sync_failed = true);
         self.live.broken.store(true, Ordering::Release);
     }

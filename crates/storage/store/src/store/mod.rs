@@ -4,7 +4,6 @@
 //! The threads:
 //!
 //! - One applies operations: it makes one batch of all that wait, and commits it.
-//! - With many processors, one [commits](dynamo_engine::Pipeline) the batches of tables meanwhile.
 //! - One syncs the disk. Meanwhile more batches are applied, and the next sync covers them all. If the disk is fast
 //!   and every operation waits for it, the applying thread syncs by itself.
 //! - A few read, and more while reads wait for the disk. One more takes the reads that meet many deleted keys.
@@ -117,9 +116,10 @@ struct Shared {
     closing: AtomicBool,
     /// See [`Store::keep_history`].
     keeps_history: AtomicBool,
-    /// The applying thread updates this and the next field, so that a caller never waits for a lock.
+    /// The applying thread updates this and the next two fields, so that a caller never waits for a lock.
     history_bytes: AtomicU64,
     are_merges_late: AtomicBool,
+    are_flushes_late: AtomicBool,
     /// How long a sync took recently, microseconds.
     sync_us: AtomicU64,
     /// The zero of the stopwatches' clock.
@@ -170,7 +170,7 @@ struct Threads {
     /// The compacting thread, and those that drain levels.
     merging: Vec<JoinHandle<()>>,
     // Dropped last, when no thread uses the directory any more.
-    _directory: Option<Arc<DataDir>>,
+    directory: Option<Arc<DataDir>>,
 }
 
 impl<C: Completion> Store<C> {
@@ -267,7 +267,7 @@ impl<C: Completion> Store<C> {
     }
 
     /// A view of everything stored, which later changes do not affect. [`Store::read_from`] answers requests from it.
-    /// Do not keep it for hours, because the engine keeps old versions for it.
+    /// Do not keep it for hours, because the engine keeps old files for it.
     ///
     /// # Errors
     /// The store is closed.
@@ -298,6 +298,11 @@ impl<C: Completion> Store<C> {
     /// See [`FjallEngine::are_merges_late`]. Never waits.
     pub fn are_merges_late(&self) -> bool {
         self.shared.are_merges_late.load(Ordering::Relaxed)
+    }
+
+    /// See [`FjallEngine::are_flushes_late`]. Never waits.
+    pub fn are_flushes_late(&self) -> bool {
+        self.shared.are_flushes_late.load(Ordering::Relaxed)
     }
 
     /// How long the disk takes at present for a sync or a commit. 0 if it is idle. Never waits for the disk.
@@ -369,7 +374,7 @@ impl<C: Completion> Store<C> {
         }
         let healthy = threads.writer.join().unwrap_or(false);
         let _ = threads.syncer.join();
-        open::finish(&self.shared, healthy);
+        open::finish(&self.shared, threads.directory.as_deref(), healthy);
     }
 
     /// Queues a message that takes so many bytes, or returns it.

@@ -10,11 +10,11 @@ use std::{
     time::Duration,
 };
 
-use dynamo_engine::{Engine, FjallEngine, FjallSettings, MemoryEngine, Pipeline, RecordCache, clear_unfinished};
+use dynamo_engine::{Engine, EngineError, FjallEngine, FjallSettings, MemoryEngine, RecordCache, clear_unfinished};
 use dynamo_merkle::Shape;
 use flume::bounded;
 use parking_lot::Mutex;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, check_shape},
-    directory::DataDir,
+    directory::{DIRECTORY_FORMAT, DataDir, FORMAT_WITHOUT_LOG},
     error::StoreError,
     highwater::{HighWater, HighWaterFile},
     record,
@@ -46,11 +46,8 @@ pub struct Settings {
     pub cache_bytes: u64,
     /// Size of the records that are kept in memory in front of the engine, bytes.
     pub records_bytes: u64,
-    /// A memtable is flushed when it reaches this size, bytes. A few may wait in memory.
-    pub memtable_bytes: u64,
-    /// When journals exceed this size, memtables are flushed so that old journals can be deleted. Bytes, at least 64
-    /// MiB.
-    pub journal_bytes_max: u64,
+    /// A write buffer is flushed when it reaches this size, bytes. A few may wait in memory.
+    pub buffer_bytes: u64,
     /// Writes are refused while fewer bytes than this are free on the disk, beside what the engine needs for its
     /// flushes and merges. Deletions and compactions may use them.
     pub reserve_bytes: u64,
@@ -83,7 +80,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Whether the applying thread is what limits the node. Other threads then read, commit and sync for it.
+    /// Whether the applying thread is what limits the node. Other threads then read and sync for it.
     pub(super) fn has_many_processors(&self) -> bool {
         self.processors > 3
     }
@@ -95,8 +92,7 @@ impl Default for Settings {
             durability: Durability::Fsync,
             cache_bytes: 64 << 20,
             records_bytes: 128 << 20,
-            memtable_bytes: 32 << 20,
-            journal_bytes_max: 256 << 20,
+            buffer_bytes: 32 << 20,
             reserve_bytes: 256 << 20,
             hints_bytes_max: 1 << 30,
             siblings_max: 1000,
@@ -133,8 +129,8 @@ impl<C: Completion> Store<C> {
     /// Opens or creates the store in a directory, and converts an older one. It asks the file system for free space.
     ///
     /// # Errors
-    /// Damaged or missing files, an unusable disk, or invalid settings. No data was changed, except that unfinished
-    /// ends of journals were cut off.
+    /// Damaged or missing files, an unusable disk, or invalid settings. No data was changed, except that the log's
+    /// unfinished end was cut off.
     pub fn open(dir: DataDir, settings: Settings, identity: Identity) -> Result<(Store<C>, Opened), StoreError> {
         let probe = disk_probe(dir.path());
         Store::open_with_probe(dir, settings, identity, probe)
@@ -151,33 +147,25 @@ impl<C: Completion> Store<C> {
         probe: impl SpaceProbe,
     ) -> Result<(Store<C>, Opened), StoreError> {
         settings.check()?;
-        let (file, high_water) = open_high_water(&dir)?;
-        let path = dir.engine_path();
+        let (mut file, mut high_water) = open_high_water(&dir)?;
         if high_water.is_none() {
             // The file is written when the first opening ends. Without it, that opening may have been interrupted.
-            clear_unfinished(&path).map_err(|error| StoreError::opening(dir.path(), error))?;
+            clear_unfinished(&dir.engine_path()).map_err(|error| StoreError::opening(dir.path(), error))?;
         }
         // An older release must refuse the directory before the engine writes a file that it can't read.
-        dir.raise_format()?;
-        let engine = FjallEngine::open(FjallSettings {
-            cache_bytes: settings.cache_bytes,
-            memtable_bytes: staggered(settings.memtable_bytes, identity.node),
-            journal_bytes_max: settings.journal_bytes_max,
-            files_open_max: settings.files_open_max,
-            must_exist: high_water.is_some(),
-            sync_failed_before: high_water.is_some_and(|state| state.sync_failed),
-            compressed: true,
-            floor_bytes: book_keeping_bytes(settings.reserve_bytes) / 4,
-            ..FjallSettings::new(path)
-        })
-        .map_err(|error| StoreError::opening(dir.path(), error))?;
-        let cached: Arc<dyn Engine> = if settings.has_many_processors() {
-            let pipeline =
-                Pipeline::new(engine.clone()).map_err(|error| StoreError::opening(dir.path(), error.into()))?;
-            Arc::new(RecordCache::new(pipeline, settings.records_bytes).keeping_only(record::is_intact))
-        } else {
-            Arc::new(RecordCache::new(engine.clone(), settings.records_bytes).keeping_only(record::is_intact))
-        };
+        dir.raise_format(FORMAT_WITHOUT_LOG)?;
+        let mut engine = open_engine(&dir, &settings, identity, high_water);
+        if let Err(damage @ EngineError::LogDamaged { .. }) = &engine {
+            error!(%damage, "the store has lost durable writes. The node gets them from its replicas: check this disk");
+            // The loss is noted before its evidence is cut off.
+            let state = high_water.insert(HighWater { lost: true, ..file.last() });
+            file.write(*state).and_then(|()| file.sync()).map_err(|error| StoreError::unusable(dir.path(), &error))?;
+            engine = open_engine(&dir, &settings, identity, high_water);
+        }
+        let engine = engine.map_err(|error| StoreError::opening(dir.path(), error))?;
+        dir.raise_format(DIRECTORY_FORMAT)?;
+
+        let cached = Arc::new(RecordCache::new(engine.clone(), settings.records_bytes).keeping_only(record::is_intact));
         let on_disk = OnDisk { directory: Arc::new(dir), engine, high_water_file: file, high_water };
         start(cached, Some(on_disk), settings, identity, Box::new(probe))
     }
@@ -197,11 +185,30 @@ impl<C: Completion> Store<C> {
     }
 }
 
-/// Makes each node's memtables up to a quarter smaller, depending on its id. All replicas of a partition get the same
-/// writes. With equal memtables they would all flush and merge tables at the same moments, and no quorum could avoid
+fn open_engine(
+    dir: &DataDir,
+    settings: &Settings,
+    identity: Identity,
+    high_water: Option<HighWater>,
+) -> Result<FjallEngine, EngineError> {
+    FjallEngine::open(FjallSettings {
+        cache_bytes: settings.cache_bytes,
+        buffer_bytes: staggered(settings.buffer_bytes, identity.node),
+        files_open_max: settings.files_open_max,
+        must_exist: high_water.is_some(),
+        sync_failed_before: high_water.is_some_and(|state| state.sync_failed),
+        accepts_loss: high_water.is_some_and(|state| state.lost),
+        compressed: true,
+        floor_bytes: book_keeping_bytes(settings.reserve_bytes) / 4,
+        ..FjallSettings::new(dir.engine_path())
+    })
+}
+
+/// Makes each node's write buffers up to a quarter smaller, depending on its id. All replicas of a partition get the same
+/// writes. With equal buffers they would all flush and merge tables at the same moments, and no quorum could avoid
 /// the busy ones.
-fn staggered(memtable_bytes: u64, node: u128) -> u64 {
-    memtable_bytes - memtable_bytes / 1024 * (xxh3_64(&node.to_be_bytes()) % 256)
+fn staggered(buffer_bytes: u64, node: u128) -> u64 {
+    buffer_bytes - buffer_bytes / 1024 * (xxh3_64(&node.to_be_bytes()) % 256)
 }
 
 fn open_high_water(dir: &DataDir) -> Result<(HighWaterFile, Option<HighWater>), StoreError> {
@@ -270,6 +277,7 @@ fn start<C: Completion>(
         keeps_history: AtomicBool::new(true),
         history_bytes: AtomicU64::new(0),
         are_merges_late: AtomicBool::new(false),
+        are_flushes_late: AtomicBool::new(false),
         sync_us: AtomicU64::new(0),
         opened_at: std::time::Instant::now(),
         syncs: Mutex::default(),
@@ -330,14 +338,17 @@ fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>, co
             merging.push(named("store-drain").spawn(move || drain_levels(&shared, &engine))?);
         }
     }
-    let threads = Threads { writer, syncer, readers, long_reader, merging, _directory: directory };
+    let threads = Threads { writer, syncer, readers, long_reader, merging, directory };
     Ok(Store { shared, ops, reads, threads: Mutex::new(Some(threads)) })
 }
 
 /// Called when all threads have ended. Marks the end as clean if nothing has failed.
-pub(super) fn finish(shared: &Shared, healthy: bool) {
+pub(super) fn finish(shared: &Shared, directory: Option<&DataDir>, healthy: bool) {
     let commit = shared.live.counters.commits();
     let clean = healthy && shared.live.engine.sync().is_ok();
+    if clean && let (Some(engine), Some(directory)) = (&shared.on_disk, directory) {
+        empty_log(engine, directory);
+    }
     shared.live.engine.close();
     if clean {
         shared.update_high_water(|state| {
@@ -351,4 +362,12 @@ pub(super) fn finish(shared: &Shared, healthy: bool) {
         }
     }
     info!(commit, clean, "store closed");
+}
+
+/// Lets the next opening do without the log. That is faster, and the release before this one can open the store.
+fn empty_log(engine: &FjallEngine, directory: &DataDir) {
+    let emptied = engine.empty_log().map_err(|error| StoreError::running(&error));
+    if let Err(error) = emptied.and_then(|()| directory.lower_format()) {
+        warn!(%error, "the log could not be emptied. Nothing is lost, but release 0.5 can't open this store");
+    }
 }

@@ -143,7 +143,7 @@ impl<C: Completion> Writer<C> {
         let mut results = Vec::with_capacity(ops.len());
         let reserved = self.core.try_reserve(writes).map_err(Uncommitted::from);
         if let Ok(true) = reserved {
-            // The journal may lose its end, so the file has to know the new block, too.
+            // The log may lose its end, so the file has to know the new block, too.
             let epochs_end = self.core.high_water().epochs_end;
             self.shared.update_high_water(|state| state.epochs_end = epochs_end);
         }

@@ -62,7 +62,7 @@ fn fills_deletes_and_overwrites(disk: &Path, length: usize) {
     let size = free(disk);
     let reserve_bytes = 16 * MIB;
     let compaction_delay = Duration::from_millis(100);
-    let settings = Settings { reserve_bytes, memtable_bytes: MIB, compaction_delay, ..small() };
+    let settings = Settings { reserve_bytes, buffer_bytes: MIB, compaction_delay, ..small() };
     let (store, _) = Store::<Notifier>::open(DataDir::take(disk.join("data")).unwrap(), settings, ME).unwrap();
     assert!(store.compaction().is_compressed);
     let mut least_free = u64::MAX;
@@ -126,18 +126,18 @@ fn batch_of(numbers: impl Iterator<Item = u32>, seed: u64) -> Batch {
 
 /// Something else has filled the disk.
 #[test]
-fn a_merge_of_fjall_that_has_no_room_stops_early_and_is_not_begun_again() {
+fn an_automatic_merge_that_has_no_room_stops_early_and_is_not_begun_again() {
     on_a_disk_of(200, |disk| {
-        let settings = FjallSettings { memtable_bytes: MIB, compressed: true, ..FjallSettings::new(disk.join("data")) };
+        let settings = FjallSettings { buffer_bytes: MIB, compressed: true, ..FjallSettings::new(disk.join("data")) };
         let engine = FjallEngine::open(FjallSettings { floor_bytes: 8 * MIB, ..settings }).unwrap();
         for first in (0..20_000).step_by(200) {
             engine.commit(batch_of(first..first + 200, 0)).unwrap();
         }
         engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
-        engine.delete_journals(0).unwrap();
+        engine.shrink_log(0).unwrap();
         until("the old files are gone", || free(disk) > 150 * MIB);
         std::fs::write(disk.join("ballast"), vec![1; (free(disk) - 48 * MIB) as usize]).unwrap();
-        // Each of these fills a memtable. The last ones may be refused.
+        // Each of these fills a buffer. The last ones may be refused.
         for first in 0..12 {
             let batch = batch_of((first..20_000).step_by(37), 1);
             let flushes = engine.files().flushes;
@@ -167,7 +167,7 @@ fn a_real_disk_that_fills_up_loses_nothing_acknowledged() {
 
 fn fill(data: &Path, ballast: &Path, reserve_bytes: u64) {
     std::fs::write(ballast, vec![1; 24 << 20]).unwrap();
-    let settings = Settings { reserve_bytes, memtable_bytes: 1 << 20, ..small() };
+    let settings = Settings { reserve_bytes, buffer_bytes: 1 << 20, ..small() };
     let directory = DataDir::take(data).unwrap();
     let (store, _) = Store::<Notifier>::open_with_probe(directory, settings.clone(), ME, disk_probe(data)).unwrap();
     let big = "x".repeat(60_000);

@@ -24,7 +24,7 @@ impl Completion for Meet {
 #[test]
 fn two_reading_threads_get_helpers_and_the_store_still_closes() {
     let dir = tempfile::tempdir().unwrap();
-    let settings = Settings { records_bytes: 0, cache_bytes: 1 << 20, memtable_bytes: 1 << 20, ..small() };
+    let settings = Settings { records_bytes: 0, cache_bytes: 1 << 20, buffer_bytes: 1 << 20, ..small() };
     let (store, _) = Store::open_with_probe(DataDir::take(dir.path()).unwrap(), settings, ME, plenty).unwrap();
     let done = Arc::new(AtomicUsize::new(0));
     let met = Arc::new(AtomicUsize::new(0));

@@ -21,7 +21,7 @@ fn record(partition: u16, number: u32) -> RecordKey {
 }
 
 fn open_with(path: &Path, free: &Arc<AtomicU64>) -> Store<Notifier> {
-    let settings = Settings { compaction_delay: Duration::from_millis(10), memtable_bytes: 8 * MIB, ..small() };
+    let settings = Settings { compaction_delay: Duration::from_millis(10), buffer_bytes: 8 * MIB, ..small() };
     let free = free.clone();
     let probe = move || Ok(free.load(Ordering::SeqCst));
     Store::open_with_probe(DataDir::take(path).unwrap(), settings, ME, probe).unwrap().0
@@ -104,7 +104,7 @@ fn a_compaction_stops_when_the_disk_fills_up_and_runs_again_with_more_room() {
 #[test]
 fn a_store_without_writes_deletes_the_files_that_merges_have_replaced() {
     let dir = tempfile::tempdir().unwrap();
-    let settings = Settings { compaction_delay: Duration::from_millis(10), memtable_bytes: MIB, ..small() };
+    let settings = Settings { compaction_delay: Duration::from_millis(10), buffer_bytes: MIB, ..small() };
     let (store, _) = open(dir.path(), settings);
     // Each of these fills a memtable. Twelve files are merged with the one that the tree has from its start.
     let value = noisy_text(MIB as usize);
@@ -120,7 +120,7 @@ fn a_store_without_writes_deletes_the_files_that_merges_have_replaced() {
 #[test]
 fn overwritten_large_values_give_their_space_back_without_a_turn() {
     let dir = tempfile::tempdir().unwrap();
-    let (store, _) = open(dir.path(), Settings { memtable_bytes: MIB, ..small() });
+    let (store, _) = open(dir.path(), Settings { buffer_bytes: MIB, ..small() });
     let mut random = StdRng::seed_from_u64(1);
     // 40 MiB are live. Nearly all files have some of that, so they stay unless they are rewritten.
     let mut turns = 0..;

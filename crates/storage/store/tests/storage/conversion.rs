@@ -1,25 +1,26 @@
-//! The conversion of an older directory to compressed files, with large values apart.
+//! The conversion of an older directory to the log, and to compressed files with large values apart.
 
 use std::{fs, path::Path, time::Duration};
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Scan, Space};
+use dynamo_engine::{EngineReader, FjallEngine, FjallSettings, Scan, Space};
 use dynamo_store::{CompactionPhase, DataDir, Settings};
 use dynamo_test_long::long;
 use dynamo_test_support::processes::{child_argument, this_test};
+use fjall::{CompressionType, KeyspaceCreateOptions, config::CompressionPolicy};
 use tempfile::TempDir;
 
 use crate::support::*;
 
 fn settings() -> Settings {
-    Settings { compaction_delay: Duration::from_millis(10), memtable_bytes: 4 << 20, ..small() }
+    Settings { compaction_delay: Duration::from_millis(10), buffer_bytes: 4 << 20, ..small() }
 }
 
 fn format(dir: &Path) -> String {
     fs::read_to_string(dir.join("FORMAT")).unwrap()
 }
 
-/// A directory of format 3 with these records, in one plain tree.
+/// A directory of format 3 with these records, in one plain tree and its journal.
 fn old_directory(records: u32, length: usize) -> TempDir {
     let new = tempfile::tempdir().unwrap();
     let old = tempfile::tempdir().unwrap();
@@ -28,8 +29,10 @@ fn old_directory(records: u32, length: usize) -> TempDir {
     drop(store);
 
     let from = FjallEngine::open(FjallSettings::new(new.path().join("engine"))).unwrap();
-    let plain = FjallSettings { memtable_bytes: 4 << 20, ..FjallSettings::new(old.path().join("engine")) };
-    let to = FjallEngine::open(plain).unwrap();
+    let database = fjall::Database::builder(old.path().join("engine"));
+    let database = database.journal_compression(CompressionType::None).open().unwrap();
+    let plain = KeyspaceCreateOptions::default().data_block_compression_policy(CompressionPolicy::disabled());
+    let to = database.keyspace("records", || plain.max_memtable_size(4 << 20)).unwrap();
     for space in Space::ALL {
         let mut after: Option<Bytes> = None;
         loop {
@@ -37,16 +40,15 @@ fn old_directory(records: u32, length: usize) -> TempDir {
                 Scan { space, prefix: &[], after: after.as_deref(), until: None, limit: 100, bytes_max: 1 << 20 };
             let page = from.scan(scan).unwrap();
             after = page.entries.last().map(|(key, _)| key.clone());
-            let mut batch = Batch::new();
-            page.entries.into_iter().for_each(|(key, value)| batch.put(space, key, value));
-            to.commit(batch).unwrap();
+            for (key, value) in page.entries {
+                to.insert([&[space as u8], &key[..]].concat(), value).unwrap();
+            }
             if page.end {
                 break;
             }
         }
     }
-    assert!(!to.files().is_compressed);
-    to.close();
+    drop((to, database));
     fs::copy(new.path().join("HIGHWATER"), old.path().join("HIGHWATER")).unwrap();
     fs::write(old.path().join("FORMAT"), "dynamo storage 3\n").unwrap();
     old
@@ -57,11 +59,19 @@ fn text(number: u32, length: usize) -> String {
 }
 
 #[test]
-fn a_new_store_begins_in_the_newest_format() {
+fn the_format_keeps_release_0_5_out_only_while_the_log_may_have_writes() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path(), settings());
-    assert_eq!(format(dir.path()), "dynamo storage 4\n");
+    assert_eq!(format(dir.path()), "dynamo storage 5\n");
     assert!(store.compaction().is_compressed);
+    applied(&store, put(key("a"), "1"));
+    store.close();
+    assert_eq!(format(dir.path()), "dynamo storage 4\n");
+    for segment in 0..4 {
+        fs::write(dir.path().join(format!("engine/log/{segment}")), "").unwrap();
+    }
+    let (store, opened) = open(dir.path(), settings());
+    assert!(opened.clean && stored(&store, "a") == ["1"], "the files have everything");
 }
 
 #[test]
@@ -71,7 +81,7 @@ fn an_older_store_is_converted_when_it_is_opened() {
     assert_eq!(format(dir.path()), "dynamo storage 3\n", "a node may still refuse the directory");
     let (store, opened) = open(dir.path(), settings());
     assert!(opened.clean && store.compaction().is_compressed);
-    assert_eq!(format(dir.path()), "dynamo storage 4\n");
+    assert_eq!(format(dir.path()), "dynamo storage 5\n");
     assert!((0..20).all(|number| stored(&store, &number.to_string()) == [text(number, 5_000)]));
 }
 
@@ -124,11 +134,8 @@ fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later()
     let steps = fs::read_to_string(&log).unwrap();
     let steps: Vec<_> = steps.lines().filter(|line| !line.starts_with("sync ")).collect();
     let first = steps.iter().position(|step| step.contains("FORMAT")).unwrap();
-    // The engine's opening fills a journal in many equal steps.
-    let tried = (first..steps.len()).filter(|step| !steps[*step].ends_with(".jnl") || steps[*step] != steps[step - 2]);
-    let tried: Vec<_> = tried.collect();
-    assert!(tried.len() > 30, "{steps:?}");
-    for step in tried {
+    assert!(steps.len() > first + 30, "{steps:?}");
+    for step in first..steps.len() {
         convert_until(step + 1);
         let (store, opened) = open(&dir, settings());
         assert!(!opened.lost_tail && store.compaction().is_compressed, "at {}", steps[step]);

@@ -17,7 +17,7 @@ use dynamo_version::Causality;
 use crate::support::*;
 
 fn settings() -> Settings {
-    Settings { reserve_bytes: 1_000_000, memtable_bytes: 1 << 20, ..small() }
+    Settings { reserve_bytes: 1_000_000, buffer_bytes: 1 << 20, ..small() }
 }
 
 fn wait_for<C: Completion>(store: &Store<C>, state: DiskState) {

@@ -24,8 +24,8 @@ use proptest::prelude::*;
 use crate::support::*;
 
 fn settings(durability: Durability) -> Settings {
-    // With small memtables, flushes, table writes and journal maintenance happen during the test.
-    Settings { durability, memtable_bytes: 1 << 20, ..small() }
+    // With small buffers, flushes and the reuse of the log's segments happen during the test.
+    Settings { durability, buffer_bytes: 1 << 20, ..small() }
 }
 
 fn durability(name: &str) -> Durability {
@@ -153,25 +153,19 @@ fn image(count: u64) -> tempfile::TempDir {
     for n in 0..count {
         applied(&store, put(key(&n.to_string()), &value(n)));
     }
+    until("it has flushed", || store.engine_stats().flushes_waiting == 0);
     copy(dir.path(), copied.path());
-    // Leaves out the 64 MiB of zeroes behind the journal's data, which would make each copy slow.
-    let journal = journal(copied.path());
-    let bytes = written(&journal);
-    fs::write(journal, bytes).unwrap();
     copied
 }
 
-fn journal(dir: &Path) -> PathBuf {
-    let mut all = Vec::new();
-    files(&dir.join("engine"), &mut all);
-    all.retain(|path| path.extension().is_some_and(|extension| extension == "jnl"));
-    all.sort_by_key(|path| path.file_stem().unwrap().to_str().unwrap().parse::<u64>().unwrap());
-    all.pop().unwrap()
+/// The segment of the log that has all batches of a small image.
+fn log(dir: &Path) -> PathBuf {
+    dir.join("engine/log/0")
 }
 
-/// The journal's bytes up to the last one that was written. The rest is zeroes.
-fn written(journal: &Path) -> Vec<u8> {
-    let mut bytes = fs::read(journal).unwrap();
+/// A segment's bytes up to the last one that was written. The rest is zeroes.
+fn written(segment: &Path) -> Vec<u8> {
+    let mut bytes = fs::read(segment).unwrap();
     let end = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     bytes.truncate(end);
     bytes
@@ -218,15 +212,15 @@ fn examine(dir: &Path, count: u64) -> Found {
 
 #[long]
 #[test]
-fn a_journal_cut_inside_what_was_synced_is_noticed() {
+fn a_log_cut_inside_what_was_synced_is_noticed() {
     let image = image(40);
-    let bytes = written(&journal(image.path()));
+    let bytes = written(&log(image.path()));
     let mut rng = SeededRng(seed());
     for _ in 0..12 {
         let dir = tempfile::tempdir().unwrap();
         copy(image.path(), dir.path());
         let cut = rng.index(bytes.len() - 1);
-        fs::write(journal(dir.path()), &bytes[..cut]).unwrap();
+        fs::write(log(dir.path()), &bytes[..cut]).unwrap();
         assert_ne!(examine(dir.path(), 40), Found::All, "cut at {cut} of {}", bytes.len());
     }
 }
@@ -235,14 +229,16 @@ fn a_journal_cut_inside_what_was_synced_is_noticed() {
 #[test]
 fn an_unfinished_end_after_what_was_synced_costs_nothing() {
     let image = image(40);
-    let bytes = written(&journal(image.path()));
-    // The beginning of a batch that was never finished: the journal's first bytes again, with zeroes in the middle.
+    let mut bytes = written(&log(image.path()));
+    // The last record may end with zeroes.
+    bytes.resize(bytes.len() + 100, 0);
+    // The beginning of a batch that was never finished: the log's first bytes again, with zeroes in the middle.
     let mut torn = bytes[..bytes.len() / 2].to_vec();
     torn[20..40].fill(0);
     for tail in [&b""[..], &b"\x01"[..], &torn[..], &[0xAB; 300], &[0; 100]] {
         let dir = tempfile::tempdir().unwrap();
         copy(image.path(), dir.path());
-        fs::write(journal(dir.path()), [&bytes[..], tail].concat()).unwrap();
+        fs::write(log(dir.path()), [&bytes[..], tail].concat()).unwrap();
         assert_eq!(examine(dir.path(), 40), Found::All, "after a tail of {} bytes", tail.len());
         assert_eq!(examine(dir.path(), 40), Found::All, "and it stays so");
     }
@@ -265,17 +261,13 @@ fn a_cut_file_of_any_kind_is_noticed_or_harmless() {
         let dir = tempfile::tempdir().unwrap();
         copy(image.path(), dir.path());
         let length = fs::metadata(&path).unwrap().len();
-        let keep = if name.extension().is_some_and(|extension| extension == "jnl") {
-            written(&path).len() as u64 / 2
-        } else {
-            length / 2
-        };
+        let keep = if name.starts_with("engine/log") { written(&path).len() as u64 / 2 } else { length / 2 };
         fs::OpenOptions::new().write(true).open(dir.path().join(name)).unwrap().set_len(keep).unwrap();
         let found = examine(dir.path(), 1_200);
         println!("{}: {found:?}", name.display());
         // Some files are not needed any more, such as an old manifest. Cutting them does no harm, as `examine` has
         // checked.
-        let counts = ["tables", "blobs", ".jnl"].iter().any(|kind| name.to_str().unwrap().contains(kind));
+        let counts = ["tables", "blobs", "marker"].iter().any(|kind| name.to_str().unwrap().contains(kind));
         assert!(!counts || found != Found::All, "{} was cut from {length} to {keep} bytes", name.display());
     }
 }
@@ -346,21 +338,35 @@ fn nothing_is_deleted_of_a_tree_that_lacks_its_manifest_where_the_high_water_fil
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Flipped bits anywhere in the journal never lose or change records without an error.
+    /// Flipped bits anywhere in the log never lose or change records without an error.
     #[long]
     #[test]
-    fn flipped_bits_in_the_journal_are_noticed(flips in prop::collection::vec((0.0..1.0f64, 0u8..8), 1..3)) {
+    fn flipped_bits_in_the_log_are_noticed(flips in prop::collection::vec((0.0..1.0f64, 0u8..8), 1..3)) {
         static IMAGE: std::sync::OnceLock<tempfile::TempDir> = std::sync::OnceLock::new();
         let image = IMAGE.get_or_init(|| image(30));
         let dir = tempfile::tempdir().unwrap();
         copy(image.path(), dir.path());
-        let mut bytes = written(&journal(dir.path()));
+        let mut bytes = written(&log(dir.path()));
         for (place, bit) in flips {
             let at = (bytes.len() as f64 * place) as usize;
             bytes[at] ^= 1 << bit;
         }
-        fs::write(journal(dir.path()), &bytes).unwrap();
+        fs::write(log(dir.path()), &bytes).unwrap();
         examine(dir.path(), 30);
+    }
+}
+
+/// The high-water file may be seconds behind after a power cut.
+#[test]
+fn damage_in_the_middle_of_the_log_is_a_loss_whatever_the_high_water_file_says() {
+    let early = image(0);
+    let image = image(10);
+    fs::copy(early.path().join("HIGHWATER"), image.path().join("HIGHWATER")).unwrap();
+    let mut bytes = fs::read(log(image.path())).unwrap();
+    bytes[written(&log(image.path())).len() / 2] ^= 1;
+    fs::write(log(image.path()), bytes).unwrap();
+    for _ in 0..2 {
+        assert_eq!(examine(image.path(), 10), Found::Notification);
     }
 }
 
@@ -368,8 +374,8 @@ proptest! {
 #[test]
 fn a_loss_is_told_at_each_opening_until_the_node_says_that_it_knows() {
     let image = image(40);
-    let bytes = written(&journal(image.path()));
-    fs::write(journal(image.path()), &bytes[..bytes.len() / 2]).unwrap();
+    let bytes = written(&log(image.path()));
+    fs::write(log(image.path()), &bytes[..bytes.len() / 2]).unwrap();
     let open = || {
         let held = DataDir::take(image.path()).unwrap();
         Store::<Notifier>::open_with_probe(held, settings(Durability::Fsync), ME, plenty).unwrap()

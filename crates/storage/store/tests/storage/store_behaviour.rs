@@ -520,9 +520,9 @@ fn a_directory_in_use_or_of_another_format_is_refused() {
     let error = DataDir::take(dir.path()).unwrap_err();
     assert!(matches!(error, StoreError::InUse(_)), "{error}");
     drop(held);
-    std::fs::write(dir.path().join("FORMAT"), "dynamo storage 5\n").unwrap();
+    std::fs::write(dir.path().join("FORMAT"), "dynamo storage 6\n").unwrap();
     let error = DataDir::take(dir.path()).unwrap_err();
-    assert!(matches!(error, StoreError::NewerFormat { found: 5, .. }), "{error}");
+    assert!(matches!(error, StoreError::NewerFormat { found: 6, .. }), "{error}");
     std::fs::write(dir.path().join("FORMAT"), "dynamo storage 1\n").unwrap();
     let error = DataDir::take(dir.path()).unwrap_err();
     assert!(matches!(error, StoreError::OlderFormat { found: 1, .. }), "{error}");

@@ -240,10 +240,10 @@ pub fn files(of: &Path, into: &mut Vec<PathBuf>) {
     }
 }
 
-/// The bytes of all files below a folder, without the journals.
+/// The bytes of all files below a folder, without the log.
 pub fn bytes_in(folder: &Path) -> u64 {
     let mut all = Vec::new();
     files(folder, &mut all);
-    all.retain(|path| path.extension().is_none_or(|extension| extension != "jnl"));
+    all.retain(|path| !path.parent().unwrap().ends_with("log"));
     all.iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum()
 }

@@ -46,7 +46,7 @@ pub(super) struct Gaps {
 struct Gap {
     /// The first key behind the gap.
     end: Bytes,
-    /// The sequence number of the first snapshot in which the gap is known to be empty.
+    /// The number of the first batch after which the gap is known to be empty.
     since: u64,
     last_use: u64,
 }
@@ -60,18 +60,14 @@ impl Gaps {
         watch
     }
 
-    /// Splits the gaps at the keys of a commit. Call it before the keys become visible.
-    pub(super) fn on_storing<'a>(&mut self, keys: impl Iterator<Item = &'a Bytes> + Clone) {
+    /// Splits the gaps at a key of a commit. Call it before the key becomes visible.
+    pub(super) fn on_storing(&mut self, key: &[u8]) {
         self.watches.retain(|watch| {
             let Some(watch) = watch.upgrade() else { return false };
-            watch.lock().extend(keys.clone().cloned());
+            watch.lock().push(Bytes::copy_from_slice(key));
             true
         });
-        if !self.gaps.is_empty() {
-            for key in keys {
-                self.split(key);
-            }
-        }
+        self.split(key);
     }
 
     /// Notes that a snapshot, which was taken during the watch, has no key in this range.
@@ -99,20 +95,22 @@ impl Gaps {
         }
     }
 
-    /// If the range begins in a gap, shortens it to what lies behind. With `backward`, it begins at its end.
-    pub(super) fn jump(&mut self, range: &mut Range<Bytes>, backward: bool, snapshot: u64) {
+    /// If the range begins in a gap, shortens it to what lies behind, and returns true. With `backward`, it begins at
+    /// its end.
+    pub(super) fn jump(&mut self, range: &mut Range<Bytes>, backward: bool, snapshot: u64) -> bool {
         let up_to = if backward { Bound::Excluded(&range.end[..]) } else { Bound::Included(&range.start[..]) };
         let found = self.gaps.range_mut::<[u8], _>((Bound::Unbounded, up_to)).next_back();
-        let Some((start, gap)) = found.filter(|(_, gap)| gap.since <= snapshot) else { return };
+        let Some((start, gap)) = found.filter(|(_, gap)| gap.since <= snapshot) else { return false };
         if !backward && gap.end > range.start {
             range.start = gap.end.clone();
         } else if backward && gap.end >= range.end {
             range.end = start.clone();
         } else {
-            return;
+            return false;
         }
         self.uses += 1;
         gap.last_use = self.uses;
+        true
     }
 
     /// Takes a key out of the gap that covers it, if there is one.
@@ -199,9 +197,9 @@ mod tests {
     fn a_key_splits_a_gap_even_if_it_is_stored_before_the_gap_is_noted() {
         let mut gaps = Gaps::default();
         let watch = gaps.watch();
-        gaps.on_storing([Bytes::from("c")].iter());
+        gaps.on_storing(b"c");
         gaps.note(range("a", "z"), 1, &watch);
-        gaps.on_storing([Bytes::from("m")].iter());
+        gaps.on_storing(b"m");
         assert_eq!(jumped(&mut gaps, range("a", "zz"), false, 9), range("c", "zz"));
         assert_eq!(jumped(&mut gaps, range("c", "zz"), false, 9), range("c", "zz"));
         assert_eq!(jumped(&mut gaps, range("c\0", "zz"), false, 9), range("m", "zz"));
@@ -215,7 +213,7 @@ mod tests {
         note(&mut gaps, range("a", "a\x7f"), 1);
         for number in 0..100_000 {
             assert_eq!(jumped(&mut gaps, range("a", "z"), false, 1).start, "a\x7f");
-            gaps.on_storing([Bytes::from(format!("b{number:06}"))].iter());
+            gaps.on_storing(format!("b{number:06}").as_bytes());
         }
         assert!(gaps.bytes < BYTES_MAX + 1024 && gaps.gaps.len() > 10_000, "{}", gaps.bytes);
     }

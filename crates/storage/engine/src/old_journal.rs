@@ -1,6 +1,10 @@
-//! Checks and repairs fjall's journals while the database is closed.
+//! Empties fjall's journals. Releases up to 0.5 have committed through them, so they may have a store's newest batches.
 //!
-//! It relies on the format of fjall 3.1, which a test checks. Numbers are little-endian.
+//! An opening checks and repairs the journals, lets fjall replay them, and flushes the result. Only then does it delete
+//! their content, so a crash at any point loses nothing.
+//!
+//! Journals are named `<number>.jnl`, and the highest number is the active one. It relies on their format in fjall 3.1,
+//! which a test checks. Numbers are little-endian.
 //!
 //! ```text
 //! batch   start | entry, ... | end
@@ -16,22 +20,23 @@
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, BufReader, Read, Seek},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
+use fjall::{AbstractTree, Database, Keyspace};
+use lsm_tree::SeqNo;
 use tracing::warn;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{
-    EngineError,
-    journal::{SEALED_LENGTH_MIN, numbers, path_of},
-};
+use super::EngineError;
 
-pub(super) const START_TAG: u8 = 1;
-pub(super) const ITEM_TAG: u8 = 2;
-pub(super) const END_TAG: u8 = 3;
+/// fjall starts a new journal only beyond this length. So a shorter journal that has a successor was truncated.
+const SEALED_LENGTH_MIN: u64 = 64_000_000;
+const START_TAG: u8 = 1;
+const ITEM_TAG: u8 = 2;
+const END_TAG: u8 = 3;
 const CLEAR_TAG: u8 = 4;
-pub(super) const MAGIC: [u8; 4] = [b'F', b'J', b'L', 3];
+const MAGIC: [u8; 4] = [b'F', b'J', b'L', 3];
 /// The length of a batch's start, and also of its end.
 const FRAME_BYTES: usize = 13;
 /// The bytes of an item between its tag and its key.
@@ -48,17 +53,16 @@ struct JournalState {
     is_clean: bool,
 }
 
-/// Checks all journals before fjall reads them, and cuts the newest one behind its last complete batch. Returns
-/// whether there are any journals.
+/// Checks all journals before fjall reads them, and cuts the newest one behind its last complete batch.
 ///
 /// fjall alone would fail to open a journal whose last batch was partly written when the power failed. At some kinds
 /// of damage it would silently drop the rest of an older journal. So damage is handled here:
 ///
 /// - In the newest journal it is cut off. The caller's counters show whether anything promised was there.
 /// - In an older journal it is an error, because newer batches would be applied over the gap.
-pub(super) fn repair(folder: &Path) -> Result<bool, EngineError> {
+pub(super) fn repair(folder: &Path) -> Result<(), EngineError> {
     if !folder.exists() {
-        return Ok(false);
+        return Ok(());
     }
     let ids = numbers(folder)?;
     for (index, &id) in ids.iter().enumerate() {
@@ -76,7 +80,54 @@ pub(super) fn repair(folder: &Path) -> Result<bool, EngineError> {
             )));
         }
     }
-    Ok(!ids.is_empty())
+    Ok(())
+}
+
+fn keyspaces(database: &Database) -> fjall::Result<Vec<Keyspace>> {
+    database.list_keyspace_names().iter().map(|name| database.keyspace(name, Default::default)).collect()
+}
+
+/// Makes the next sequence number higher than all in the keyspaces. Otherwise a merge would let old values win.
+pub(super) fn restore_sequence(database: &Database) -> Result<(), EngineError> {
+    for highest in keyspaces(database)?.iter().filter_map(|keyspace| keyspace.tree.get_highest_seqno()) {
+        database.supervisor.seqno.fetch_max(highest + 1);
+    }
+    Ok(())
+}
+
+/// Flushes what fjall has replayed, and then deletes it from the journals. The active journal stays as an empty file,
+/// because fjall would create another one.
+pub(super) fn empty(database: &Database, folder: &Path) -> Result<(), EngineError> {
+    for keyspace in keyspaces(database)? {
+        keyspace.tree.flush_active_memtable(SeqNo::MAX)?;
+    }
+    let mut ids = numbers(folder)?;
+    let Some(active) = ids.pop().map(|id| path_of(folder, id)) else { return Ok(()) };
+    for id in ids {
+        fs::remove_file(path_of(folder, id))?;
+        dynamo_files::sync_name(&active)?;
+    }
+    if active.metadata()?.len() > 0 {
+        shorten(&active, 0)?;
+    }
+    Ok(())
+}
+
+fn path_of(folder: &Path, id: u64) -> PathBuf {
+    folder.join(format!("{id}.jnl"))
+}
+
+/// Numbers of the journals in a folder, ascending.
+fn numbers(folder: &Path) -> io::Result<Vec<u64>> {
+    let mut ids = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let name = entry?.file_name();
+        if let Some(id) = name.to_str().and_then(|name| name.strip_suffix(".jnl")).and_then(|id| id.parse().ok()) {
+            ids.push(id);
+        }
+    }
+    ids.sort_unstable();
+    Ok(ids)
 }
 
 /// Whether any journal in a folder has a complete batch.
@@ -96,8 +147,12 @@ fn cut(path: &Path, state: &JournalState) -> io::Result<()> {
         length = state.length,
         "cutting an unfinished end off the journal"
     );
+    shorten(path, state.valid_bytes)
+}
+
+fn shorten(path: &Path, length: u64) -> io::Result<()> {
     let file = OpenOptions::new().write(true).open(path)?;
-    file.set_len(state.valid_bytes)?;
+    file.set_len(length)?;
     file.sync_all()
 }
 
@@ -201,119 +256,51 @@ fn read_entry(reader: &mut CountingReader<impl Read>, entry: &mut Vec<u8>) -> io
     }
 }
 
-/// Copies the active journal to a new file, and replaces the old one by it.
-///
-/// After a failed `fdatasync` the kernel may forget that pages still have to be written. If the journal just went on
-/// behind them, it could have a gap. A later recovery would stop there, and lose acknowledged writes behind it.
-pub(super) fn rewrite_active(folder: &Path) -> Result<(), EngineError> {
-    let Some(id) = numbers(folder)?.pop() else { return Ok(()) };
-    let path = path_of(folder, id);
-    let valid_bytes = check(&path)?.valid_bytes;
-    let rewritten = folder.join(format!("{id}.jnl-rewritten"));
-    let mut copy = File::create(&rewritten)?;
-    io::copy(&mut File::open(&path)?.take(valid_bytes), &mut copy)?;
-    copy.sync_all()?;
-    fs::rename(&rewritten, &path)?;
-    File::open(folder)?.sync_all()?;
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
+    use std::os::unix::fs::FileExt;
 
-    use super::{
-        super::{Batch, Engine, EngineReader, FjallEngine, FjallSettings, Space},
-        *,
-    };
+    use fjall::CompressionType;
 
-    fn put(engine: &FjallEngine, key: u32, value: Bytes) {
-        let mut batch = Batch::new();
-        batch.put(Space::Data, Bytes::copy_from_slice(&key.to_be_bytes()), value);
-        engine.commit(batch).unwrap();
-    }
+    use super::*;
+    use crate::{EngineReader, FjallEngine, FjallSettings, Space};
 
-    fn open(path: &Path) -> FjallEngine {
-        FjallEngine::open(FjallSettings { memtable_bytes: 1 << 20, ..FjallSettings::new(path) }).unwrap()
-    }
-
-    /// Checks our understanding of fjall's format: its journal is complete up to its last batch.
-    #[test]
-    fn a_journal_of_fjall_is_found_whole() {
-        let dir = tempfile::tempdir().unwrap();
-        let engine = open(dir.path());
-        let before = check(&path_of(dir.path(), 0)).unwrap();
-        put(&engine, 1, Bytes::from_static(b"value"));
-        let after = check(&path_of(dir.path(), 0)).unwrap();
-        assert!(after.is_clean && after.valid_bytes > before.valid_bytes, "{before:?} {after:?}");
+    /// A database as a killed node of an earlier release has left it. Returns the end of its journal.
+    fn with_journal(folder: &Path, keys: u8) -> u64 {
+        let database = Database::builder(folder).journal_compression(CompressionType::None).open().unwrap();
+        let records = database.keyspace("records", Default::default).unwrap();
+        (0..keys).for_each(|key| records.insert([Space::Data as u8, key], "value").unwrap());
+        drop((records, database));
+        let state = check(&path_of(folder, 0)).unwrap();
+        assert!(state.is_clean && state.valid_bytes > 0, "{state:?}");
+        state.valid_bytes
     }
 
     #[test]
-    fn syncing_follows_fjall_to_its_next_journal() {
+    fn a_journal_goes_into_the_files_without_its_unfinished_end() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = open(dir.path());
-        let value = Bytes::from(vec![7; 1 << 20]);
-        for key in 0..80 {
-            put(&engine, key, value.clone());
-            engine.sync().unwrap();
-        }
-        assert!(*numbers(dir.path()).unwrap().last().unwrap() > 0, "80 MiB do not fit into one journal");
-        engine.reopen().unwrap();
-        put(&engine, 80, value.clone());
-        engine.sync().unwrap();
-        for key in 0..81u32 {
-            assert_eq!(engine.get(Space::Data, &key.to_be_bytes()).unwrap().as_ref(), Some(&value));
+        let end = with_journal(dir.path(), 50);
+        let journal = path_of(dir.path(), 0);
+        OpenOptions::new().write(true).open(&journal).unwrap().write_all_at(&[START_TAG, 9, 0, 0, 0, 7], end).unwrap();
+        for _ in 0..2 {
+            let engine = FjallEngine::open(FjallSettings::new(dir.path())).unwrap();
+            assert!((0..50).all(|key| engine.get(Space::Data, &[key]).unwrap().is_some()));
+            assert_eq!(journal.metadata().unwrap().len(), 0);
         }
     }
 
     #[test]
     fn damage_in_a_journal_that_has_a_successor_is_an_error_naming_it() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = open(dir.path());
-        (0..50).for_each(|key| put(&engine, key, Bytes::from_static(b"value")));
-        engine.close();
+        let end = with_journal(dir.path(), 50);
         File::create(path_of(dir.path(), 1)).unwrap();
         repair(dir.path()).unwrap();
         let file = OpenOptions::new().write(true).open(path_of(dir.path(), 0)).unwrap();
-        let valid_bytes = check(&path_of(dir.path(), 0)).unwrap().valid_bytes;
-        std::os::unix::fs::FileExt::write_all_at(&file, &[0xAA], valid_bytes - 30).unwrap();
+        file.write_all_at(&[0xAA], end - 30).unwrap();
         let error = repair(dir.path()).unwrap_err().to_string();
         assert!(error.contains("0.jnl"), "{error}");
         file.set_len(0).unwrap();
         let error = repair(dir.path()).unwrap_err().to_string();
         assert!(error.contains("0.jnl"), "{error}");
-    }
-
-    #[test]
-    fn a_rewritten_journal_holds_the_same() {
-        let dir = tempfile::tempdir().unwrap();
-        let engine = open(dir.path());
-        (0..50).for_each(|key| put(&engine, key, Bytes::from_static(b"value")));
-        engine.fail_sync();
-        assert!(matches!(engine.sync(), Err(EngineError::Broken)));
-        assert!(matches!(engine.commit(Batch::new()), Err(EngineError::Broken)));
-        engine.reopen().unwrap();
-        put(&engine, 50, Bytes::from_static(b"value"));
-        engine.sync().unwrap();
-        engine.reopen().unwrap();
-        assert!((0..51u32).all(|key| engine.get(Space::Data, &key.to_be_bytes()).unwrap().is_some()));
-    }
-
-    #[test]
-    fn a_journal_that_can_not_be_rewritten_is_not_opened_without() {
-        let dir = tempfile::tempdir().unwrap();
-        let engine = open(dir.path());
-        let value = Bytes::from_static(b"value");
-        put(&engine, 1, value.clone());
-        engine.fail_sync();
-        // A folder blocks the name of the new file.
-        let obstacle = dir.path().join("0.jnl-rewritten");
-        fs::create_dir(&obstacle).unwrap();
-        for _ in 0..2 {
-            assert!(engine.reopen().is_err());
-        }
-        fs::remove_dir(&obstacle).unwrap();
-        engine.reopen().unwrap();
-        assert_eq!(engine.get(Space::Data, &1u32.to_be_bytes()).unwrap(), Some(value));
     }
 }

@@ -5539,6 +5539,9 @@ pub struct HealthReport {
     /// The processor time that the node's process has used since its start, in microseconds.
     #[prost(uint64, tag = "2")]
     pub processor_us: u64,
+    /// Its write buffers fill faster than it flushes them.
+    #[prost(bool, tag = "3")]
+    pub are_flushes_late: bool,
 }
 /// A maintenance message: a vote of the ring's register, a seal, or a comparison of partitions. The protocol crates
 /// define its encoding.

@@ -105,6 +105,11 @@ impl Front {
         }
     }
 
+    /// Says whether clients' writes have to wait, because the disks can't take more.
+    pub fn hold_writes(&self, holds_writes: bool) {
+        self.queue.fair_queue.lock().hold_writes(holds_writes);
+    }
+
     /// Whether a call on the clients' port may read or change DynamoDB tables. The caller needs its right as well.
     ///
     /// # Errors

@@ -52,7 +52,7 @@ pub async fn open_store(
         },
         cache_bytes: storage.cache_mib << 20,
         records_bytes: storage.records_mib << 20,
-        memtable_bytes: storage.memtable_mib << 20,
+        buffer_bytes: storage.memtable_mib << 20,
         reserve_bytes: storage.reserve_mib << 20,
         hints_bytes_max: storage.hints_max_mib << 20,
         siblings_max: config.limits.siblings_max,

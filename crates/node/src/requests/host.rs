@@ -114,6 +114,10 @@ impl NodeContext for NodeHost<'_> {
         Some(self.node.requests.get_p95_us.load(Ordering::Relaxed)).filter(|us| *us != 0)
     }
 
+    fn grace_us(&self) -> u64 {
+        self.node.requests.grace_us.load(Ordering::Relaxed)
+    }
+
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
         match self.bucket.take() {
             Some(bucket) => Ok(bucket),
@@ -141,6 +145,10 @@ impl ServerHost for NodeHost<'_> {
 
     fn disk_us(&self) -> u64 {
         self.node.store.disk_us()
+    }
+
+    fn are_flushes_late(&self) -> bool {
+        self.node.store.are_flushes_late()
     }
 
     fn processor_us(&self) -> u64 {

@@ -51,6 +51,8 @@ pub struct Requests {
     last_break_us: AtomicU64,
     /// The 95th percentile of recent gets. 0: not known yet.
     get_p95_us: AtomicU64,
+    /// See [`Advice::grace_us`](dynamo_health::Advice::grace_us).
+    pub grace_us: AtomicU64,
     starting: AtomicBool,
     stopping: AtomicBool,
 }
@@ -64,6 +66,7 @@ impl Requests {
             arrived: Notify::new(),
             last_break_us: AtomicU64::new(0),
             get_p95_us: AtomicU64::new(0),
+            grace_us: AtomicU64::new(0),
             starting: AtomicBool::new(true),
             stopping: AtomicBool::new(false),
         }

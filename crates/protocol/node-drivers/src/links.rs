@@ -20,6 +20,8 @@ pub trait ServerHost: dynamo_bucket_requests::Host {
     fn maintenance_request(&mut self, request: maintenance::PeerRequest<Self::ReplyPermit>);
     /// How long the disk takes at present, by a [`Stopwatch`](dynamo_store::Stopwatch).
     fn disk_us(&self) -> u64;
+    /// Whether the write buffers fill faster than the store flushes them.
+    fn are_flushes_late(&self) -> bool;
     /// The processor time that the node's process has used, in microseconds.
     fn processor_us(&self) -> u64;
 }
@@ -65,7 +67,11 @@ pub fn on_request<H: ServerHost>(from: NodeId, request: ReplicaRequest, permit: 
             host.maintenance_request(maintenance::PeerRequest { from, id: request.id, body: message.question, permit });
         }
         Some(Request::Health(_)) => {
-            let report = HealthReport { disk_us: host.disk_us(), processor_us: host.processor_us() };
+            let report = HealthReport {
+                disk_us: host.disk_us(),
+                processor_us: host.processor_us(),
+                are_flushes_late: host.are_flushes_late(),
+            };
             host.reply(permit, ReplicaReply { id: request.id, reply: Some(Reply::Health(report)) });
         }
         _ => replica::serve(from, request, permit, host),

@@ -36,6 +36,8 @@ pub trait Host {
     fn disk_state(&self) -> DiskState;
     /// How long the disk takes at present, by a [`Stopwatch`](dynamo_store::Stopwatch).
     fn disk_us(&self) -> u64;
+    /// Whether the write buffers fill faster than the store flushes them.
+    fn are_flushes_late(&self) -> bool;
     /// What the node stores.
     fn load(&self) -> Load;
     /// Whether the node has links to this peer. It has none to itself.
@@ -60,7 +62,7 @@ pub trait Host {
     fn set_own_availability(&mut self, availability: Availability);
     /// Sets the state of a peer with links, and the address of those links.
     fn set_peer(&mut self, peer: &NodeInfo, availability: Availability);
-    /// Passes the advice to the driver of tables.
+    /// Passes the advice to the driver of tables, and to the admission of calls.
     fn set_advice(&mut self, advice: &Advice);
     /// The verdict on the cluster's health has changed. The host reports it to people and to load balancers.
     fn set_verdict(&mut self, verdict: &Verdict, gossip: &Gossip);
@@ -205,7 +207,7 @@ impl Driver {
         let probe = || ReplicaRequest { id: 0, epoch: 0, request: Some(Request::Health(HealthProbe {})) };
         self.monitor.on_time(host.disk_us(), now, |peer| host.send_probe(peer, probe()).is_ok());
 
-        let advice = self.monitor.advice(&self.verdict);
+        let advice = self.monitor.advice(&self.verdict, host.are_flushes_late());
         if advice != self.advice {
             host.set_advice(&advice);
             let before = std::mem::replace(&mut self.advice, advice);
@@ -217,8 +219,8 @@ impl Driver {
 
     /// A peer has answered a probe.
     pub fn on_health_report(&mut self, peer: NodeId, report: HealthReport, host: &mut impl Host) {
-        let HealthReport { disk_us, processor_us } = report;
-        self.monitor.on_answer(peer, Answer { disk_us, processor_us }, host.now_us());
+        let HealthReport { disk_us, processor_us, are_flushes_late } = report;
+        self.monitor.on_answer(peer, Answer { disk_us, processor_us, are_flushes_late }, host.now_us());
     }
 
     /// The foreground stream to a peer has ended, or could not be opened.

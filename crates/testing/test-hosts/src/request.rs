@@ -203,6 +203,10 @@ impl NodeContext for Cluster {
         None
     }
 
+    fn grace_us(&self) -> u64 {
+        0
+    }
+
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
         self.buckets.get(name, true)
     }

@@ -1,6 +1,6 @@
 //! Gives the driver of gossip this node's links and store. All of this runs under the driver's lock.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use dynamo_bucket_requests::{Availability, buckets::BucketSettings, hinted_handoff};
 use dynamo_gossip::{BucketTable, Gossip, Load, Message, NodeInfo, PeerState};
@@ -46,6 +46,10 @@ impl Host for MembershipHost<'_> {
 
     fn disk_us(&self) -> u64 {
         self.node().store.disk_us()
+    }
+
+    fn are_flushes_late(&self) -> bool {
+        self.node().store.are_flushes_late()
     }
 
     fn load(&self) -> Load {
@@ -123,6 +127,8 @@ impl Host for MembershipHost<'_> {
 
     fn set_advice(&mut self, advice: &Advice) {
         self.node().tables.set_advice(advice);
+        self.node().requests.grace_us.store(advice.grace_us, Ordering::Relaxed);
+        self.node().front.hold_writes(advice.holds_writes);
     }
 
     fn set_verdict(&mut self, verdict: &Verdict, _: &Gossip) {

@@ -47,6 +47,8 @@ pub trait NodeContext {
     fn last_break_us(&self) -> Option<u64>;
     /// The 95th percentile of recent gets, once there were enough of them.
     fn get_p95_us(&self) -> Option<u64>;
+    /// How long a write that has begun may take beyond its deadline. 0 unless most disks are slow.
+    fn grace_us(&self) -> u64;
     /// Looks up a bucket, by [`BucketTable::get`](crate::buckets::BucketTable::get).
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused>;
     /// Whether this node has every write of the partition that it ever acknowledged as a replica.

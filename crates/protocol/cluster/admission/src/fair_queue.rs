@@ -6,6 +6,8 @@
 //!
 //! The small calls of a flow with little work under way *bypass* a full window, so they wait for no large call. A flow
 //! is *light* if it asks for much less than the busiest one. The window keeps the node's queues short for its sake.
+//!
+//! While the disks can't take more, writes are *held*. They wait in a flow of their own, so reads go on.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -33,6 +35,8 @@ const OVERLOAD_US: u64 = 1_000_000;
 const OVERLOAD_TIMEOUT_DIVISOR: u64 = 4;
 /// Further flows share one flow of their caller, and further callers share one caller.
 const FLOWS_MAX: usize = 4096;
+/// The dataset of the flow in which a caller's held writes wait.
+const HELD_WRITES: u64 = 1;
 /// How many of its quietest flows a node reports to its peers.
 const REPORTED_FLOWS: usize = 4;
 
@@ -69,6 +73,7 @@ pub struct FairQueue<W> {
     /// What has run since the window was last adapted.
     activity: Activity,
     pressed_until_us: u64,
+    holds_writes: bool,
     /// The present time, in units of [`TICK_US`] and of [`DEMAND_INTERVAL_US`].
     tick: u64,
     demand_interval: u64,
@@ -121,6 +126,7 @@ impl<W> FairQueue<W> {
             in_bypass: RunningWork::default(),
             activity: Activity::default(),
             pressed_until_us: 0,
+            holds_writes: false,
             tick: 0,
             demand_interval: 0,
         }
@@ -132,6 +138,10 @@ impl<W> FairQueue<W> {
         if self.flows.len() >= FLOWS_MAX && !self.flows.contains_key(&claim.flow) {
             let caller = if self.callers.contains_key(&claim.flow.caller) { claim.flow.caller } else { 0 };
             claim.flow = FlowId { caller, dataset: 0 };
+        }
+        let is_held = self.holds_writes && claim.is_write();
+        if is_held {
+            claim.flow.dataset = HELD_WRITES;
         }
 
         let flow = self.flows.entry(claim.flow).or_insert_with(|| {
@@ -147,7 +157,10 @@ impl<W> FairQueue<W> {
             self.note_pressure(now_us, claim.flow);
         }
 
-        if self.in_window.total < self.window.size && self.backlog.calls == 0 {
+        let is_next = self.backlog.calls == 0 || self.scheduler.is_empty();
+        if is_held {
+            None
+        } else if self.in_window.total < self.window.size && is_next {
             Some(self.admit(claim, Lane::Window))
         } else if may_bypass && self.in_bypass.total < self.window.size {
             Some(self.admit(claim, Lane::Bypass))
@@ -185,10 +198,30 @@ impl<W> FairQueue<W> {
         }
 
         flow.push(QueuedCall { arrived_us: now_us, claim, waiter }, backlog);
-        let caller = self.callers.get_mut(&claim.flow.caller).expect("each flow has its caller");
-        caller.scheduler.schedule(claim.flow.dataset, &mut flow.share);
-        self.scheduler.schedule(claim.flow.caller, &mut caller.share);
+        if !(self.holds_writes && claim.flow.dataset == HELD_WRITES) {
+            self.schedule(claim.flow);
+        }
         Ok(())
+    }
+
+    /// Lets a flow with waiting calls compete for the window.
+    fn schedule(&mut self, id: FlowId) {
+        let flow = self.flows.get_mut(&id).expect("a flow stays while its calls wait");
+        let caller = self.callers.get_mut(&id.caller).expect("each flow has its caller");
+        caller.scheduler.schedule(id.dataset, &mut flow.share);
+        self.scheduler.schedule(id.caller, &mut caller.share);
+    }
+
+    /// Says whether the writes that arrive from now on have to wait. They begin at the first tick after the hold.
+    pub fn hold_writes(&mut self, holds_writes: bool) {
+        self.holds_writes = holds_writes;
+        if holds_writes {
+            return;
+        }
+        let held = self.flows.iter().filter(|(id, flow)| id.dataset == HELD_WRITES && !flow.queue.is_empty());
+        for id in Vec::from_iter(held.map(|(id, _)| *id)) {
+            self.schedule(id);
+        }
     }
 
     /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`FairQueue::admit_next`]
@@ -219,7 +252,7 @@ impl<W> FairQueue<W> {
     /// Admits the next waiting call, if the window has room. Repeat this until it returns `None`.
     pub fn admit_next(&mut self) -> Option<(W, QueuePermit)> {
         while self.backlog.calls > 0 && self.in_window.total < self.window.size {
-            let caller_id = self.scheduler.pop().expect("the caller of each waiting call is scheduled");
+            let caller_id = self.scheduler.pop()?;
             let caller = self.callers.get_mut(&caller_id).expect("a caller stays while it is scheduled");
             let dataset = caller.scheduler.pop().expect("a caller is scheduled only with a flow");
             let flow_id = FlowId { caller: caller_id, dataset };
@@ -231,7 +264,7 @@ impl<W> FairQueue<W> {
             flow.share.unschedule(estimate);
             caller.share.unschedule(estimate);
 
-            if !flow.queue.is_empty() {
+            if !flow.queue.is_empty() && !(self.holds_writes && dataset == HELD_WRITES) {
                 caller.scheduler.schedule(dataset, &mut flow.share);
             }
             if !caller.scheduler.is_empty() {
@@ -397,7 +430,9 @@ impl<W> FairQueue<W> {
             }
         }
 
-        self.flows.retain(|_, flow| flow.share.is_scheduled() || flow.running > 0 || flow.demand() > 0);
+        self.flows.retain(|_, flow| {
+            flow.share.is_scheduled() || !flow.queue.is_empty() || flow.running > 0 || flow.demand() > 0
+        });
         self.callers.retain(|&caller, _| {
             let mut flows_from_caller = self.flows.range(FlowId { caller, dataset: 0 }..);
             flows_from_caller.next().is_some_and(|(id, _)| id.caller == caller)

@@ -32,6 +32,10 @@ pub struct Claim {
 }
 
 impl Claim {
+    pub(crate) fn is_write(&self) -> bool {
+        CostClass::of(self.kind) == CostClass::Write
+    }
+
     /// `room_bytes` is the memory in which the calls of its listener wait.
     pub fn new(caller: &Caller, intent: &Intent<'_>, room_bytes: usize) -> Self {
         // Requests for a table's definition get a flow of their own, so they do not wait behind its data.

@@ -28,6 +28,12 @@ const SLOW_DISK_US: u64 = 100_000;
 /// The usual time of the disks stays at a peak for so long. A disk that has just become slow reports a short time
 /// again when its second slow sync begins.
 const PEAK_US: u64 = 5_000_000;
+/// If most disks take this long, a flush takes seconds, and a commit that waits for one would miss its deadline.
+const CRAWLING_DISK_US: u64 = 300_000;
+/// The disks count as such for so long. While writes are held, they show no times.
+const CRAWLING_US: u64 = 30_000_000;
+/// Meanwhile a write gets so much more time for its syncs. Each waits behind those of a flush.
+const CRAWLING_GRACE_US: u64 = 5_000_000;
 /// If the monitor is not called for this long, its own node has stood still.
 const OWN_PAUSE_US: u64 = 250_000;
 /// For so long another node's word counts that it reaches a peer.
@@ -51,6 +57,10 @@ pub struct Advice {
     pub avoided: BTreeSet<NodeId>,
     /// The longest time that most busy disks have taken in the last seconds. 0 if fewer than two were busy.
     pub usual_disk_us: u64,
+    /// Most disks are slow, and a node that is needed is behind with its flushes. Clients' writes have to wait.
+    pub holds_writes: bool,
+    /// How long a request that has begun may take beyond its deadline. 0 unless most disks are slow.
+    pub grace_us: u64,
 }
 
 #[derive(Default)]
@@ -74,6 +84,7 @@ pub struct Monitor {
     peers: BTreeMap<NodeId, Peer>,
     own_disk: DiskMean,
     usual_disk: Peak,
+    disks_crawl_until: u64,
     round_ends_at: u64,
     called_at: u64,
 }
@@ -86,6 +97,7 @@ impl Monitor {
             settings,
             peers: BTreeMap::new(),
             usual_disk: Peak::default(),
+            disks_crawl_until: 0,
             own_disk: DiskMean::default(),
             round_ends_at: 0,
             called_at: 0,
@@ -101,6 +113,9 @@ impl Monitor {
         let usual_us = self.usual_disk_us(own_disk_us);
         if usual_us >= self.usual_disk.us || now >= self.usual_disk.at + PEAK_US {
             self.usual_disk = Peak { us: usual_us, at: now };
+        }
+        if usual_us >= CRAWLING_DISK_US {
+            self.disks_crawl_until = now + CRAWLING_US;
         }
 
         let usual_interval_us = PROBE_US.max(self.peers.len() as u64 * PROBE_PER_PEER_US);
@@ -150,12 +165,18 @@ impl Monitor {
     }
 
     /// What follows for this node from the verdict and from its own complaints.
-    pub fn advice(&self, verdict: &Verdict) -> Advice {
+    pub fn advice(&self, verdict: &Verdict, are_own_flushes_late: bool) -> Advice {
+        let late_peers = self.peers.iter().filter(|(_, peer)| peer.probes.are_flushes_late).map(|(id, _)| *id);
+        let mut late = late_peers.chain(are_own_flushes_late.then_some(self.me));
+        let do_disks_crawl = self.called_at < self.disks_crawl_until;
+        let is_needed_node_late = late.any(|id| verdict.demoted().all(|demoted| demoted != id));
         let complained = self.peers.iter().filter(|(_, peer)| peer.record.complaint.is_some()).map(|(id, _)| *id);
         Advice {
             demoted: verdict.demoted().collect(),
             avoided: verdict.demoted().chain(complained).filter(|id| *id != self.me).collect(),
             usual_disk_us: self.usual_disk.us,
+            holds_writes: do_disks_crawl && is_needed_node_late,
+            grace_us: if do_disks_crawl { CRAWLING_GRACE_US } else { 0 },
         }
     }
 

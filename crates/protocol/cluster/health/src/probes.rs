@@ -14,6 +14,8 @@ pub struct Answer {
     pub disk_us: u64,
     /// The processor time that its process has used.
     pub processor_us: u64,
+    /// Its write buffers fill faster than it flushes them.
+    pub are_flushes_late: bool,
 }
 
 /// What a round has shown of a peer.
@@ -77,6 +79,8 @@ pub(crate) struct Probes {
     pub is_under_way: bool,
     /// What the peer has last reported for its disk. 0 if that is idle, or the peer is in an outage.
     pub disk_us: u64,
+    /// What it has last reported for its flushes. False while it is in an outage.
+    pub are_flushes_late: bool,
     /// When the first probe was due that has no answer. It lasts beyond the end of a stream.
     waiting_since: Option<u64>,
     /// A peer that has never answered is not judged: this node may just lack its address.
@@ -106,7 +110,7 @@ impl Probes {
         self.waiting_since.get_or_insert(now);
     }
 
-    pub fn on_answer(&mut self, Answer { disk_us, processor_us }: Answer, now: u64) {
+    pub fn on_answer(&mut self, Answer { disk_us, processor_us, are_flushes_late }: Answer, now: u64) {
         self.watch_silence(now);
         let Some(since) = self.waiting_since.take() else { return };
         let took_us = now - since;
@@ -115,6 +119,7 @@ impl Probes {
         self.round.work = Some(Work { used_us: processor_us, at: now });
         self.distance_us = Some(self.distance_us.map_or(took_us, |shortest_us| shortest_us.min(took_us)));
         self.disk_us = disk_us;
+        self.are_flushes_late = are_flushes_late;
         self.has_answered = true;
         self.is_under_way = false;
         self.is_in_outage = false;
@@ -159,6 +164,7 @@ impl Probes {
             self.is_in_outage = true;
             self.round.begins_outage = self.has_answered;
             self.disk_us = 0;
+            self.are_flushes_late = false;
         }
     }
 }

@@ -215,7 +215,7 @@ impl Coordinator {
     /// Ends the requests whose time is up.
     pub fn expire(&mut self, ring: &Ring, node: &mut Node) {
         while let Some((&id, pending)) = self.pending.first_key_value()
-            && node.now >= pending.began + node.settings.deadline_us
+            && node.now >= pending.began + node.result_timeout_us()
         {
             self.reply(id, Err(pending.error(ring, node)), node);
         }

@@ -35,8 +35,8 @@ const WRITE_BYTES: usize = 8 << 10;
 const DEPOSE_AFTER_US: u64 = 4_000_000;
 /// Timeouts follow the disks up to this time for a sync. With slower disks, no write ends within its deadline.
 const SYNC_MAX_US: u64 = 2_500_000;
-/// A store counts as healthy while it stands still for so many syncs. It may need twelve: each of its two trees stops
-/// for five when it changes its list of files, and an operation then needs two.
+/// A store counts as healthy while it stands still for so many syncs. If all its write buffers are full, a
+/// commit waits for a flush, which takes about fourteen.
 const PAUSE_SYNCS: u64 = 16;
 
 /// What does not change while a node runs.
@@ -384,6 +384,11 @@ impl Node {
     /// own. Each timeout that covers such a step adds this (rule 16).
     pub fn durable_after_us(&self) -> u64 {
         2 * self.advice.usual_disk_us.min(SYNC_MAX_US)
+    }
+
+    /// How long a request waits for its result. No attempt begins after the deadline itself (rules 7 and 16).
+    pub fn result_timeout_us(&self) -> u64 {
+        self.settings.deadline_us + self.advice.grace_us
     }
 
     /// Notes whether the store stands still. The node then reports itself as absent, so that other replicas take over.

@@ -215,6 +215,11 @@ impl Host for MembershipHost<'_> {
         self.node.syncs.present_us(self.now_us())
     }
 
+    /// A simulated flush takes no time.
+    fn are_flushes_late(&self) -> bool {
+        false
+    }
+
     fn load(&self) -> Load {
         let counters = self.node.store.core().counters();
         let keys = counters.keys();
@@ -273,6 +278,7 @@ impl Host for MembershipHost<'_> {
             say!(self.kernel, "node-{} avoids the nodes {avoided:?}", self.node.me);
             self.node.avoided.clone_from(&advice.avoided);
         }
+        self.node.requests.grace_us = advice.grace_us;
         self.node.tables.set_advice(advice.clone(), id_of(self.node.me));
     }
 

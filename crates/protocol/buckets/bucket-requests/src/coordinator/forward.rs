@@ -40,7 +40,7 @@ impl Forward {
         replicas.sort_by_key(|replica| {
             (replica.latency_us == LAST_RESORT_US, !host.ring().share_zone(replica.node, host.me()))
         });
-        let deadline_us = host.now_us() + host.settings().deadline_us;
+        let deadline_us = host.now_us() + host.settings().deadline_us + host.grace_us();
         Self { replicas: replicas.iter().map(|replica| replica.node).collect(), full: SmallVec::new(), deadline_us }
     }
 

@@ -419,7 +419,7 @@ pub(super) fn put_settings(
         sloppy: !bucket.strict,
         durability: node.settings().durability,
         replica_timeout_us: node.settings().replica_us,
-        deadline_us,
+        deadline_us: deadline_us + node.grace_us(),
     })
 }
 

@@ -251,3 +251,26 @@ let mut arrived = 0;
         prop_assert_eq!(ended, Vec::from_iter(1..=arrived));
     }
 }
+
+#[test]
+fn held_writes_wait_or_are_refused_while_reads_of_their_table_go_on() {
+    let mut queue = FairQueue::new(4 * TIMEOUT_US, 100);
+    let write = |queue: &mut FairQueue<&'static str>, now_us, name| {
+        let mut claim = claim_of("shop", "a", Kind::Write, 10);
+        assert!(queue.try_begin(now_us, &mut claim).is_none());
+        queue.wait(now_us, claim, name).unwrap();
+    };
+    queue.hold_writes(true);
+    write(&mut queue, 0, "early");
+    for _ in 0..100 {
+        assert!(queue.try_begin(0, &mut claim_of("shop", "a", Kind::Read, 0)).is_some());
+    }
+    for seconds in 1..4 {
+        assert!(queue.tick(seconds * TIMEOUT_US, 0).is_empty() && queue.admit_next().is_none());
+    }
+    write(&mut queue, 3_900_000, "late");
+    assert_eq!(queue.tick(4 * TIMEOUT_US, 0), ["early"]);
+    queue.hold_writes(false);
+    assert_eq!(queue.admit_next().map(|(name, _)| name), Some("late"));
+    assert!(queue.try_begin(4 * TIMEOUT_US, &mut claim_of("shop", "a", Kind::Write, 10)).is_some());
+}

@@ -15,9 +15,10 @@ struct Behaviour {
     answer_ms: Option<u64>,
     disk_ms: u64,
     cpu_percent: u64,
+    are_flushes_late: bool,
 }
 
-const WELL: Behaviour = Behaviour { answer_ms: Some(1), disk_ms: 2, cpu_percent: 5 };
+const WELL: Behaviour = Behaviour { answer_ms: Some(1), disk_ms: 2, cpu_percent: 5, are_flushes_late: false };
 const SILENT: Behaviour = Behaviour { answer_ms: None, ..WELL };
 const SLOW_DISK: Behaviour = Behaviour { disk_ms: 300, ..WELL };
 const SLOW: Behaviour = Behaviour { answer_ms: Some(401), ..WELL };
@@ -56,8 +57,9 @@ impl Observer {
                 nodes[peer.0 as usize].answer_ms.is_some_and(|answer_ms| now_ms >= *sent_ms + answer_ms)
             };
             for (peer, _) in self.probes.extract_if(.., is_due) {
-                let Behaviour { disk_ms, cpu_percent, .. } = nodes[peer.0 as usize];
-                let answer = Answer { disk_us: disk_ms * 1000, processor_us: now_ms * 10 * cpu_percent };
+                let Behaviour { disk_ms, cpu_percent, are_flushes_late, .. } = nodes[peer.0 as usize];
+                let answer =
+                    Answer { disk_us: disk_ms * 1000, processor_us: now_ms * 10 * cpu_percent, are_flushes_late };
                 self.monitor.on_answer(peer, answer, now_ms * 1000);
             }
             if now_ms.is_multiple_of(100) {
@@ -88,7 +90,7 @@ impl Observer {
     }
 
     fn advice(&self) -> Advice {
-        self.monitor.advice(&Verdict::default())
+        self.monitor.advice(&Verdict::default(), false)
     }
 }
 
@@ -150,7 +152,11 @@ fn a_node_that_stands_still_itself_blames_no_peer() {
             observer.tick(WELL);
         }
         observer.probes.remove(&NodeId(2));
-        observer.monitor.on_answer(NodeId(2), Answer { disk_us: 0, processor_us: 0 }, observer.now_ms * 1000);
+        observer.monitor.on_answer(
+            NodeId(2),
+            Answer { disk_us: 0, processor_us: 0, are_flushes_late: false },
+            observer.now_ms * 1000,
+        );
         observer.now_ms += 3_000;
         assert_eq!(observer.run(1, [WELL; 3]), None);
     }
@@ -191,4 +197,28 @@ fn the_usual_time_of_a_disk_is_that_of_most_and_not_of_one() {
         observer.run(12, nodes);
         assert_eq!(observer.advice().usual_disk_us, usual_ms * 1000);
     }
+}
+
+#[test]
+fn writes_are_held_for_late_flushes_only_if_most_disks_are_slow() {
+    let crawling = Behaviour { disk_ms: 1_500, ..WELL };
+    let idle = Behaviour { disk_ms: 0, ..WELL };
+    let late = |behaviour| Behaviour { are_flushes_late: true, ..behaviour };
+    let mut observer = Observer::new();
+    for (seconds, nodes, holds_writes) in [
+        (2, [WELL, late(crawling), WELL], false),
+        (2, [crawling; 3], false),
+        (2, [crawling, late(crawling), crawling], true),
+        (3, [crawling, Behaviour { answer_ms: None, ..late(crawling) }, crawling], false),
+        (25, [idle, late(idle), idle], true),
+        // The flush may hang. The next writes then show whose disk is slow.
+        (10, [idle, late(idle), idle], false),
+    ] {
+        observer.run(seconds, nodes);
+        assert_eq!(observer.advice().holds_writes, holds_writes, "after {} ms", observer.now_ms);
+    }
+    assert_eq!(observer.advice().grace_us, 0);
+    observer.run(2, [crawling; 3]);
+    assert_eq!(observer.advice().grace_us, 5_000_000);
+    assert!(observer.monitor.advice(&Verdict::default(), true).holds_writes, "for its own flushes too");
 }

@@ -94,8 +94,8 @@ impl Requests {
     /// Drops the responses for which no client waits any more. Their writes stay, and are chosen later.
     pub fn expire(&mut self, node: &mut Node) {
         let now = node.now;
-        let deadline_us = node.settings.deadline_us;
-        for held in self.held.extract_if(.., |held| now >= held.since + deadline_us) {
+        let timeout_us = node.result_timeout_us();
+        for held in self.held.extract_if(.., |held| now >= held.since + timeout_us) {
             node.finish(held.reply_to, abandoned(held.wrote));
         }
     }

@@ -217,7 +217,7 @@ impl Tables {
             self.node.peers.set_down(peer);
             self.end_calls(|call| call.to == peer, true);
         }
-        let timeout = CALL_US.max(self.node.settings.deadline_us);
+        let timeout = CALL_US.max(self.node.result_timeout_us());
         // The calls are in the order of their beginnings.
         while let Some((id, _)) = self.node.calls.first_key_value().filter(|(_, call)| now >= call.since + timeout) {
             self.end_call(*id, true);

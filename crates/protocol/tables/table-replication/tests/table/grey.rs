@@ -139,3 +139,17 @@ fn a_leader_whose_disk_stands_still_gives_way_only_if_the_others_are_quicker() {
         assert_eq!(elections(&cluster), expected, "{usual_disk_us} µs, after {for_ms} ms");
     }
 }
+
+#[test]
+fn a_write_that_has_begun_may_outlast_its_deadline_while_all_disks_are_slow() {
+    for grace_us in [0, 5_000_000] {
+        let mut cluster = Cluster::new(3);
+        cluster.advise(0..3, &Advice { usual_disk_us: 1_500_000, grace_us, ..Advice::default() });
+        cluster.nodes.iter_mut().for_each(|node| node.disk_busy = true);
+        let callers = [0, 1].map(|via| cluster.begin(via, put("x", "new")));
+        cluster.run(7_000);
+        cluster.nodes.iter_mut().for_each(|node| node.disk_busy = false);
+        cluster.run(1_000);
+        assert_eq!(callers.map(|caller| cluster.replies[&caller].is_ok()), [grace_us > 0; 2]);
+    }
+}

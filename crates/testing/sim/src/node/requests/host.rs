@@ -119,6 +119,10 @@ impl NodeContext for SimHost<'_> {
         self.node.requests.get_p95_us
     }
 
+    fn grace_us(&self) -> u64 {
+        self.node.requests.grace_us
+    }
+
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
         self.node.buckets.get(name, self.node.are_buckets_complete && !self.node.is_behind)
     }
@@ -147,6 +151,11 @@ impl ServerHost for SimHost<'_> {
 
     fn disk_us(&self) -> u64 {
         self.node.syncs.present_us(self.kernel.clock_us())
+    }
+
+    /// A simulated flush takes no time.
+    fn are_flushes_late(&self) -> bool {
+        false
     }
 
     /// A simulated node computes in no time. The variant claims a whole core.

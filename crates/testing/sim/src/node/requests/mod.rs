@@ -55,6 +55,8 @@ pub struct Requests {
     broke_us: Option<u64>,
     recent_gets_us: VecDeque<u64>,
     get_p95_us: Option<u64>,
+    /// From the advice on the cluster's health.
+    pub grace_us: u64,
     /// Taken out during its step.
     handoff: Option<Handoff>,
     is_handoff_tick_scheduled: bool,

@@ -22,6 +22,8 @@ use crate::{
 
 /// The clients of `large-items`, of all nodes.
 const LARGE_WRITERS: usize = 32;
+/// Those of `disks1500-heavy`.
+const HEAVY_WRITERS: usize = 96;
 /// The reads of idle keys at each node, and the new clients.
 const PROBES_PER_S: f64 = 20.0;
 /// Enough that no probe waits for another, if each takes the default timeout.
@@ -92,6 +94,7 @@ impl Clients {
         for node in 0..NODES {
             let (clients, read_percent) = match fault {
                 Fault::LargeItems => ((LARGE_WRITERS + node) / NODES, 0),
+                Fault::Disks1500Heavy => (HEAVY_WRITERS / NODES, 0),
                 _ if fault.has_sick_node() && node == sick => (flags.sick_clients as usize, flags.reads),
                 _ => (flags.clients as usize, flags.reads),
             };

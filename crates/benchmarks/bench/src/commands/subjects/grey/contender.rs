@@ -33,8 +33,10 @@ use crate::{
 
 const VALUE_BYTES: usize = 1024;
 const LARGE_VALUE_BYTES: usize = 400_000;
-/// The keys of a node's clients if the values are large.
+const HEAVY_VALUE_BYTES: usize = 20_000;
+/// The keys of a node's clients if the values are large, and in `disks1500-heavy`.
 const LARGE_KEYS: u64 = 32;
+const HEAVY_KEYS: u64 = 1000;
 /// A node that flaps answers within this time.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -142,10 +144,13 @@ impl Contender {
             Cluster::Etcd(cluster)
         };
 
-        let is_large = fault == Fault::LargeItems;
-        let value_bytes = if is_large { LARGE_VALUE_BYTES } else { VALUE_BYTES };
+        let (value_bytes, keys_of_node) = match fault {
+            Fault::LargeItems => (LARGE_VALUE_BYTES, LARGE_KEYS),
+            Fault::Disks1500Heavy => (HEAVY_VALUE_BYTES, HEAVY_KEYS),
+            _ => (VALUE_BYTES, flags.keys),
+        };
         // One range for each node's clients, and one that stays idle.
-        let keys = (NODES as u64 + 1) * if is_large { LARGE_KEYS } else { flags.keys };
+        let keys = (NODES as u64 + 1) * keys_of_node;
         let store = Self {
             kind,
             cluster,
@@ -154,7 +159,7 @@ impl Contender {
             values: Values::new(value_bytes),
             filling: Load { keys, value_bytes, read_percent: 0, clients: NODES },
         };
-        if is_large {
+        if fault == Fault::LargeItems {
             let derived = indexes_and_stream(&[("p", "S"), ("s", "N")], ["p", "s"]);
             Api::new([store.access(0).address]).create(dynamodb::TABLE, true, derived).await?;
         }

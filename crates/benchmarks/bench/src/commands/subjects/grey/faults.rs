@@ -35,6 +35,8 @@ pub enum Fault {
     Dead,
     /// All disks take 1.5 s for a sync
     Disks1500,
+    /// The same while 96 clients put values of 20 KB, so that the stores flush and merge
+    Disks1500Heavy,
     /// All disks take 0.7 s for a sync
     Disks700,
     /// No packet passes between two nodes
@@ -103,7 +105,9 @@ impl Fault {
         match self {
             Self::None | Self::LargeItems => {}
             Self::Dead => store.kill_one(sick).await?,
-            Self::Disks1500 => machines.disks.iter().for_each(|disk| disk.set_speed(slow_syncs(1500))),
+            Self::Disks1500 | Self::Disks1500Heavy => {
+                machines.disks.iter().for_each(|disk| disk.set_speed(slow_syncs(1500)))
+            }
             Self::Disks700 => machines.disks.iter().for_each(|disk| disk.set_speed(slow_syncs(700))),
             Self::Cut => {
                 machines.network.cut(sick, next)?;

@@ -68,6 +68,9 @@ pub struct Flags {
     /// Measured seconds of `none`
     #[arg(long, default_value_t = 600, value_name = "S", value_parser = at_least(1))]
     none_seconds: u64,
+    /// Measured seconds of `disks1500-heavy`, in which a flush takes half a minute
+    #[arg(long, default_value_t = 120, value_name = "S", value_parser = at_least(1))]
+    heavy_seconds: u64,
     /// Clients of each healthy node
     #[arg(long, default_value_t = 16, value_name = "N", value_parser = at_least(1))]
     clients: u64,
@@ -115,7 +118,11 @@ impl Flags {
     }
 
     fn window(&self, fault: Fault) -> Window {
-        let seconds = if fault == Fault::None { self.none_seconds } else { self.seconds };
+        let seconds = match fault {
+            Fault::None => self.none_seconds,
+            Fault::Disks1500Heavy => self.heavy_seconds,
+            _ => self.seconds,
+        };
         Window::starting_now(Duration::from_secs(self.warmup + self.grace), Duration::from_secs(seconds))
     }
 }

@@ -220,7 +220,7 @@ impl Row {
                 let events = [self.earlier_events, self.events];
                 vec![part("no demotion", events.iter().all(|events| events.demotions == 0 && events.silent_nodes == 0))]
             }
-            Fault::Disks1500 | Fault::Disks700 => {
+            Fault::Disks1500 | Fault::Disks1500Heavy | Fault::Disks700 => {
                 let are_fast = |calls: &Calls| calls.have_all_succeeded() && calls.p99_ms < IDLE_READ_MAX_MS;
                 let words = format!("reads of idle keys take under {IDLE_READ_MAX_MS} ms");
                 vec![no_election, served_or_throttled, (words, self.idle_reads.iter().all(are_fast))]

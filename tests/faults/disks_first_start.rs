@@ -78,7 +78,7 @@ impl Alone {
     }
 }
 
-/// All files below a folder: their names, their lengths, and how journals begin.
+/// All files below a folder: their names, their lengths, and how the segments of the log begin.
 fn files(data: &Path, folder: &Path, into: &mut BTreeSet<(PathBuf, u64, Vec<u8>)>) {
     for entry in fs::read_dir(folder).into_iter().flatten() {
         let path = entry.unwrap().path();
@@ -86,7 +86,7 @@ fn files(data: &Path, folder: &Path, into: &mut BTreeSet<(PathBuf, u64, Vec<u8>)
         let mut begin = vec![];
         if path.is_dir() {
             files(data, &path, into);
-        } else if path.extension().is_some_and(|extension| extension == "jnl") {
+        } else if folder.ends_with("engine/log") {
             File::open(&path).unwrap().take(64 << 10).read_to_end(&mut begin).unwrap();
         }
         into.insert((name, if path.is_dir() { 0 } else { path.metadata().unwrap().len() }, begin));
@@ -118,7 +118,7 @@ fn a_first_start_that_is_killed_at_any_step_is_gone_on_with() {
             alone.run(&["put", "k", "v"]);
             assert_eq!(alone.run(&["get", "k"]).trim_end(), "v", "after step {step}");
             let format = fs::read_to_string(data.join("store/FORMAT")).unwrap();
-            assert_eq!(format, "dynamo storage 4\n", "after step {step}");
+            assert_eq!(format, "dynamo storage 5\n", "after step {step}");
             assert!(!alone.log().contains("ERROR"), "after step {step}: {}", alone.log());
             before = left;
         }

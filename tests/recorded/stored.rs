@@ -29,7 +29,7 @@ fn nodes_with_their_own_configuration_convert_the_disks_of_0_2_0_at_their_start_
     let formats = || Vec::from_iter(nodes.names().iter().map(|name| nodes.storage_format(name)));
     assert_eq!(formats(), [3; 3]);
     nodes.start_all();
-    assert_eq!(formats(), [4; 3]);
+    assert_eq!(formats(), [5; 3]);
     assert!(!nodes.names().iter().any(|name| nodes.log(name).contains("goes on as a new disk")));
     let files = tempfile::tempdir().unwrap();
     let build = Caller { program: Path::new(dynamo()), endpoints: nodes.endpoints(), dir: files.path().to_owned() };

@@ -4,10 +4,12 @@ use std::{fs, path::Path, process::Command};
 
 use dynamo_test_cluster::{
     cluster::{Cluster, dynamo},
+    nodes::Nodes,
     released::{
         self,
         api::Api,
         folders::{caller, check_buckets, open_fixture},
+        long_timeout_settings,
         sample::{self, Caller},
     },
 };
@@ -57,6 +59,38 @@ fn the_folder_of_a_local_cluster_opens_whole_after_a_crash() {
 fn the_folder_of_a_local_cluster_with_tls_opens_whole_after_a_crash() {
     let old = released::program();
     opens_whole(&old, &["--tls"]);
+}
+
+#[test]
+fn the_last_release_refuses_a_store_whose_log_has_writes_and_opens_it_after_a_clean_stop() {
+    let old = released::program();
+    let new = Path::new(dynamo());
+    let files = tempfile::tempdir().unwrap();
+    let nodes = Nodes::start_as(&old, 3, &long_timeout_settings(), None);
+    let release = Caller { program: &old, endpoints: nodes.endpoints(), dir: files.path().to_owned() };
+    sample::write(&release, &Api::of_nodes(&nodes));
+    let start_all_as = |program: &Path| {
+        nodes.names().iter().for_each(|name| nodes.set_program(name, program));
+        nodes.start_all();
+    };
+    let large = "large".repeat(2_000);
+    for key in ["first", "second"] {
+        nodes.names().iter().for_each(|name| nodes.kill(name));
+        start_all_as(new);
+        release.retry(&format!("put {key} {large} -w 3"));
+        nodes.names().iter().for_each(|name| nodes.kill(name));
+
+        nodes.set_program("node-1", &old);
+        assert!(nodes.refuses_to_start("node-1").contains("has format 5"));
+        start_all_as(new);
+        nodes.names().iter().for_each(|name| assert!(nodes.terminate(name).0.success()));
+        start_all_as(&old);
+        assert_eq!(release.ok(&format!("get {key}")), large);
+        release.retry(&format!("put {key}-of-release {large} -w 3"));
+    }
+    assert_eq!(release.ok("get first-of-release"), large);
+    sample::check(&release, &Api::of_nodes(&nodes));
+    assert!(!nodes.names().iter().any(|name| nodes.log(name).contains("goes on as a new disk")));
 }
 
 #[test]

@@ -39,7 +39,7 @@ pub fn restart_as(nodes: &Nodes, name: &str, program: &Path, load: Option<&Load>
         load.counters.go_on(nodes, "while a node is down");
     }
     nodes.launch_with(name, &[]);
-    // A store reads its whole journal when it opens. If the busiest clients went on meanwhile, each start on a slow
+    // A store reads its whole log when it opens. If the busiest clients went on meanwhile, each start on a slow
     // machine would make the next one longer.
     if let Some(load) = load {
         load.counters.pause_for(|| until("the store opens", || openings() > before));

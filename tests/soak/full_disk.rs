@@ -155,7 +155,7 @@ fn a_node_without_room_to_compact_says_so() {
 }
 
 #[test]
-fn a_node_logs_why_a_thread_of_its_engine_has_ended_and_recovers() {
+fn a_node_logs_why_a_flush_has_failed_and_recovers() {
     let nodes = Nodes::start_with(3, &json!({ "storage": { "reserve_mib": 16, "memtable_mib": 1 } }));
     nodes.until("it is compressed", || http::gauge(&nodes.http_address("node-1"), "dynamo_store_compressed") == 1);
     let blobs = nodes.data_dir("node-1").join("store/engine/keyspaces/2/blobs");
@@ -166,7 +166,7 @@ fn a_node_logs_why_a_thread_of_its_engine_has_ended_and_recovers() {
     let mut put = || nodes.run(&["put", &keys.next().unwrap(), &value, "-w", "3"]).status.success();
     nodes.until("the log says why", || {
         put();
-        nodes.log("node-1").lines().any(|line| line.contains("crashed") && line.contains("NotADirectory"))
+        nodes.log("node-1").lines().any(|line| line.contains("has failed") && line.contains("Not a directory"))
     });
     std::fs::remove_file(blobs).unwrap();
     nodes.until("a write is taken", put);

@@ -192,7 +192,7 @@ pub struct StorageConfig {
     pub cache_mib: u64,
     /// MiB of the record cache in front of the engine. 0 derives it from the memory limit.
     pub records_mib: u64,
-    /// MiB of one memtable. 0 derives it from the memory limit.
+    /// MiB of one write buffer. 0 derives it from the memory limit.
     pub memtable_mib: u64,
     /// MiB to keep free beside the engine's needs. With less, the node refuses writes, but not reads or deletions.
     pub reserve_mib: u64,

@@ -5,7 +5,7 @@
 
 use rustix::process::{Resource, getrlimit};
 
-/// The most table files and journals that the engine holds open. Half of them cover the sorted files of any store.
+/// The most files that the engine holds open. Half of them cover the sorted files of any store.
 const ENGINE_MAX: usize = 2048;
 /// Up to this many, the engine gets a quarter of the handles. Beyond it, it gets a sixteenth.
 const ENGINE_COMMON: usize = 512;

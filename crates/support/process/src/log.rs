@@ -34,8 +34,9 @@ pub fn init(format: Format, filter: EnvFilter, panicked: fn(&PanicHookInfo<'_>, 
     }
     dynamo_output::in_background_with(move |lines| missing_lines_notice(format, lines));
     let _ = tracing::subscriber::set_global_default(subscriber(format, filter, || dynamo_output::Log));
-    // The storage engine tells only this way why one of its threads has ended. Lower levels are of no use to operators.
-    let _ = LogTracer::init_with_filter(log::LevelFilter::Error);
+    // fjall tells only this way which file it can't read. Lower levels are of no use to operators. The engine itself
+    // logs a merge that has failed, and lsm-tree would also log each one that was stopped.
+    let _ = LogTracer::builder().with_max_level(log::LevelFilter::Error).ignore_crate("lsm_tree::compaction").init();
     std::panic::set_hook(Box::new(move |panic| {
         always(|| panicked(panic, Backtrace::capture()));
         // The process may end right after this.

@@ -346,10 +346,6 @@ fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>, co
 pub(super) fn finish(shared: &Shared, directory: Option<&DataDir>, healthy: bool) {
     let commit = shared.live.counters.commits();
     let clean = healthy && shared.live.engine.sync().is_ok();
-    if clean && let (Some(engine), Some(directory)) = (&shared.on_disk, directory) {
-        empty_log(engine, directory);
-    }
-    shared.live.engine.close();
     if clean {
         shared.update_high_water(|state| {
             state.commit = commit;
@@ -360,7 +356,12 @@ pub(super) fn finish(shared: &Shared, directory: Option<&DataDir>, healthy: bool
         {
             warn!(%error, "the clean-shutdown marker could not be synced");
         }
+        // This comes last, because a slow disk may need longer for it than the process has left.
+        if let (Some(engine), Some(directory)) = (&shared.on_disk, directory) {
+            empty_log(engine, directory);
+        }
     }
+    shared.live.engine.close();
     info!(commit, clean, "store closed");
 }
 

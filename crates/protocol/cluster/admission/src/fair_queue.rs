@@ -139,15 +139,8 @@ impl<W> FairQueue<W> {
             let caller = if self.callers.contains_key(&claim.flow.caller) { claim.flow.caller } else { 0 };
             claim.flow = FlowId { caller, dataset: 0 };
         }
-        let is_held = self.holds_writes && claim.is_write();
-        if is_held {
-            claim.flow.dataset = HELD_WRITES;
-        }
 
-        let flow = self.flows.entry(claim.flow).or_insert_with(|| {
-            self.callers.entry(claim.flow.caller).or_default();
-            Flow::new()
-        });
+        let flow = self.flow_of(claim.flow);
         let estimate = flow.estimate(claim);
         flow.record_arrival(claim.kind, estimate);
         let may_bypass = flow.queue.is_empty() && flow.running + estimate <= BYPASS_COST_MAX;
@@ -158,7 +151,10 @@ impl<W> FairQueue<W> {
         }
 
         let is_next = self.backlog.calls == 0 || self.scheduler.is_empty();
-        if is_held {
+        if self.holds_writes && claim.is_write() {
+            // The call's demand counts for its own flow, so a hold makes no flow light.
+            claim.flow.dataset = HELD_WRITES;
+            self.flow_of(claim.flow);
             None
         } else if self.in_window.total < self.window.size && is_next {
             Some(self.admit(claim, Lane::Window))
@@ -167,6 +163,13 @@ impl<W> FairQueue<W> {
         } else {
             None
         }
+    }
+
+    fn flow_of(&mut self, id: FlowId) -> &mut Flow<W> {
+        self.flows.entry(id).or_insert_with(|| {
+            self.callers.entry(id.caller).or_default();
+            Flow::new()
+        })
     }
 
     /// Keeps the window adapting. After a quiet time it starts afresh, because its size was found for another load.
@@ -362,8 +365,9 @@ impl<W> FairQueue<W> {
 
     fn refuse_timed_out(&mut self, now_us: u64) -> Vec<W> {
         let mut refused = Vec::new();
-        for flow in self.flows.values_mut() {
-            let is_overloaded = now_us < flow.overloaded_until_us;
+        for (id, flow) in &mut self.flows {
+            // A held write needs the rest of its client's time for the slow disks.
+            let is_overloaded = now_us < flow.overloaded_until_us || id.dataset == HELD_WRITES;
             let timeout_us = if is_overloaded { self.timeout_us / OVERLOAD_TIMEOUT_DIVISOR } else { self.timeout_us };
             while flow.queue.front().is_some_and(|call| now_us >= call.arrived_us + timeout_us) {
                 let call = flow.pop(&mut self.backlog).expect("the queue has a call");

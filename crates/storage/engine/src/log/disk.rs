@@ -9,7 +9,8 @@ use std::{
     io::{self, ErrorKind},
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU64, Ordering},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+    time::{Duration, Instant},
 };
 
 use dynamo_files::{Readers, write_atomically};
@@ -27,6 +28,8 @@ const MARKER: &str = "marker";
 const GROWTH_BYTES: u64 = 256 << 10;
 /// Larger writes gain less by that than it costs to write the file twice.
 const PADDED_WRITE_BYTES_MAX: usize = 32 << 10;
+/// After a slower sync, the next write goes into the cache. A commit may have to wait for the end of a write.
+const QUICK_SYNC: Duration = Duration::from_millis(20);
 
 pub(crate) struct DiskLog {
     folder: PathBuf,
@@ -34,6 +37,7 @@ pub(crate) struct DiskLog {
     segments: Vec<Segment>,
     /// Memory for writes past the cache, which need an aligned address.
     aligned: Mutex<Vec<u8>>,
+    was_sync_slow: AtomicBool,
 }
 
 struct Segment {
@@ -71,7 +75,7 @@ impl DiskLog {
         for path in (0..SEGMENTS).map(|segment| folder.join(segment.to_string())) {
             segments.push(Segment::open(&path).map_err(|error| unless_missing(&path, error))?);
         }
-        Ok(DiskLog { folder, marker, segments, aligned: Mutex::default() })
+        Ok(DiskLog { folder, marker, segments, aligned: Mutex::default(), was_sync_slow: false.into() })
     }
 
     /// The disk space of all segments.
@@ -143,7 +147,8 @@ impl LogFiles for DiskLog {
         let length = (end - offset) as usize;
 
         let mut direct = segment.direct.lock();
-        if let (Some(file), Urgency::BeforeSync) = (&*direct, urgency) {
+        let may_wait = urgency == Urgency::BeforeSync && !self.was_sync_slow.load(Ordering::Relaxed);
+        if may_wait && let Some(file) = &*direct {
             match self.write_aligned(file, offset, blocks, length) {
                 // Some file systems refuse only the write, and not the opening.
                 Err(error) if error.kind() == ErrorKind::InvalidInput => *direct = None,
@@ -157,7 +162,10 @@ impl LogFiles for DiskLog {
     }
 
     fn sync(&self, segment: usize) -> io::Result<()> {
-        self.segments[segment].cached.sync_data()
+        let began = Instant::now();
+        self.segments[segment].cached.sync_data()?;
+        self.was_sync_slow.store(began.elapsed() > QUICK_SYNC, Ordering::Relaxed);
+        Ok(())
     }
 
     fn clear(&self, segment: usize) -> io::Result<()> {

@@ -254,7 +254,7 @@ let mut arrived = 0;
 
 #[test]
 fn held_writes_wait_or_are_refused_while_reads_of_their_table_go_on() {
-    let mut queue = FairQueue::new(4 * TIMEOUT_US, 100);
+    let mut queue = FairQueue::new(16 * TIMEOUT_US, 100);
     let write = |queue: &mut FairQueue<&'static str>, now_us, name| {
         let mut claim = claim_of("shop", "a", Kind::Write, 10);
         assert!(queue.try_begin(now_us, &mut claim).is_none());

@@ -192,7 +192,8 @@ fn is_needed(observed: &Observed, pod: &PodId) -> bool {
     !restarts::is_broken(observed, pod) && observed.ring.as_ref().is_none_or(|ring| ring.concerns(pod))
 }
 
-fn lacks_machine(observed: &Observed, pod: &PodId) -> bool {
+/// Whether a member has a pod for which no machine was found.
+pub fn lacks_machine(observed: &Observed, pod: &PodId) -> bool {
     observed.is_member(pod) && observed.pods.get(pod).is_some_and(|view| view.host.is_none())
 }
 

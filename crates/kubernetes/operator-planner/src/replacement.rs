@@ -157,8 +157,9 @@ pub fn act(inputs: Inputs<'_>, ring: &RingView, slot: &DisruptionSlot, plan: &mu
     }
 }
 
-/// Whether the slot is over: the ring knows a new incarnation of the pod's disk, or there is nothing left to give up.
-/// The slot does not last until the disk is filled, because a node that is not complete counts as absent anyway.
+/// Whether the slot is over: the ring knows a new incarnation of the pod's disk, the new pod has no machine, or there
+/// is nothing left to give up. The slot does not last until the disk is filled, because a node that is down or not
+/// complete counts as absent anyway.
 pub fn is_over(inputs: Inputs<'_>, slot: &DisruptionSlot) -> bool {
     let observed = inputs.observed;
     let Work::Replace { pod, claim: old_uid, incarnation } = &slot.work else { return true };
@@ -168,7 +169,11 @@ pub fn is_over(inputs: Inputs<'_>, slot: &DisruptionSlot) -> bool {
     }
     let has_old_claim = observed.claims.get(pod).is_some_and(|claim| claim.uid == *old_uid);
     if !has_old_claim {
-        return observed.node(pod).is_some_and(|node| node.up && node.incarnation != *incarnation);
+        // A pod without a machine may get one only by other work, such as a restart from a new template.
+        let has_no_machine = observed.pods.get(pod).is_some_and(|view| view.host.is_none());
+        return observed
+            .node(pod)
+            .is_some_and(|node| if node.up { node.incarnation != *incarnation } else { has_no_machine });
     }
     // The slot does not wait for what is not allowed now.
     let is_safe = observed.ring.as_ref().is_some_and(|ring| check_safety(observed, ring, pod).is_ok());

@@ -107,10 +107,16 @@ fn is_held(wanted: &Wanted, observed: &Observed, pod: &PodId) -> bool {
 
 /// Deletes a StatefulSet and keeps its pods, so that it is created again. That waits until its controller has seen it:
 /// one that was just created again would otherwise be deleted over and over. It also waits while a pod reaches its
-/// volume only by an old revision.
+/// volume only by an old revision, unless the move that would end this is blocked by a member that the old revision
+/// gets no machine and no volume.
 fn forget_old_revisions(observed: &Observed, set: &str, view: &SetView, plan: &mut Plan) {
     let needs_old_revision = observed.pods_of(set).any(|(pod, _)| observed.misfit(pod) == Some(Misfit::Volume));
-    if view.is_current && !needs_old_revision && !plan.touches(set) {
+    let change = observed.ring.as_ref().and_then(|ring| ring.change.as_ref());
+    let blocks_move = change.is_some_and(|change| !change.blocked_by.is_empty())
+        && observed.pods_of(set).any(|(pod, pod_view)| {
+            pod_view.template != view.template && moves::lacks_machine(observed, pod) && observed.unbound.contains(pod)
+        });
+    if view.is_current && (!needs_old_revision || blocks_move) && !plan.touches(set) {
         plan.act(Action::recreate_set(set, view));
     }
 }

@@ -161,12 +161,14 @@ impl RingPlanner<'_> {
         None
     }
 
-    /// Whether a node has no disk to return with: its disk is gone for good, or the node never ran and no machine was
-    /// found for it.
+    /// Whether a node has no disk to return with: its disk is gone for good, or no machine was found for its pod, and
+    /// it never ran on its claim.
     fn has_no_disk(&self, pod: &PodId) -> bool {
-        let never_ran = self.ring.nodes.get(pod).is_none_or(|node| node.incarnation == 0)
-            && self.inputs.observed.pods.get(pod).is_none_or(|pod| pod.host.is_none());
-        never_ran || replacement::is_lost(self.inputs, pod) == Ok(true)
+        let observed = self.inputs.observed;
+        let never_ran =
+            observed.unbound.contains(pod) || self.ring.nodes.get(pod).is_none_or(|node| node.incarnation == 0);
+        let has_no_machine = observed.pods.get(pod).is_none_or(|pod| pod.host.is_none());
+        (never_ran && has_no_machine) || replacement::is_lost(self.inputs, pod) == Ok(true)
     }
 
     /// Plans the slot's action.

@@ -260,6 +260,27 @@ fn a_node_that_is_down_is_removed_only_when_a_person_gives_its_disk_up() {
 }
 
 #[test]
+fn an_empty_disk_for_which_its_pool_has_no_machine_follows_the_next_edit_at_once() {
+    for (replicas, ordinal) in [(3, 0), (6, 0), (6, 1), (9, 0), (9, 2), (9, 1)] {
+        let mut world = settled(0, replicas, None);
+        let pod = PodId::new("c-c", ordinal);
+        let disk = world.kube.claims[&pod].uid.clone();
+        world.lose_machine(&pod);
+        while world.kube.claims.get(&pod).is_none_or(|claim| claim.uid == disk) {
+            world.step();
+        }
+        world.run(20);
+        assert_eq!(world.kube.pods[&pod].host, None);
+
+        move_to(&mut world, "new");
+        world.run(200);
+        assert!(world.nodes.members.keys().all(|pod| world.nodes.serves(pod)), "{}", world.log.join("\n"));
+        world.settle(1800);
+        assert!(runs_in(&world, "new"));
+    }
+}
+
+#[test]
 fn a_statefulset_with_fixed_seeds_is_created_again_before_its_first_successor() {
     let mut world = settled(0, 3, None);
     ask_to_move(&mut world, &PodId::new("c-a", 0));

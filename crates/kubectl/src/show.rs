@@ -51,7 +51,9 @@ pub async fn why(target: &Target, as_json: bool) -> Result<(), Failure> {
     let mut text = why_text(&status, &waits);
     text.extend(backups.iter().chain(&resources).map(|problem| format!("{problem}\n")));
     if text.is_empty() && stale.is_none() {
-        text = format!("nothing waits: {}\n", status.summary);
+        let is_busy = |condition: &Condition| condition.type_ == READY && condition.status == "False";
+        let state = if status.conditions.iter().any(is_busy) { "under way" } else { "nothing waits" };
+        text = format!("{state}: {}\n", status.summary);
     }
     print(&(stale_warning(target, stale.as_deref()) + &generation_note(&target.cluster) + &text))
 }

@@ -188,8 +188,9 @@ impl fmt::Display for Why {
             }
             Why::LeaverIsDown { pod } => write!(
                 f,
-                "{pod} is to leave and does not answer: start it, so that it hands \
-                over what it has, or give its disk up with `kubectl dynamo replace {pod}`"
+                "{pod} is to leave and does not answer: start it, so that it hands over what it has; if its machine is \
+                 off for good, give that the out-of-service taint; if only its disk is lost, run `kubectl dynamo \
+                 replace {pod}`"
             ),
             Why::TooFewWouldStay { members, n } => write!(
                 f,
@@ -343,11 +344,12 @@ impl fmt::Display for Why {
             ),
             Why::VolumesResize { pods } => write!(
                 f,
-                "the storage has not resized the {} of {} yet: `kubectl describe pvc data-{}` says how far it is; if \
-                 it says FileSystemResizePending, run `kubectl dynamo restart`",
+                "the storage has not resized the {} of {} yet: `kubectl describe pvc data-{first}` says how far it \
+                 is; if it says FileSystemResizePending, run `kubectl dynamo restart`; if the driver can't expand \
+                 volumes, get a new one with `kubectl dynamo move {first}`",
                 pluralize(pods.len(), "volume", "volumes"),
                 listed(pods),
-                listed(pods.first())
+                first = listed(pods.first())
             ),
             Why::VolumesGrow { pods } => {
                 let volumes = pluralize(pods.len(), "volume", "volumes");

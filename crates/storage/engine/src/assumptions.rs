@@ -1,9 +1,9 @@
 //! What this engine relies on in fjall and lsm-tree, each as a test.
 //!
-//! `old_journal`, `blob_reader`, `gradual_sync`, `presence` and `stored_settings` work directly on fjall's files. Another
-//! version of fjall could change these files without changing its interface, and nodes would then lose acknowledged
-//! writes. `flush`, `tree_files`, `compaction`, `steps` and `blob_files` use calls that fjall hides, and `space_needs`
-//! predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
+//! `old_journal`, `blob_reader`, `gradual_sync`, `presence` and `stored_settings` work directly on fjall's files.
+//! Another version of fjall could change these files without changing its interface, and nodes would then lose
+//! acknowledged writes. `flush`, `tree_files`, `compaction`, `steps` and `blob_files` use calls that fjall hides, and
+//! `space_needs` predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
 //!
 //! 1. Read the places in fjall and lsm-tree that are named here.
 //! 2. Run these tests and those of `crates/storage/engine/tests` and `crates/storage/store/tests`, the long ones too.

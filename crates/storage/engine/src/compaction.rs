@@ -130,8 +130,8 @@ pub(super) struct MergeState {
     has_relieved: AtomicBool,
 }
 
-/// Empties level 0 if our compaction keeps the automatic merges from doing so. They merge level 0 into the highest level
-/// with files, and our compaction holds that level. So this merges level 0 into level 1.
+/// Empties level 0 if our compaction keeps the automatic merges from doing so. They merge level 0 into the highest
+/// level with files, and our compaction holds that level. So this merges level 0 into level 1.
 pub(super) fn relieve_level_0(open: &OpenDatabase, keyspace: &Keyspace) -> Result<(), EngineError> {
     if keyspace.tree.l0_run_count() < LEVEL_0_RUNS_CROWDED || open.merges.running_deep.load(Ordering::Acquire) == 0 {
         return Ok(());

@@ -5,7 +5,7 @@
 //! - [`MemoryEngine`] is for tests and simulated nodes. One test suite checks that both keep the same promises
 //!   (`tests/engine/engine_suite.rs`).
 //! - [`RecordCache`] keeps records in memory, in front of either engine.
-//! - [`WritePath`] is the log and the write buffers of the engine on disk. The simulator runs it on its own disk.
+//! - [`WritePath`] is the log and the write buffers of the engine on disk. It does no I/O of its own.
 //!
 //! The engine on disk has these parts:
 //!

@@ -1,4 +1,4 @@
-//! The files of a log in memory, for tests and for the simulator. A power cut tears and reorders the unsynced writes.
+//! The files of a log in memory, for tests. A power cut tears and reorders the unsynced writes.
 
 use std::{io, sync::Arc};
 

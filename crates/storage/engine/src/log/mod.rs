@@ -5,7 +5,7 @@
 //! write buffer, and is used again once the sorted files have that buffer. A sync of a file that has its blocks already
 //! writes nothing but the data. So a segment has old records behind its end, which [`recovery`] tells by their numbers.
 //!
-//! The log reaches the disk only through [`LogFiles`], so the simulator runs it too.
+//! The log reaches the disk only through [`LogFiles`], so tests can cut its power.
 //!
 //! Its locks are taken in this order: `syncing`, `writer`, `appender`. No commit waits for a sync.
 

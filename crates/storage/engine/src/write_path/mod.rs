@@ -3,9 +3,9 @@
 //! Commits and reads take no lock that is held over a sync. A reader sees the buffers and one unchanging set of
 //! [`SortedFiles`], which the owner replaces after each flush and each merge.
 //!
-//! This module has no thread, and reaches the disk only through two traits. So the simulator runs it too. The owner
-//! decides when to freeze a buffer and when to flush. Its flush has three steps: [`WritePath::begin_flush`], writing
-//! the files and [`WritePath::replace_files`], and [`WritePath::end_flush`].
+//! This module has no thread, and reaches the disk only through two traits. The owner decides when to freeze a buffer
+//! and when to flush. Its flush has three steps: [`WritePath::begin_flush`], writing the files and
+//! [`WritePath::replace_files`], and [`WritePath::end_flush`].
 
 mod buffer;
 mod gaps;

@@ -204,8 +204,8 @@ fn open_engine(
     })
 }
 
-/// Makes each node's write buffers up to a quarter smaller, depending on its id. All replicas of a partition get the same
-/// writes. With equal buffers they would all flush and merge tables at the same moments, and no quorum could avoid
+/// Makes each node's write buffers up to a quarter smaller, depending on its id. All replicas of a partition get the
+/// same writes. With equal buffers they would all flush and merge tables at the same moments, and no quorum could avoid
 /// the busy ones.
 fn staggered(buffer_bytes: u64, node: u128) -> u64 {
     buffer_bytes - buffer_bytes / 1024 * (xxh3_64(&node.to_be_bytes()) % 256)

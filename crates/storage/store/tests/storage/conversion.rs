@@ -2,12 +2,10 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use bytes::Bytes;
-use dynamo_engine::{EngineReader, FjallEngine, FjallSettings, Scan, Space};
+use dynamo_engine::{FjallEngine, FjallSettings, copy_to_old_store};
 use dynamo_store::{CompactionPhase, DataDir, Settings};
 use dynamo_test_long::long;
 use dynamo_test_support::processes::{child_argument, this_test};
-use fjall::{CompressionType, KeyspaceCreateOptions, config::CompressionPolicy};
 use tempfile::TempDir;
 
 use crate::support::*;
@@ -29,26 +27,7 @@ fn old_directory(records: u32, length: usize) -> TempDir {
     drop(store);
 
     let from = FjallEngine::open(FjallSettings::new(new.path().join("engine"))).unwrap();
-    let database = fjall::Database::builder(old.path().join("engine"));
-    let database = database.journal_compression(CompressionType::None).open().unwrap();
-    let plain = KeyspaceCreateOptions::default().data_block_compression_policy(CompressionPolicy::disabled());
-    let to = database.keyspace("records", || plain.max_memtable_size(4 << 20)).unwrap();
-    for space in Space::ALL {
-        let mut after: Option<Bytes> = None;
-        loop {
-            let scan =
-                Scan { space, prefix: &[], after: after.as_deref(), until: None, limit: 100, bytes_max: 1 << 20 };
-            let page = from.scan(scan).unwrap();
-            after = page.entries.last().map(|(key, _)| key.clone());
-            for (key, value) in page.entries {
-                to.insert([&[space as u8], &key[..]].concat(), value).unwrap();
-            }
-            if page.end {
-                break;
-            }
-        }
-    }
-    drop((to, database));
+    copy_to_old_store(&from, &old.path().join("engine")).unwrap();
     fs::copy(new.path().join("HIGHWATER"), old.path().join("HIGHWATER")).unwrap();
     fs::write(old.path().join("FORMAT"), "dynamo storage 3\n").unwrap();
     old

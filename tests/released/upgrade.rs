@@ -195,6 +195,16 @@ fn abandon_transactions(nodes: &Nodes, api: &Api, groups: &mut [Group]) {
     });
 }
 
+/// The way back needs that. Each runs alone meanwhile, so no lock can end.
+fn stop_killed_nodes_in_good_order(nodes: &Nodes) {
+    OTHERS.iter().for_each(|name| nodes.signal(name, Signal::STOP));
+    for name in KILLED {
+        nodes.restart(name);
+        assert!(nodes.terminate(name).0.success());
+    }
+    OTHERS.iter().for_each(|name| nodes.signal(name, Signal::CONT));
+}
+
 #[test]
 fn transactions_that_stay_open_through_an_upgrade_or_the_way_back_end_whole() {
     let old = &*released::program();
@@ -209,6 +219,9 @@ fn transactions_that_stay_open_through_an_upgrade_or_the_way_back_end_whole() {
     let mut groups: Vec<Group> = (0..48).map(Group::new).collect();
     for program in [new, old] {
         abandon_transactions(&nodes, &api, &mut groups);
+        if program == old {
+            stop_killed_nodes_in_good_order(&nodes);
+        }
         OTHERS.iter().for_each(|name| restart_as(&nodes, name, program, None));
         // No client has called since, so the other program has written these locks.
         nodes.until("the restarted nodes find the locks", || has_locks(&nodes, &OTHERS));

@@ -170,7 +170,7 @@ fn fill(data: &Path, ballast: &Path, reserve_bytes: u64) {
     let settings = Settings { reserve_bytes, buffer_bytes: 1 << 20, ..small() };
     let directory = DataDir::take(data).unwrap();
     let (store, _) = Store::<Notifier>::open_with_probe(directory, settings.clone(), ME, disk_probe(data)).unwrap();
-    let big = "x".repeat(60_000);
+    let big = noisy_text(60_000);
     let mut acknowledged = Vec::new();
     let error = loop {
         let name = acknowledged.len().to_string();

@@ -114,10 +114,10 @@ fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later()
     let steps: Vec<_> = steps.lines().filter(|line| !line.starts_with("sync ")).collect();
     let first = steps.iter().position(|step| step.contains("FORMAT")).unwrap();
     assert!(steps.len() > first + 30, "{steps:?}");
-    for step in first..steps.len() {
+    for (step, operation) in steps.iter().enumerate().skip(first) {
         convert_until(step + 1);
         let (store, opened) = open(&dir, settings());
-        assert!(!opened.lost_tail && store.compaction().is_compressed, "at {}", steps[step]);
+        assert!(!opened.lost_tail && store.compaction().is_compressed, "at {operation}");
         applied(&store, put(key("20"), &text(20, 10_000)));
         assert!((0..=20).all(|number| stored(&store, &number.to_string()) == [text(number, 10_000)]), "{step}");
     }

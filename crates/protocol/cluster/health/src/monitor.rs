@@ -32,8 +32,10 @@ const PEAK_US: u64 = 5_000_000;
 const CRAWLING_DISK_US: u64 = 300_000;
 /// The disks count as such for so long. While writes are held, they show no times.
 const CRAWLING_US: u64 = 30_000_000;
-/// Meanwhile a write gets so much more time for its syncs. Each waits behind those of a flush.
-const CRAWLING_GRACE_US: u64 = 5_000_000;
+/// Meanwhile a write gets the time of so many syncs more. Each of its own waits behind those of a flush.
+const GRACE_SYNCS: u64 = 10;
+/// With this, a response still comes before the default timeout of any SDK.
+const GRACE_MAX_US: u64 = 15_000_000;
 /// If the monitor is not called for this long, its own node has stood still.
 const OWN_PAUSE_US: u64 = 250_000;
 /// For so long another node's word counts that it reaches a peer.
@@ -84,7 +86,8 @@ pub struct Monitor {
     peers: BTreeMap<NodeId, Peer>,
     own_disk: DiskMean,
     usual_disk: Peak,
-    disks_crawl_until: u64,
+    /// The longest time of most disks since they began to crawl, and when they last did.
+    crawl: Option<Peak>,
     round_ends_at: u64,
     called_at: u64,
 }
@@ -97,7 +100,7 @@ impl Monitor {
             settings,
             peers: BTreeMap::new(),
             usual_disk: Peak::default(),
-            disks_crawl_until: 0,
+            crawl: None,
             own_disk: DiskMean::default(),
             round_ends_at: 0,
             called_at: 0,
@@ -114,8 +117,9 @@ impl Monitor {
         if usual_us >= self.usual_disk.us || now >= self.usual_disk.at + PEAK_US {
             self.usual_disk = Peak { us: usual_us, at: now };
         }
+        self.crawl.take_if(|crawl| now >= crawl.at + CRAWLING_US);
         if usual_us >= CRAWLING_DISK_US {
-            self.disks_crawl_until = now + CRAWLING_US;
+            self.crawl = Some(Peak { us: usual_us.max(self.crawl.as_ref().map_or(0, |crawl| crawl.us)), at: now });
         }
 
         let usual_interval_us = PROBE_US.max(self.peers.len() as u64 * PROBE_PER_PEER_US);
@@ -168,15 +172,14 @@ impl Monitor {
     pub fn advice(&self, verdict: &Verdict, are_own_flushes_late: bool) -> Advice {
         let late_peers = self.peers.iter().filter(|(_, peer)| peer.probes.are_flushes_late).map(|(id, _)| *id);
         let mut late = late_peers.chain(are_own_flushes_late.then_some(self.me));
-        let do_disks_crawl = self.called_at < self.disks_crawl_until;
         let is_needed_node_late = late.any(|id| verdict.demoted().all(|demoted| demoted != id));
         let complained = self.peers.iter().filter(|(_, peer)| peer.record.complaint.is_some()).map(|(id, _)| *id);
         Advice {
             demoted: verdict.demoted().collect(),
             avoided: verdict.demoted().chain(complained).filter(|id| *id != self.me).collect(),
             usual_disk_us: self.usual_disk.us,
-            holds_writes: do_disks_crawl && is_needed_node_late,
-            grace_us: if do_disks_crawl { CRAWLING_GRACE_US } else { 0 },
+            holds_writes: self.crawl.is_some() && is_needed_node_late,
+            grace_us: self.crawl.as_ref().map_or(0, |crawl| crawl.us.saturating_mul(GRACE_SYNCS).min(GRACE_MAX_US)),
         }
     }
 

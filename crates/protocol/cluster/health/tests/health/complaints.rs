@@ -218,7 +218,9 @@ fn writes_are_held_for_late_flushes_only_if_most_disks_are_slow() {
         assert_eq!(observer.advice().holds_writes, holds_writes, "after {} ms", observer.now_ms);
     }
     assert_eq!(observer.advice().grace_us, 0);
-    observer.run(2, [crawling; 3]);
-    assert_eq!(observer.advice().grace_us, 5_000_000);
+    for (disk_ms, grace_s) in [(400, 4), (1_500, 15), (9_000, 15), (400, 15)] {
+        observer.run(2, [Behaviour { disk_ms, ..WELL }; 3]);
+        assert_eq!(observer.advice().grace_us, grace_s * 1_000_000);
+    }
     assert!(observer.monitor.advice(&Verdict::default(), true).holds_writes, "for its own flushes too");
 }

@@ -24,6 +24,8 @@ use crate::{
 const LARGE_WRITERS: usize = 32;
 /// Those of `disks1500-heavy`.
 const HEAVY_WRITERS: usize = 96;
+/// They wait nearly as long as an SDK, because a node gives their writes up to 20 s.
+const HEAVY_TIMEOUT_S: u64 = 25;
 /// The reads of idle keys at each node, and the new clients.
 const PROBES_PER_S: f64 = 20.0;
 /// Enough that no probe waits for another, if each takes the default timeout.
@@ -87,7 +89,9 @@ impl Clients {
                 values: store.values.clone(),
                 load: Load { clients, read_percent, ..store.filling },
             };
-            anyhow::Ok(Group { shared, keys, timeout: Duration::from_secs(flags.timeout), anew: None })
+            let is_heavy = matches!(fault, Fault::Disks1500Heavy) && read_percent == 0;
+            let timeout = Duration::from_secs(if is_heavy { HEAVY_TIMEOUT_S } else { flags.timeout });
+            anyhow::Ok(Group { shared, keys, timeout, anew: None })
         };
 
         let mut all = Self { load: Vec::new(), idle_reads: Vec::new(), newcomers: None };

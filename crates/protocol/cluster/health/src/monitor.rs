@@ -34,7 +34,7 @@ const CRAWLING_DISK_US: u64 = 300_000;
 const CRAWLING_US: u64 = 30_000_000;
 /// Meanwhile a write gets the time of so many syncs more. Each of its own waits behind those of a flush.
 const GRACE_SYNCS: u64 = 10;
-/// With this, a response still comes before the default timeout of any SDK.
+/// With this, a response still comes before the 30 s for which our own commands wait.
 const GRACE_MAX_US: u64 = 15_000_000;
 /// If the monitor is not called for this long, its own node has stood still.
 const OWN_PAUSE_US: u64 = 250_000;

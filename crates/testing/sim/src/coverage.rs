@@ -60,6 +60,7 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("region.tombstones_dropped", "a partition drops tombstones that all regions have"),
     ("region.three_equal", "three regions end equal, and their comparisons say so"),
     ("door.waited", "a call waits for its turn"),
+    ("door.write_held", "a write waits, because slow disks are behind with their flushes"),
     ("door.request_refused", "a request to a bucket is refused, because it has waited for too long"),
     ("door.call_refused", "the same for a call of the DynamoDB API"),
     ("handoff.delivered", "a hint was confirmed and dropped"),

@@ -13,9 +13,9 @@ use std::{
 use bytes::Bytes;
 use dynamo_engine::{Batch, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space};
 use dynamo_store::{Room, tables::HistoryInMemory};
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
-use crate::rng::Rng;
+use crate::{buffers::Buffers, rng::Rng};
 
 type Map = BTreeMap<Bytes, Bytes>;
 /// What a batch has replaced, in the order of its changes.
@@ -45,6 +45,7 @@ struct State {
     synced: u64,
     /// If a sync is under way: the last batch that it covers.
     sync_covers: Option<u64>,
+    buffers: Buffers,
     /// A commit or a sync has failed. All further ones fail until the engine is reopened.
     report_violation: bool,
     /// Faults that last until the plan ends them. See the setters of [`SimDisk`].
@@ -165,6 +166,11 @@ impl SimDisk {
         let mut state = self.state.lock();
         let covers = state.sync_covers.take().unwrap_or(state.synced);
         state.make_durable(covers)
+    }
+
+    /// The write buffers.
+    pub fn buffers(&self) -> MappedMutexGuard<'_, Buffers> {
+        MutexGuard::map(self.state.lock(), |state| &mut state.buffers)
     }
 
     /// Makes a value unreadable. Returns false if there is none.
@@ -293,6 +299,7 @@ impl Engine for SimDisk {
             state.report_violation = true;
             return Err(EngineError::NoSpace);
         }
+        state.buffers.add(batch.bytes());
         let mut undo = Vec::with_capacity(batch.len());
         for change in batch.into_changes() {
             let map = &mut state.spaces[index(change.space)];

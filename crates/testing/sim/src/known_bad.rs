@@ -18,6 +18,10 @@ pub enum KnownBad {
     NoRelapses,
     /// A node with a small CPU limit passes for a busy one, whose answers may take longer.
     StarvedPassesForBusy,
+    /// Clients' writes begin although slow disks are behind with their flushes.
+    WritesNotHeld,
+    /// A write on slow disks gets no more time than any other.
+    NoGrace,
     /// A hint is deleted when it is sent, and not when it is confirmed.
     HintDroppedUnconfirmed,
     /// A tombstone is collected by its age, even if some replicas do not have it yet.
@@ -293,7 +297,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 141] = [
+    pub const ALL: [(Self, &'static str); 143] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -336,6 +340,8 @@ impl KnownBad {
         (Self::BucketsAskSickNodes, "buckets-ask-sick-nodes"),
         (Self::NoRelapses, "health-no-relapses"),
         (Self::StarvedPassesForBusy, "health-starved-passes-for-busy"),
+        (Self::WritesNotHeld, "health-writes-not-held"),
+        (Self::NoGrace, "health-no-grace"),
         (Self::Table(BadTable::UnknownRetried), "table-unknown-retried"),
         (Self::Table(BadTable::CandidatesDuel), "table-candidates-duel"),
         (Self::Table(BadTable::NotSynced), "table-not-synced"),

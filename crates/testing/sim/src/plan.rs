@@ -103,6 +103,9 @@ pub struct ClusterPlan {
     /// Whether the nodes have `cluster.founded_ms`, so that each knows if its disk is younger than the cluster.
     #[serde(default)]
     pub knows_founding: bool,
+    /// The size of a write buffer. 0: none is ever full.
+    #[serde(default)]
+    pub buffer_bytes: u32,
 }
 
 /// The default for plans that do not set it.

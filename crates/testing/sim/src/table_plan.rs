@@ -68,3 +68,10 @@ pub enum RequestKind {
     /// Moves an amount between two accounts in the item's partition, in one write.
     Transfer,
 }
+
+impl RequestKind {
+    /// Whether it may change an item.
+    pub fn is_write(self) -> bool {
+        !matches!(self, Self::Get | Self::EventualGet | Self::Query | Self::EventualQuery)
+    }
+}

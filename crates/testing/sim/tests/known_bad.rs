@@ -69,6 +69,8 @@ const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("table-fixed-timeouts", "grey-disks", 3, "progress"),
     ("buckets-ask-sick-nodes", "grey-node", 1, "progress"),
     ("health-starved-passes-for-busy", "grey-node", 21, "progress"),
+    ("health-writes-not-held", "grey-flushes", 0, "progress"),
+    ("health-no-grace", "grey-flushes", 2, "progress"),
     ("health-no-relapses", "grey-relapses", 0, "progress"),
     ("api-expiry-unconditional", "api-faults", 1, "expiry"),
     ("api-no-drop-markers", "api-faults", 13, "catalog"),

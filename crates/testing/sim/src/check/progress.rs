@@ -29,7 +29,7 @@ pub struct Progress {
 /// The promises for a call that begins at this node and time, if it has any.
 fn promise(plan: &Plan, node: u8, began_us: u64) -> Option<&ProgressPlan> {
     let promise = plan.progress.as_ref()?;
-    let window = u64::from(promise.from_ms) * 1000..ProgressPlan::until_us(plan.run_ms);
+    let window = u64::from(promise.from_ms) * 1000..promise.until_us(plan.run_ms);
     (window.contains(&began_us) && promise.sick != Some(node)).then_some(promise)
 }
 
@@ -54,6 +54,7 @@ impl Progress {
         let promise = plan.progress.as_ref()?;
         let limit_ms = match response {
             Ok(ClientResponse::Get(_)) => promise.read_ms,
+            Err(refused) if refused.code == ErrorCode::Overloaded && promise.throttles => promise.write_ms,
             Err(refused) if refused.code != ErrorCode::TooManySiblings => {
                 return Some(format!("a request of client-{client} fails with {:?}", refused.code));
             }
@@ -81,10 +82,13 @@ impl Progress {
         }
 
         let writes = || history.iter().filter(|write| write.item == operation.item && write.command.is_write());
+        // On slow disks a write may still be open after its deadline.
+        let has_ended_before =
+            |write: &Operation| write.outcome != TableCallOutcome::Unknown && write.ended_us < operation.began_us;
         // A query, and a get that finds nothing, show the whole partition, and wait for all its writes.
         let is_idle_read = matches!(request.what, RequestKind::Get | RequestKind::EventualGet)
             && matches!(operation.outcome, TableCallOutcome::Done(Some(_)))
-            && writes().all(|write| write.ended_us < operation.began_us);
+            && writes().all(has_ended_before);
         let limit_ms = if is_idle_read { promise.read_ms } else { promise.write_ms };
         let took_ms = (operation.ended_us - operation.began_us) / 1000;
         if took_ms > limit_ms.into() {

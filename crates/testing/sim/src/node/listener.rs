@@ -75,13 +75,14 @@ pub struct Listener {
     measures_until_us: u64,
     /// For the coverage: each peer's last report.
     peer_delays: BTreeMap<u8, PeerDelay>,
+    holds_writes: bool,
 }
 
 /// A call in the queue.
 struct Waiting {
     call: IncomingCall,
-    /// Whether it shares the flood's flow. Only such a call may be refused.
-    floods: bool,
+    /// Only a call that shares the flood's flow may be refused, and a write that is held.
+    may_be_refused: bool,
 }
 
 struct PeerDelay {
@@ -99,7 +100,14 @@ impl Listener {
             pause_counts_until_us: 0,
             measures_until_us: 0,
             peer_delays: BTreeMap::new(),
+            holds_writes: false,
         }
+    }
+
+    /// Says whether clients' writes have to wait, because the disks can't take more.
+    pub fn hold_writes(&mut self, holds_writes: bool) {
+        self.holds_writes = holds_writes;
+        self.queue.hold_writes(holds_writes);
     }
 
     /// Whether one of so many peers is silent, and another one is far slower than all other nodes.
@@ -144,6 +152,7 @@ impl Node {
         }
 
         let floods = client == 0 && kernel.load.is_flooded();
+        let is_held = self.listener.holds_writes && intent.kind == Kind::Write;
         let intent = if floods { Intent { dataset: "", ..intent } } else { intent };
         let caller = Caller::new(format!("client-{client}"), Arc::new(Rights::default()));
         let now_us = kernel.clock_us();
@@ -156,8 +165,12 @@ impl Node {
                 if let IncomingCall::Api { number, .. } = call {
                     kernel.api_goes_on(number);
                 }
-                if let Err(waiter) = self.listener.queue.wait(now_us, claim, Waiting { call, floods }) {
-                    self.refuse_call(waiter.call, waiter.floods, kernel);
+                if is_held {
+                    cover!("door.write_held");
+                }
+                let waiting = Waiting { call, may_be_refused: floods || is_held };
+                if let Err(waiter) = self.listener.queue.wait(now_us, claim, waiting) {
+                    self.refuse_call(waiter.call, waiter.may_be_refused, kernel);
                 }
             }
         }
@@ -257,11 +270,11 @@ impl Node {
             self.listener.pause_counts_until_us = now_us + TIMEOUT_US;
         }
         let was_paused = now_us < self.listener.pause_counts_until_us;
-        for Waiting { call, floods } in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {
-            if was_paused && !floods {
+        for Waiting { call, may_be_refused } in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {
+            if was_paused && !may_be_refused {
                 cover!("door.refused_after_pause");
             }
-            self.refuse_call(call, floods || was_paused, kernel);
+            self.refuse_call(call, may_be_refused || was_paused, kernel);
         }
 
         if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.listener.queue.is_pressed(now_us) {
@@ -294,6 +307,11 @@ impl Node {
 
     fn schedule_at_listener(&self, after_us: u64, event: ListenerEvent, kernel: &mut Kernel) {
         kernel.node_after(after_us, self.me, self.boot, NodeEvent::Listener(Box::new(event)));
+    }
+
+    /// Whether the listener would hold a write now.
+    pub fn holds_writes(&self) -> bool {
+        self.listener.holds_writes
     }
 
     /// The number of calls that wait for admission.

@@ -215,9 +215,8 @@ impl Host for MembershipHost<'_> {
         self.node.syncs.present_us(self.now_us())
     }
 
-    /// A simulated flush takes no time.
     fn are_flushes_late(&self) -> bool {
-        false
+        self.node.store.buffers().are_flushes_late()
     }
 
     fn load(&self) -> Load {
@@ -278,8 +277,15 @@ impl Host for MembershipHost<'_> {
             say!(self.kernel, "node-{} avoids the nodes {avoided:?}", self.node.me);
             self.node.avoided.clone_from(&advice.avoided);
         }
+        let mut advice = advice.clone();
+        match self.kernel.known_bad {
+            Some(KnownBad::WritesNotHeld) => advice.holds_writes = false,
+            Some(KnownBad::NoGrace) => advice.grace_us = 0,
+            _ => {}
+        }
+        self.node.listener.hold_writes(advice.holds_writes);
         self.node.requests.grace_us = advice.grace_us;
-        self.node.tables.set_advice(advice.clone(), id_of(self.node.me));
+        self.node.tables.set_advice(advice, id_of(self.node.me));
     }
 
     fn set_verdict(&mut self, verdict: &Verdict, _: &Gossip) {

@@ -82,6 +82,8 @@ const READ_MAX_US: u64 = 200;
 /// The shortest and longest time of a sync.
 const SYNC_MIN_US: u64 = 400;
 const SYNC_MAX_US: u64 = 2_500;
+/// A flush of the real engine takes about so many syncs.
+const FLUSH_SYNCS: u64 = 14;
 
 /// Which part of the node gets the result of an operation of the store.
 #[derive(Debug, Clone)]
@@ -311,6 +313,7 @@ impl Node {
             NodeEvent::Poll => self.poll_links_and_disk(kernel),
             NodeEvent::Apply => self.apply(kernel),
             NodeEvent::Synced => self.synced(kernel),
+            NodeEvent::Flushed => self.flushed(kernel),
             NodeEvent::Read { done, result } => self.done(done, *result, kernel),
             NodeEvent::TableTick => self.on_table_tick(kernel),
             NodeEvent::TableRead { io_id, read } => self.begin_table_read(io_id, &read, kernel),
@@ -373,12 +376,27 @@ impl Node {
         if self.store.wants_sync() {
             self.begin_sync(kernel);
         }
+        if self.store.buffers().begin_flush() {
+            let after = FLUSH_SYNCS * self.sync_time(kernel);
+            kernel.node_after(after, self.me, self.boot, NodeEvent::Flushed);
+        }
+    }
+
+    fn flushed(&mut self, kernel: &mut Kernel) {
+        self.store.buffers().end_flush();
+        self.apply(kernel);
+    }
+
+    /// Draws the duration of a sync.
+    fn sync_time(&mut self, kernel: &Kernel) -> u64 {
+        self.disk_rng.between(SYNC_MIN_US, SYNC_MAX_US) * self.slow_disk + kernel.slow_syncs_us[usize::from(self.me)]
     }
 
     fn begin_sync(&mut self, kernel: &mut Kernel) {
         if self.store.begin_sync() {
-            let after = self.disk_rng.between(SYNC_MIN_US, SYNC_MAX_US) * self.slow_disk
-                + kernel.slow_syncs_us[usize::from(self.me)];
+            // It also waits for a sync of the flush.
+            let syncs = if self.store.buffers().is_flushing() { 2 } else { 1 };
+            let after = syncs * self.sync_time(kernel);
             self.syncs.start(kernel.clock_us());
             kernel.node_after(after, self.me, self.boot, NodeEvent::Synced);
         }

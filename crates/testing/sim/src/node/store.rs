@@ -19,9 +19,11 @@ use dynamo_store::{
 };
 use dynamo_table_replication::driver::is_needed_when_applied;
 use dynamo_version::SiblingSet;
+use parking_lot::MappedMutexGuard;
 
 use super::Done;
 use crate::{
+    buffers::Buffers,
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
@@ -112,6 +114,7 @@ impl Store {
             tree_shape: TREE_SHAPE,
             leaf_notes: LEAF_NOTES,
         };
+        *disk.buffers() = Buffers::new(plan.cluster.buffer_bytes as usize);
         let facts = found.map_or(OpenFacts::Missing, OpenFacts::Found);
         let (mut core, opened) = Core::open(disk.clone(), settings, facts)?;
         core.keep_history_in(disk.history.clone());
@@ -164,9 +167,12 @@ impl Store {
         !std::mem::replace(&mut self.applying, true)
     }
 
-    /// Applies the operations that wait.
+    /// Applies the operations that wait, unless they have to wait for a flush.
     pub fn apply(&mut self, kernel: &mut Kernel) -> Vec<StoreEvent> {
         self.applying = false;
+        if self.buffers().are_all_full() {
+            return Vec::new();
+        }
         self.check_disk(kernel.now);
         let mut waiting = std::mem::take(&mut self.waiting);
         if waiting.len() > 1 {
@@ -365,6 +371,10 @@ impl Store {
         };
         let to_event = |(done, outcome)| StoreEvent::Done { done, result: result.clone().map(|()| outcome) };
         waiting.into_iter().map(to_event).collect()
+    }
+
+    pub fn buffers(&self) -> MappedMutexGuard<'_, Buffers> {
+        self.disk.buffers()
     }
 
     pub fn disk_state(&self) -> DiskState {

@@ -22,6 +22,8 @@ const ADAPTED_MS: u32 = BEGIN_MS + 20_000;
 const RUN_MS: u32 = 46_000;
 /// The time for a call. A single lost packet, or a single sync of a sick disk, takes longer.
 const CALL_MS: u32 = 150;
+/// The longest time for which a listener holds a write.
+const HELD_MS: u32 = 1_100;
 /// A plan with indexes has no writes for so long before its end. Indexes and streams get the first seconds of that.
 pub const QUIET_MS: u32 = 30_000;
 pub const CATCH_UP_MS: u32 = 3_000;
@@ -44,6 +46,7 @@ fn cluster(seed: u64, shape: &mut Rng, run_ms: u32) -> Plan {
         stable_from_ms: ADAPTED_MS,
         read_ms: CALL_MS,
         write_ms: CALL_MS,
+        throttles: false,
         sick: None,
         bad_link: None,
     });
@@ -98,6 +101,22 @@ pub fn disks(seed: u64, shape: &mut Rng) -> Plan {
         promise(&mut plan).from_ms = ADAPTED_MS + 25_000;
         promise(&mut plan).stable_from_ms = ADAPTED_MS + 25_000;
     }
+    plan
+}
+
+/// All disks are slow, and the writes bring more than they can flush. Each write succeeds or is throttled.
+pub fn flushes(seed: u64, shape: &mut Rng) -> Plan {
+    let mut plan = cluster(seed, shape, 90_000);
+    plan.cluster.buffer_bytes = 4 << 10;
+    let ms = *faults(seed).pick(&[700, 1_500]);
+    for node in 0..plan.cluster.nodes {
+        add_lasting(&mut plan, Fault::SlowSyncs { node, ms });
+    }
+    let promise = promise(&mut plan);
+    // A write waits for the running sync and its own, and each of these for one of a flush.
+    promise.write_ms = HELD_MS + 4 * ms + CALL_MS;
+    promise.throttles = true;
+    promise.stable_from_ms = BEGIN_MS;
     plan
 }
 

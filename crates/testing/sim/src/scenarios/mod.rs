@@ -436,6 +436,11 @@ pub const ALL: &[Scenario] = &[
         plan: grey::disks,
     },
     Scenario {
+        name: "grey-flushes",
+        about: "all disks are slow, and fall behind with their flushes: writes succeed or are throttled",
+        plan: grey::flushes,
+    },
+    Scenario {
         name: "grey-link",
         about: "one link is cut or lossy: no call fails, and indexes and streams keep up",
         plan: grey::link,

@@ -46,6 +46,7 @@ pub fn five_nodes(seed: u64, rng: &mut Rng, run_ms: u32) -> Plan {
             collect_every_ms: collect_every_ms(),
             quorum_read_every_ms: 0,
             knows_founding: false,
+            buffer_bytes: 0,
         },
         network: NetworkPlan {
             latency_us: rng.between(50, 1_000) as u32,

@@ -91,6 +91,8 @@ pub enum NodeEvent {
     Apply,
     /// The store has synced.
     Synced,
+    /// The store has flushed its frozen buffers.
+    Flushed,
     /// The store has read.
     Read { done: Done, result: Box<Result<OpOutcome, StoreError>> },
     /// Check the open requests.

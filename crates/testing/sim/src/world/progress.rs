@@ -12,7 +12,7 @@ impl World {
     pub(super) fn check_progress(&mut self) {
         let shape = self.kernel.shape.clone();
         let Some(promise) = &shape.plan.progress else { return };
-        let until_us = ProgressPlan::until_us(shape.plan.run_ms);
+        let until_us = promise.until_us(shape.plan.run_ms);
         // A run that was cut short has no time with promises.
         if until_us <= u64::from(promise.from_ms) * 1000 {
             return;

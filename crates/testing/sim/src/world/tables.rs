@@ -53,6 +53,8 @@ impl World {
     pub(super) fn table_request(&mut self, request: TableRequest) {
         let Some(via) = self.serving_from(request.via) else { return };
         if let Some(((node, request), kernel)) = self.awake(via, Event::TableRequest, TableRequest { via, ..request })
+            // These clients pass no listener, so they leave out what it would hold.
+            && !(node.holds_writes() && request.what.is_write())
             && let Some((caller, request)) = kernel.table_request(request)
         {
             node.begin_table_request(TableCaller::Client(caller), request, None, kernel);

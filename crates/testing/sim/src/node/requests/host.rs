@@ -153,9 +153,8 @@ impl ServerHost for SimHost<'_> {
         self.node.syncs.present_us(self.kernel.clock_us())
     }
 
-    /// A simulated flush takes no time.
     fn are_flushes_late(&self) -> bool {
-        false
+        self.node.store.buffers().are_flushes_late()
     }
 
     /// A simulated node computes in no time. The variant claims a whole core.

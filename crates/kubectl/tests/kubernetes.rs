@@ -144,6 +144,16 @@ async fn the_plugin_says_when_the_status_is_old_and_when_a_backup_has_failed() {
     names_failed_backups(&client, &nina).await;
 }
 
+#[tokio::test]
+async fn why_does_not_say_that_nothing_waits_while_the_operator_works() {
+    let plane = ControlPlane::start(Controllers::None).await;
+    let client = plane.admin();
+    prepare(&client).await;
+    let status = json!({"summary": "growing", "conditions": conditions("Ready", "False", "Acting", "growing")});
+    apply(&client, OURS, "DynamoCluster", json!({"metadata": named("shop"), "spec": {}, "status": status})).await;
+    assert_eq!(plugin(&plane.kubeconfig("nina", None), "why").await.0, "under way: growing\n");
+}
+
 async fn names_failed_backups(client: &Client, user: &Path) {
     let mut spec = json!({"cluster": "shop", "destination": {"volume": {"claimName": "nfs"}}});
     let backup = async |name: &str, phase: &str| {

@@ -705,6 +705,8 @@ fn who_can_never_hand_over_is_removed_only_while_the_others_have_everything() {
     let asked = planned(&spec, &observed);
     assert_eq!(slot_taken(&asked), None);
     assert!(asked.waits.contains(&Why::LeaverIsDown { pod: id.clone() }), "its disk is there: it may come back");
+    let advice = Why::LeaverIsDown { pod: id.clone() }.to_string();
+    assert!(advice.contains("out-of-service taint") && advice.contains("`kubectl dynamo replace c-c-1`"), "{advice}");
     observed.claims.get_mut(&id).unwrap().lost = true;
     assert_eq!(slot_taken(&planned(&spec, &observed)), Some(&Work::Ring));
     let removal = Edit::Remove { pod: id.clone() };

@@ -117,4 +117,5 @@ fn a_resize_that_hangs_is_reported_and_asked_for_once() {
     world.stays_settled();
     assert_eq!(sizes_gib(&world), [15; 3]);
     assert!(matches!(&waits(&world)[..], [Why::VolumesResize { pods }] if pods.len() == 3));
+    assert!(until_waits(&mut world, "VolumesResize").contains("`kubectl dynamo move c-a-0`"));
 }

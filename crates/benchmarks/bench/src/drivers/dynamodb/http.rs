@@ -17,7 +17,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::{
     Request, StatusCode,
     client::conn::http1::{self, SendRequest},
-    header,
+    header::{self, HeaderValue},
 };
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
@@ -90,8 +90,15 @@ impl Endpoint {
         self.send(Request::get(path).header(header::HOST, &self.address).body(Full::default())?).await
     }
 
-    /// The same for a prepared request.
-    pub async fn send(&self, request: Call) -> Result<Bytes> {
+    /// The same for a prepared request. Each sending is a new call, which no node takes for the retry of another.
+    pub async fn send(&self, mut request: Call) -> Result<Bytes> {
+        // With these, as with an SDK's first attempt, the nodes keep a write's response for a retry. The id has the
+        // process in it, because another process of the benchmark may call the same cluster.
+        let invocation = format!("{:016}{:020}", std::process::id(), NEXT_CALL.fetch_add(1, Ordering::Relaxed));
+        let headers = request.headers_mut();
+        headers.insert(header::USER_AGENT, HeaderValue::from_static("aws-sdk-go-v2/1"));
+        headers.insert(&INVOCATION_HEADER, invocation.try_into()?);
+        headers.insert(&ATTEMPT_HEADER, HeaderValue::from_static("attempt=1"));
         timeout(RESPONSE_TIMEOUT, self.exchange(request)).await?
     }
 
@@ -130,14 +137,6 @@ impl Endpoint {
         for (name, value) in self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?) {
             request = request.header(name, value);
         }
-
-        // With these, as with an SDK's first attempt, the nodes keep a write's response for a retry. The id has the
-        // process in it, because another process of the benchmark may call the same cluster.
-        let invocation = format!("{:016}{:020}", std::process::id(), NEXT_CALL.fetch_add(1, Ordering::Relaxed));
-        request = request
-            .header(header::USER_AGENT, "aws-sdk-go-v2/1")
-            .header(&INVOCATION_HEADER, invocation)
-            .header(&ATTEMPT_HEADER, "attempt=1");
         Ok(request.body(Full::from(body.to_owned()))?)
     }
 }

@@ -2,13 +2,14 @@
 
 use std::fmt;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
+use base64::Engine;
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor,
 };
 
 use super::{
-    Document, LEVEL_MAX, Literal, STORED_BYTES_MAX, TOO_DEEP, TOO_LARGE, Type, Value, number::Number, wrap, write_bytes,
+    BASE64, Document, LEVEL_MAX, Literal, STORED_BYTES_MAX, TOO_DEEP, TOO_LARGE, Type, Value, number::Number, wrap,
+    write_bytes,
 };
 use crate::{
     error::{INVALID, Result, ensure, refuse},
@@ -137,7 +138,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
         self.out.reserve(text.len() + 8);
         match kind {
             Type::Number => for_serde::<_, E>(Number::parse(text))?.encode(self.out),
-            Type::Binary => STANDARD.decode_vec(text, self.out).map_err(|_| E::custom("invalid Base64"))?,
+            Type::Binary => BASE64.decode_vec(text, self.out).map_err(|_| E::custom("invalid Base64"))?,
             _ => self.out.extend_from_slice(text.as_bytes()),
         }
         wrap(kind, start, self.out);

@@ -17,6 +17,9 @@ mod from_json;
 pub(crate) mod number;
 mod to_json;
 
+use std::sync::LazyLock;
+
+use base64::engine::{Simd, general_purpose::PAD};
 use bytes::Bytes;
 use dynamo_item::{Error, codec::Codec};
 
@@ -34,6 +37,8 @@ pub(crate) const ITEM_SIZE_MAX: usize = 400 << 10;
 pub(crate) const STORED_BYTES_MAX: usize = 4 * ITEM_SIZE_MAX;
 /// The deepest level of a value. An item's attributes are on level 1.
 pub(crate) const LEVEL_MAX: usize = 32;
+/// For binary values, with the processor's vector instructions.
+static BASE64: LazyLock<Simd> = LazyLock::new(|| Simd::standard(PAD));
 pub(crate) const TOO_LARGE: &str = "Item size has exceeded the maximum allowed size";
 pub(crate) const TOO_DEEP: &str = "Nesting Levels have exceeded supported limits";
 

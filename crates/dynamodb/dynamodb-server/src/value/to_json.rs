@@ -2,10 +2,10 @@
 
 use std::fmt::Display;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
+use base64::Engine;
 use bytes::{Buf, Bytes};
 
-use super::{Document, Type, Value, number::Number, text};
+use super::{BASE64, Document, Type, Value, number::Number, text};
 
 /// A response of more bytes may have items that are not JSON yet. See [`whole_json`].
 const WHOLE_JSON_BYTES: usize = 4 << 20;
@@ -135,7 +135,7 @@ impl JsonWriter {
             Type::Binary => {
                 let start = self.open(b'"').0.len();
                 self.0.resize(start + value.payload.len().div_ceil(3) * 4, 0);
-                STANDARD.encode_slice(value.payload, &mut self.0[start..]).expect("the length is exact");
+                BASE64.encode_slice(value.payload, &mut self.0[start..]).expect("the length is exact");
                 self.close(b'"')
             }
             Type::Bool | Type::Null => {

@@ -282,7 +282,7 @@ impl Initiator {
         let inner_nodes = self.pending.iter().rev().take_while(|node| node.level < self.shape.depth());
         let count = inner_nodes.take(self.settings.nodes_max).count();
         let nodes: Vec<Node> = self.pending.drain(self.pending.len() - count..).rev().collect();
-        let sums_of = |&Node { level, index }: &Node| NodeSums { level, index, sums: tree.children(level, index) };
+        let sums_of = |&Node { level, index }: &Node| NodeSums { level, index, sums: *tree.children(level, index) };
 
         self.progress.nodes += count as u64;
         self.send(TreeRequestBody::Nodes(nodes.iter().map(sums_of).collect()), effects);

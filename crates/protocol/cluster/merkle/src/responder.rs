@@ -269,7 +269,7 @@ fn differing_children(nodes: &[NodeSums], tree: &Tree) -> Result<Vec<u16>, PeerE
         if node.level >= shape.depth() || node.index >= shape.nodes_at(node.level) {
             return Err(PeerError::OutOfRange);
         }
-        let own_sums = tree.children(node.level, node.index);
+        let own_sums = *tree.children(node.level, node.index);
         masks.push((0..FANOUT).map(|child| u16::from(own_sums[child] != node.sums[child]) << child).sum());
     }
     Ok(masks)

@@ -137,7 +137,7 @@ impl Tree {
         let parent_level = self.shape.depth() - 1;
         let fanout = FANOUT as u32;
         let indexes = range.start / fanout..range.end.div_ceil(fanout).min(self.shape.nodes_at(parent_level));
-        let blocks = indexes.map(move |index| (index, self.children(parent_level, index)));
+        let blocks = indexes.map(move |index| (index, *self.children(parent_level, index)));
         let leaves = blocks.flat_map(move |(index, sums)| (index * fanout..).zip(sums));
         leaves.filter(move |(leaf, sum)| *sum != 0 && range.contains(leaf))
     }
@@ -148,7 +148,7 @@ impl Tree {
         assert!(self.shape == other.shape, "trees of different shapes have no leaves in common");
         let parent_level = self.shape.depth() - 1;
         (0..self.shape.nodes_at(parent_level)).flat_map(move |index| {
-            let pairs = self.children(parent_level, index).into_iter().zip(other.children(parent_level, index));
+            let pairs = self.children(parent_level, index).iter().zip(other.children(parent_level, index));
             (index * FANOUT as u32..).zip(pairs).filter(|(_, (one, other))| one != other).map(|(leaf, _)| leaf)
         })
     }
@@ -160,7 +160,7 @@ impl Tree {
 
     /// The sums of the sixteen children of node `index` of `level`. The node must be in the shape and must not be a
     /// leaf.
-    pub(crate) fn children(&self, level: u8, index: u32) -> Block {
+    pub(crate) fn children(&self, level: u8, index: u32) -> &Block {
         let parent_level = self.shape.depth() - 1;
         assert!(
             level <= parent_level && index < self.shape.nodes_at(level),
@@ -170,15 +170,15 @@ impl Tree {
         // The digits of the index are the path from the root. A block that is not allocated has only sums of 0.
         let mut block = 0;
         for levels_left in (0..level).rev() {
-            let Some(inner) = self.inner.get(block) else { return [0; FANOUT] };
+            let Some(inner) = self.inner.get(block) else { return &[0; FANOUT] };
             match inner.child_blocks[child_towards(index, levels_left)] {
-                0 => return [0; FANOUT],
+                0 => return &[0; FANOUT],
                 position => block = position as usize - 1,
             }
         }
         let sums =
             if level == parent_level { self.leaves.get(block) } else { self.inner.get(block).map(|inner| &inner.sums) };
-        sums.copied().unwrap_or([0; FANOUT])
+        sums.unwrap_or(&[0; FANOUT])
     }
 
     /// Adds to a leaf and to all nodes above it. Returns the leaf's new sum.

@@ -5563,6 +5563,9 @@ pub struct TableMessage {
     pub call: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub body: ::prost::bytes::Bytes,
+    /// With a leader's write: what it has replaced. A follower that ignores this reads its own old records.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub replaced: ::prost::bytes::Bytes,
 }
 /// Asks the receiver to merge this state into its own (§4.4), or to keep it as a hint.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

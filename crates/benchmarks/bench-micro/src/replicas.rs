@@ -1,10 +1,10 @@
 //! Three replicas of all partitions of the tables, in one process. Their messages are encoded and decoded, and take no
-//! time.
+//! time. They have the real engine, but never sync it.
 
 use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_engine::MemoryEngine;
+use dynamo_engine::{FjallEngine, FjallSettings, RecordCache};
 use dynamo_item::{Error, Request, Response, codec::Codec, log::Logged};
 use dynamo_maintenance::{Limits, Maintenance, StoredState};
 use dynamo_merkle::Shape;
@@ -15,10 +15,12 @@ use dynamo_store::{
     tables::{TableOp, TableRead},
 };
 use dynamo_table_replication::{
-    Attempts, ClockReading, Event, Fitness, Settings, Tables,
+    Attempts, ClockReading, Event, Fitness, Settings,
     driver::{Driver, Host},
-    message::{ReplicationRequest, ReplicationResponse},
+    message::{OutgoingRequest, ReplicationRequest, ReplicationResponse},
 };
+use dynamo_wire::v1::{TableMessage, replica_request};
+use tempfile::TempDir;
 
 use crate::parts;
 
@@ -34,11 +36,12 @@ struct Replica {
     /// A reply permit is the index of the replica that has asked.
     driver: Driver<(), usize>,
     maintenance: Maintenance,
+    _folder: TempDir,
 }
 
 /// A message or an operation of a store that waits in the queue.
 enum Work {
-    Request { from: usize, to: NodeId, call: u64, request: Bytes },
+    Request { from: usize, to: NodeId, message: TableMessage },
     Response { to: usize, call: u64, response: Bytes },
     Op { at: usize, io_id: u64, op: Vec<Op> },
 }
@@ -59,14 +62,17 @@ struct ReplicaHost<'a> {
 }
 
 impl Host<(), usize> for ReplicaHost<'_> {
-    fn now_us(&self) -> u64 {
+    fn now_us(&mut self) -> u64 {
         self.now
     }
 
     fn tick_now(&mut self) {}
 
-    fn send(&mut self, to: NodeId, call: u64, request: ReplicationRequest) -> Result<(), Unsent> {
-        self.outbox.work.push_back(Work::Request { from: self.index, to, call, request: request.encode() });
+    fn send(&mut self, to: NodeId, call: u64, outgoing: &OutgoingRequest) -> Result<(), Unsent> {
+        let Some(replica_request::Request::Table(message)) = outgoing.to_wire(call, 0).request else {
+            unreachable!("it is a message of tables")
+        };
+        self.outbox.work.push_back(Work::Request { from: self.index, to, message });
         Ok(())
     }
 
@@ -112,13 +118,17 @@ impl Replica {
         let identity = Identity { node: id.0, incarnation: 1 };
         let store =
             CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape: SHAPE, leaf_notes: LEAF_NOTES };
-        let (core, _) = Core::open(Arc::new(MemoryEngine::new()), store, OpenFacts::NoFile).expect("a new store");
+        let folder = tempfile::tempdir().expect("a folder for the store");
+        let engine = FjallEngine::open(FjallSettings::new(folder.path())).expect("a new engine");
+        let (core, _) =
+            Core::open(Arc::new(RecordCache::new(engine, 64 << 20)), store, OpenFacts::NoFile).expect("a new store");
         let settings = Settings {
             me: id,
             incarnation: 1,
             nonce,
             deadline_us: 5_000_000,
             clock_jump_us: 0,
+            shards: 1,
             in_flight: 1,
             idempotency_record_bytes: 1 << 20,
             evaluate: dynamo_dynamodb_server::evaluate,
@@ -127,7 +137,7 @@ impl Replica {
         let maintenance_settings = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
         let maintenance = Maintenance::new(id, 0, config, &StoredState::default(), maintenance_settings, (0, 0))
             .expect("a first ring");
-        Replica { id, core, driver: Driver::new(Tables::new(settings, Vec::new(), 0)), maintenance }
+        Replica { id, core, driver: Driver::new(settings, &[], 0), maintenance, _folder: folder }
     }
 }
 
@@ -161,6 +171,11 @@ impl Replicas {
         }
     }
 
+    /// The number of records at each replica.
+    pub fn records(&self) -> u64 {
+        self.replicas[0].core.counters().keys()
+    }
+
     /// The first replica coordinates the request.
     ///
     /// # Errors
@@ -176,10 +191,11 @@ impl Replicas {
     fn settle(&mut self) {
         while let Some(work) = self.outbox.work.pop_front() {
             match work {
-                Work::Request { from, to, call, request } => {
+                Work::Request { from, to, message } => {
                     let sender = self.replicas[from].id;
                     let to = self.replicas.iter().position(|replica| replica.id == to).expect("a member");
-                    let request = ReplicationRequest::decode(request);
+                    let call = message.call;
+                    let request = ReplicationRequest::from_wire(message);
                     self.drive(to, |driver, host| driver.on_request(sender, call, request, from, host));
                 }
                 Work::Response { to, call, response } => {
@@ -201,7 +217,7 @@ impl Replicas {
         }
     }
 
-    fn drive(&mut self, index: usize, call: impl FnOnce(&mut Driver<(), usize>, &mut ReplicaHost<'_>)) {
+    fn drive(&mut self, index: usize, call: impl FnOnce(&Driver<(), usize>, &mut ReplicaHost<'_>)) {
         let Replica { core, driver, .. } = &mut self.replicas[index];
         call(driver, &mut ReplicaHost { index, now: self.now, core, outbox: &mut self.outbox });
     }

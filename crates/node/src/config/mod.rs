@@ -335,6 +335,15 @@ pub struct RuntimeConfig {
     pub zone_delay_ms: u64,
 }
 
+impl RuntimeConfig {
+    /// Into how many shards the tables and the store divide their partitions. Each has a thread that applies writes,
+    /// and about half of a write's time is spent there.
+    pub fn shards(&self) -> usize {
+        // A power of two gives each shard as many partitions.
+        1 << (self.threads / 2).clamp(1, dynamo_store::SHARDS_MAX).ilog2()
+    }
+}
+
 impl Default for ClusterConfig {
     fn default() -> Self {
         Self {

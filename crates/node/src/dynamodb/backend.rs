@@ -19,7 +19,6 @@ use dynamo_table_layer::{
     tasks::{TaskBackend, TaskReport},
     transactions::request_past_locks,
 };
-use dynamo_table_replication::Tables;
 use dynamo_wire::v1::ErrorCode;
 use futures_util::future::BoxFuture;
 use tokio::{sync::watch, task::yield_now, time::sleep};
@@ -233,11 +232,11 @@ impl Backend for NodeApi {
     }
 
     fn wall_clock(&self) -> WallClock {
-        self.node.tables.with_machine(|tables| tables.wall_clock(self.node.clock.now_us()))
+        self.node.tables.driver.wall_clock(self.node.clock.now_us())
     }
 
     fn is_full(&self, partition: u16) -> bool {
-        self.node.tables.with_machine(|tables| tables.is_full(partition))
+        self.node.tables.driver.is_full(partition)
     }
 
     fn stream_limits(&self) -> StreamLimits {
@@ -301,11 +300,11 @@ impl Backend for Background<'_> {
 
 impl TaskBackend for Background<'_> {
     fn leaderships(&self) -> Vec<Leadership> {
-        self.0.node.tables.with_machine(Tables::leaderships)
+        self.0.node.tables.driver.leaderships()
     }
 
     fn leadership(&self, partition: u16) -> Option<Leadership> {
-        self.0.node.tables.with_machine(|tables| tables.leadership(partition))
+        self.0.node.tables.driver.leadership(partition)
     }
 
     /// A tenth of the disk, and no more than is still free. The node leads only one in N of the logs that it stores.
@@ -329,7 +328,7 @@ impl TaskBackend for Background<'_> {
     }
 
     fn full_partitions(&self) -> Vec<u16> {
-        self.0.node.tables.with_machine(Tables::full_partitions)
+        self.0.node.tables.driver.full_partitions()
     }
 
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>> {

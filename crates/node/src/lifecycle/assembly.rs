@@ -14,7 +14,6 @@ use dynamo_node_drivers::{
     startup,
 };
 use dynamo_ring::{NodeId, ring_config::RingConfig};
-use dynamo_table_replication::Tables;
 use dynamo_version::ContextCodec;
 use tokio::runtime::Handle;
 
@@ -82,7 +81,7 @@ impl Assembly {
 
         let (handoff_queue, handoff) = handoff::channel();
         let (maintenance_queue, maintenance_inbox) = maintenance::channel();
-        let tables = Tables::new(table_settings(config, id, &start), store.table_states(), clock.now_us());
+        let tables = NodeTables::new(table_settings(config, id, &start), &store.table_states(), clock);
         let node = LocalNode::new(Parts {
             cluster: Arc::new(cluster),
             buckets: Buckets::default(),
@@ -99,7 +98,7 @@ impl Assembly {
             scans: Throttle::new(&config.background),
             sampler: Sampler::default(),
             requests: Requests::new(request_settings(config)),
-            tables: NodeTables::new(tables, clock),
+            tables,
             clock,
             metrics: NodeMetrics::new(),
             runtime: Handle::current(),

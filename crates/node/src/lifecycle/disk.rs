@@ -61,7 +61,7 @@ pub async fn open_store(
             mib => (mib as usize) << 20,
         },
         read_threads: storage.readers,
-        processors: config.runtime.threads,
+        shards: config.runtime.shards(),
         files_open_max: FilesOpen::here().engine,
         ..StoreSettings::default()
     };

@@ -95,6 +95,7 @@ pub fn table_settings(config: &Config, me: NodeId, start: &Start) -> dynamo_tabl
         nonce: start.started.nonce,
         deadline_us: config.timeouts.request_ms * 1000,
         clock_jump_us: config.timeouts.clock_jump_ms * 1000,
+        shards: config.runtime.shards(),
         in_flight: config.limits.inflight,
         idempotency_record_bytes: (config.limits.request_mib() << 20) as usize / 4,
         evaluate: dynamo_dynamodb_server::evaluate,

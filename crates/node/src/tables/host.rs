@@ -13,24 +13,24 @@ use dynamo_store::{
 use dynamo_table_replication::{
     Attempts, Event,
     driver::{Driver, Host},
-    message::{ReplicationRequest, ReplicationResponse},
+    message::{OutgoingRequest, ReplicationResponse},
 };
 use dynamo_wire::v1::ReplicaReply;
 use smallvec::SmallVec;
 use tokio::sync::mpsc::OwnedPermit;
 
-use super::{RequestTrace, replies::counted_reply};
+use super::{RequestTrace, post, replies::counted_reply};
 use crate::{
     local_node::LocalNode,
     store::{Done, error_of},
 };
 
-pub(super) type TablesDriver = Driver<Caller, ReplyPermit>;
+pub type TablesDriver = Driver<Caller, ReplyPermit>;
 pub(super) type ReplyPermit = OwnedPermit<ReplicaReply>;
 pub(super) type Reply = Box<dyn FnOnce(Result<Response, Error>, RequestTrace) + Send>;
 
 /// A client or a background task that waits for the result of its request.
-pub(super) struct Caller {
+pub struct Caller {
     pub reply: Reply,
     pub is_write: bool,
     pub partition: u16,
@@ -44,24 +44,22 @@ pub(super) struct Caller {
 /// The node during one call of the driver.
 pub(super) struct TablesHost<'a> {
     node: &'a Arc<LocalNode>,
-    pub now_us: u64,
+    /// The last reading of the clock.
+    now_us: u64,
     deferred: SmallVec<Deferred, 2>,
 }
 
-/// What the host does after it has released the lock, because it may take long and its order does not matter.
+/// What the host does after the driver has unlocked the shard, because it may take long and its order does not matter.
 enum Deferred {
     Reply { caller: Caller, result: Result<Response, Error>, attempts: Option<Attempts> },
     Response { permit: ReplyPermit, call: u64, response: ReplicationResponse },
     Logged(Logged),
 }
 
-/// Makes one call of the driver, under its lock.
-pub(super) fn drive(node: &Arc<LocalNode>, call: impl FnOnce(&mut TablesDriver, &mut TablesHost<'_>)) {
-    let mut driver = node.tables.driver.lock();
-    // The clock is read under the lock, so that the machine's time never goes back.
-    let mut host = TablesHost { node, now_us: node.clock.now_us(), deferred: SmallVec::new() };
-    call(&mut driver, &mut host);
-    drop(driver);
+/// Makes one call of the driver.
+pub(super) fn drive(node: &Arc<LocalNode>, call: impl FnOnce(&TablesDriver, &mut TablesHost<'_>)) {
+    let mut host = TablesHost { node, now_us: 0, deferred: SmallVec::new() };
+    call(&node.tables.driver, &mut host);
 
     let now_us = host.now_us;
     for deferred in host.deferred {
@@ -77,7 +75,7 @@ pub(super) fn drive(node: &Arc<LocalNode>, call: impl FnOnce(&mut TablesDriver, 
 
 impl Caller {
     fn finish(self, result: Result<Response, Error>, attempts: Option<Attempts>, node: &LocalNode, now_us: u64) {
-        let took_us = now_us - self.began_us;
+        let took_us = now_us.saturating_sub(self.began_us);
         let is_about_items = !matches!(result, Ok(Response::Counts(_) | Response::Empty(_)) | Err(_));
         if self.is_measured && is_about_items {
             if self.is_write {
@@ -94,7 +92,8 @@ impl Caller {
 }
 
 impl Host<Caller, ReplyPermit> for TablesHost<'_> {
-    fn now_us(&self) -> u64 {
+    fn now_us(&mut self) -> u64 {
+        self.now_us = self.node.clock.now_us();
         self.now_us
     }
 
@@ -102,10 +101,10 @@ impl Host<Caller, ReplyPermit> for TablesHost<'_> {
         self.node.tables.tick_now.notify_one();
     }
 
-    fn send(&mut self, to: NodeId, call: u64, request: ReplicationRequest) -> Result<(), Unsent> {
+    fn send(&mut self, to: NodeId, call: u64, outgoing: &OutgoingRequest) -> Result<(), Unsent> {
         let view = self.node.cluster.view();
-        let link = view.link(to, request.class()).ok_or(Unsent)?;
-        link.send(request.to_wire(call, view.ring().epoch()))
+        let link = view.link(to, outgoing.request().class()).ok_or(Unsent)?;
+        link.send(outgoing.to_wire(call, view.ring().epoch()))
     }
 
     fn respond(&mut self, permit: ReplyPermit, call: u64, response: ReplicationResponse) {
@@ -121,8 +120,12 @@ impl Host<Caller, ReplyPermit> for TablesHost<'_> {
     }
 
     fn submit(&mut self, io_id: u64, partition: u16, op: TableOp) -> Result<(), StoreError> {
-        let done = Done::Table(self.node.clone(), io_id);
-        self.node.store.submit(Op::Table(partition, op), done).map_err(|(_, busy)| error_of(busy))
+        let op = Op::Table(partition, op);
+        let shard = op.shard(self.node.store.shards());
+        let done = Done::TableOp { node: self.node.clone(), shard, io_id };
+        self.node.store.submit_quietly(op, done).map_err(|(_, busy)| error_of(busy))?;
+        post(self.node, shard, []);
+        Ok(())
     }
 
     fn read(&mut self, io_id: u64, partition: u16, read: TableRead) -> Option<Result<OpOutcome, StoreError>> {
@@ -132,7 +135,7 @@ impl Host<Caller, ReplyPermit> for TablesHost<'_> {
             return Some(result);
         }
         let node = self.node.clone();
-        let done = if is_of_bucket { Done::ItemOfBucket(node, io_id) } else { Done::Table(node, io_id) };
+        let done = if is_of_bucket { Done::ItemOfBucket(node, io_id) } else { Done::TableRead(node, io_id) };
         match self.node.store.read(read, done) {
             Ok(()) => None,
             Err((_, busy)) => Some(Err(error_of(busy))),

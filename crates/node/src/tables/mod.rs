@@ -1,10 +1,11 @@
 //! Runs the [driver of tables](dynamo_table_replication::driver) on this node's threads. Nothing is decided here.
 //!
-//! One lock guards the driver. The thread that has an event runs the step, and queues its messages and store operations
-//! before it releases the lock, which keeps their order.
+//! The thread that has an event runs the step. It queues the step's messages and store operations before the driver
+//! unlocks the shard, which keeps their order. The results of those operations come back through a [`mailbox`].
 
 mod activation;
 mod host;
+mod mailbox;
 mod observe;
 mod replies;
 mod trace;
@@ -23,14 +24,12 @@ use dynamo_item::{Ballot, Error, Request, Response, codec::Codec};
 use dynamo_maintenance::Maintenance;
 use dynamo_peer_link::{Class, Lost};
 use dynamo_ring::NodeId;
-use dynamo_store::{OpOutcome, StoreError, tables::TableOutcome};
+use dynamo_store::{OpOutcome, SHARDS_MAX, StoreError, tables::ReplicaState};
 use dynamo_table_replication::{
-    Fitness, Summary, Tables,
-    driver::is_needed_when_applied,
+    Fitness, Settings, Summary,
     message::{ReplicationRequest, ReplicationResponse},
 };
 use dynamo_wire::v1::TableMessage;
-use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, oneshot, watch},
     time::sleep,
@@ -38,18 +37,23 @@ use tokio::{
 
 pub use self::{
     activation::{activate, are_active},
+    mailbox::{StoreEvent, post},
     replies::counted_item,
     trace::RequestTrace,
 };
 use self::{
     host::{Caller, Reply, ReplyPermit, TablesDriver, drive},
+    mailbox::Mailbox,
     observe::TableMetrics,
 };
 use crate::{local_node::LocalNode, system::clock::Clock};
 
 /// This node's tables.
 pub struct NodeTables {
-    driver: Mutex<TablesDriver>,
+    /// Other modules only query it.
+    pub driver: TablesDriver,
+    /// One for each shard of the store.
+    mailboxes: [Mailbox; SHARDS_MAX],
     /// Whether the node has started, and is not about to stop.
     serving: AtomicBool,
     clock_skew_s: AtomicI64,
@@ -62,12 +66,13 @@ pub struct NodeTables {
 
 impl NodeTables {
     /// The machine does nothing until the ring configuration has tables.
-    pub fn new(machine: Tables, clock: Clock) -> Self {
-        let mut driver = TablesDriver::new(machine);
+    pub fn new(settings: Settings, on_disk: &[(u16, ReplicaState)], clock: Clock) -> Self {
+        let driver = TablesDriver::new(settings, on_disk, clock.now_us());
         let (reading, read_at_us) = clock.read();
         driver.set_wall_clock(reading, read_at_us);
         Self {
-            driver: Mutex::new(driver),
+            driver,
+            mailboxes: Default::default(),
             serving: AtomicBool::new(false),
             clock_skew_s: AtomicI64::new(0),
             tick_now: Notify::new(),
@@ -93,27 +98,22 @@ impl NodeTables {
 
     /// Tells the machine which nodes to avoid.
     pub fn set_advice(&self, advice: &Advice) {
-        self.driver.lock().set_advice(advice.clone());
+        self.driver.set_advice(advice);
     }
 
     /// The number of unfinished requests of clients.
     pub fn in_flight(&self) -> usize {
-        self.driver.lock().machine().in_flight()
+        self.driver.in_flight()
     }
 
     /// This node's part in the tables.
     pub fn summary(&self) -> Summary {
-        self.with_machine(Tables::summary)
+        self.driver.summary()
     }
 
     /// See [`Summary::clock_skew_ms`]. It takes no lock.
     pub fn clock_skew_s(&self) -> i64 {
         self.clock_skew_s.load(Ordering::Relaxed)
-    }
-
-    /// Reads from the machine. That holds up all requests, so it has to be quick.
-    pub fn with_machine<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
-        read(self.driver.lock().machine())
     }
 }
 
@@ -169,15 +169,16 @@ fn start(node: &Arc<LocalNode>, request: Request, requester: Requester, reply: R
     };
     let sampled = if is_measured && node.sampler.is_on() { node.sampler.count_request(&request) } else { None };
     drive(node, |driver, host| {
-        let caller = Caller { reply, is_write, partition, began_us: host.now_us, is_measured, sampled };
+        let caller = Caller { reply, is_write, partition, began_us: node.clock.now_us(), is_measured, sampled };
         driver.begin(caller, request, leader, host);
     });
 }
 
 /// A peer has sent a request.
 pub fn on_request(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, permit: ReplyPermit) {
-    let request = ReplicationRequest::decode(message.body);
-    drive(node, |driver, host| driver.on_request(from, message.call, request, permit, host));
+    let call = message.call;
+    let request = ReplicationRequest::from_wire(message);
+    drive(node, |driver, host| driver.on_request(from, call, request, permit, host));
 }
 
 /// A peer has answered.
@@ -191,14 +192,7 @@ pub fn on_stream_end(node: &Arc<LocalNode>, peer: NodeId, class: Class, lost: Lo
     drive(node, |driver, host| driver.on_stream_end(peer, class, lost, host));
 }
 
-/// The operating system has an operation, which is not durable yet.
-pub fn on_applied(node: &Arc<LocalNode>, io_id: u64, outcome: &TableOutcome) {
-    if is_needed_when_applied(outcome) {
-        drive(node, |driver, host| driver.on_applied(io_id, outcome, host));
-    }
-}
-
-/// The store has finished an operation or a read.
+/// The store has finished a read.
 pub fn on_stored(node: &Arc<LocalNode>, io_id: u64, result: Result<OpOutcome, StoreError>) {
     drive(node, |driver, host| driver.on_stored(io_id, result, host));
 }
@@ -227,7 +221,7 @@ pub fn exchange(node: &Arc<LocalNode>, maintenance: &mut Maintenance) -> Summary
 pub async fn run_ticker(node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
     loop {
         drive(&node, |driver, host| driver.on_time(host));
-        let pause = Duration::from_micros(node.tables.driver.lock().machine().tick_us());
+        let pause = Duration::from_micros(node.tables.driver.tick_us());
         tokio::select! {
             () = sleep(pause) => {}
             () = node.tables.tick_now.notified() => {}

@@ -26,7 +26,7 @@ use lsm_tree::{SeqNo, compaction::CompactionStrategy};
 use parking_lot::Mutex;
 
 use super::{
-    Batch, EngineError, FjallSettings, Recovery, SEGMENTS, WritePath, barrier,
+    Batch, EngineError, FjallSettings, InOrder, Recovery, SEGMENTS, WritePath, barrier,
     checkpoint::FilterFactory,
     compaction::MergeState,
     disk::free_bytes,
@@ -170,12 +170,13 @@ impl OpenDatabase {
     }
 
     /// Commits a batch. It waits first if all buffers are full.
-    pub(super) fn commit(&self, batch: Batch) -> Result<(), EngineError> {
+    pub(super) fn commit(&self, batch: Batch, in_order: &mut dyn InOrder) -> Result<(), EngineError> {
         while !self.freeze_if_full()? {
             self.workers.wait_for_flushes(|| self.is_behind() && self.check().is_ok());
         }
-        self.write_path.commit(batch)?;
-        self.freeze_if_full()?;
+        self.write_path.commit(batch, in_order)?;
+        // This commit has succeeded. The next commit or sync meets the same error.
+        let _ = self.freeze_if_full();
         Ok(())
     }
 
@@ -185,7 +186,7 @@ impl OpenDatabase {
         if !self.write_path.is_full() {
             return Ok(true);
         }
-        let has_frozen = self.write_path.freeze()?;
+        let has_frozen = self.write_path.freeze_if_full()?;
         self.workers.on_frozen();
         Ok(has_frozen)
     }

@@ -14,8 +14,8 @@ use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use super::{
-    Batch, Compacted, Engine, EngineError, EngineReader, EngineStats, FileStats, Pace, Page, Scan, Snapshot, Space,
-    SpaceBudget, SpaceNeeds, barrier,
+    Batch, Compacted, Engine, EngineError, EngineReader, EngineStats, FileStats, InOrder, Pace, Page, Scan, Snapshot,
+    Space, SpaceBudget, SpaceNeeds, barrier,
     compaction::Compaction,
     database::{OPENING_BYTES, OpenDatabase, catching_panics},
     disk::free_bytes,
@@ -355,8 +355,8 @@ impl EngineReader for FjallEngine {
 }
 
 impl Engine for FjallEngine {
-    fn commit(&self, batch: Batch) -> Result<(), EngineError> {
-        self.with(|open| open.commit(batch))
+    fn commit_in_order(&self, batch: Batch, in_order: &mut dyn InOrder) -> Result<(), EngineError> {
+        self.with(|open| open.commit(batch, in_order))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
@@ -367,8 +367,8 @@ impl Engine for FjallEngine {
         self.with(|open| Ok(open.is_behind())).unwrap_or(true)
     }
 
-    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
-        let snapshot = self.with(|open| Ok(open.write_path.snapshot()))?;
+    fn snapshot(&self, prefix: &[u8]) -> Result<Box<dyn EngineReader>, EngineError> {
+        let snapshot = self.with(|open| Ok(open.write_path.snapshot(prefix)))?;
         Ok(Box::new(FjallView { engine: self.clone(), snapshot }))
     }
 
@@ -419,7 +419,7 @@ mod tests {
                 caller.commit(batch("new", 9_000)).and_then(|()| caller.sync()).and_then(|()| caller.check()).unwrap();
             }
             let _ = (caller.space_needs(), caller.stray_bytes(), caller.are_merges_late(), caller.is_behind());
-            let entries = caller.snapshot().unwrap().scan(Scan::all(Space::Data, b"")).unwrap().entries.len();
+            let entries = caller.snapshot(b"").unwrap().scan(Scan::all(Space::Data, b"")).unwrap().entries.len();
             sender.send((entries, caller.get(Space::Data, b"large").unwrap().map(|value| value.len()))).unwrap();
         });
         assert_eq!(ended.recv_timeout(std::time::Duration::from_secs(60)), Ok((3, Some(50_000))));

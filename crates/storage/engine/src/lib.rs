@@ -61,7 +61,7 @@ pub use compaction::{Compacted, Pace, SpaceBudget};
 pub use disk::free_bytes;
 pub use file_stats::FileStats;
 pub use fjall::{FjallEngine, FjallSettings};
-pub use log::{LogFiles, MemoryLog, Recovery, SEGMENTS, Urgency};
+pub use log::{LogFiles, MemoryLog, PendingSync, Recovery, SEGMENTS, Urgency};
 pub use memory::MemoryEngine;
 pub use old_store::copy_to_old_store;
 pub use presence::clear_unfinished;
@@ -120,10 +120,11 @@ impl Batch {
         Batch::default()
     }
 
-    /// An empty batch with room for so many changes.
+    /// A batch of these changes.
     #[inline]
-    pub fn with_capacity(changes: usize) -> Batch {
-        Batch { changes: Vec::with_capacity(changes), ..Batch::default() }
+    pub fn of(changes: Vec<Change>) -> Batch {
+        let bytes = changes.iter().map(|change| change.key.len() + change.value.as_ref().map_or(0, Bytes::len)).sum();
+        Batch { changes, bytes, needs_sync: false }
     }
 
     /// Says that nothing relies on the batch before the next [`Engine::sync`]. Its commit may then return before the
@@ -304,21 +305,39 @@ pub trait EngineReader: Send + Sync {
     }
 }
 
+/// The steps of a commit that no other commit overlaps. They run in the order in which the batches enter the log. So
+/// they can keep book-keeping that all committing threads share. They must be quick, and must not call the engine.
+pub trait InOrder {
+    /// Adds the last changes to the batch.
+    fn complete(&mut self, _batch: &mut Batch) {}
+
+    /// The commit will succeed. A read that begins now sees the batch, unless the record cache answers it.
+    fn on_logged(&mut self) {}
+}
+
+impl InOrder for () {}
+
 /// An ordered map that survives crashes.
 ///
-/// One thread commits. At the same time, one thread may sync, and any number may read.
+/// Any number of threads may commit, sync and read. Two that commit at once must change different keys, except in
+/// [`InOrder::complete`].
 pub trait Engine: EngineReader + 'static {
     /// Applies a batch atomically. When this returns, the operating system has the batch: the end of this process
     /// loses nothing, but a power failure may. See [`Batch::set_needs_sync`] for the exception. After an error, the
     /// batch is found completely or not at all after [`Engine::reopen`].
-    fn commit(&self, batch: Batch) -> Result<(), EngineError>;
+    fn commit(&self, batch: Batch) -> Result<(), EngineError> {
+        self.commit_in_order(batch, &mut ())
+    }
+
+    /// As [`Engine::commit`], with steps of the caller. They must change no record.
+    fn commit_in_order(&self, batch: Batch, in_order: &mut dyn InOrder) -> Result<(), EngineError>;
 
     /// Makes every batch durable whose `commit` returned before this call. Commits go on meanwhile.
     fn sync(&self) -> Result<(), EngineError>;
 
     /// A view that later commits do not change. Keep it only for a short time, because the engine keeps old files for
-    /// it.
-    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError>;
+    /// it. With a partition as the `prefix`, it is cheap, and has only that partition's records and indexes.
+    fn snapshot(&self, prefix: &[u8]) -> Result<Box<dyn EngineReader>, EngineError>;
 
     /// Opens the files again after an error. Reads wait meanwhile. Everything that was synced before the error is
     /// still there.

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use super::{Batch, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space};
+use super::{Batch, Engine, EngineError, EngineReader, EngineStats, InOrder, Page, Scan, Space};
 
 type Map = BTreeMap<(Space, Bytes), Bytes>;
 
@@ -142,18 +142,20 @@ impl EngineReader for MemoryEngine {
 }
 
 impl Engine for MemoryEngine {
-    fn commit(&self, batch: Batch) -> Result<(), EngineError> {
+    fn commit_in_order(&self, mut batch: Batch, in_order: &mut dyn InOrder) -> Result<(), EngineError> {
         let mut durable = self.inner.durable.lock();
         let mut live = self.inner.live.write();
         let live = &mut *live;
         if live.closed || live.broken {
             return Err(EngineError::Broken);
         }
+        in_order.complete(&mut batch);
         if live.capacity.is_some_and(|capacity| live.bytes + batch.bytes() as u64 > capacity) {
             live.broken = true;
             return Err(EngineError::NoSpace);
         }
         apply(Arc::make_mut(&mut live.map), &batch, &mut live.bytes);
+        in_order.on_logged();
         durable.unsynced.push(batch);
         if durable.unsynced.len() > UNSYNCED_BATCHES_MAX {
             durable.apply_unsynced();
@@ -171,7 +173,7 @@ impl Engine for MemoryEngine {
         Ok(())
     }
 
-    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
+    fn snapshot(&self, _: &[u8]) -> Result<Box<dyn EngineReader>, EngineError> {
         let live = self.inner.live.read();
         if live.closed {
             return Err(EngineError::Broken);

@@ -26,7 +26,9 @@ use quick_cache::{
     sync::{Cache, GuardResult},
 };
 
-use super::{Batch, Engine, EngineError, EngineReader, EngineStats, Page, Scan, Space, large_values::HUGE_BYTES};
+use super::{
+    Batch, Engine, EngineError, EngineReader, EngineStats, InOrder, Page, Scan, Space, large_values::HUGE_BYTES,
+};
 
 /// Memory for a record beyond its key and value: two handles with their counts, an entry, and its slot in a table.
 /// Measured, records took half as much memory again, probably because the allocator rounds sizes up.
@@ -151,9 +153,9 @@ impl<E: Engine> EngineReader for RecordCache<E> {
 }
 
 impl<E: Engine> Engine for RecordCache<E> {
-    fn commit(&self, batch: Batch) -> Result<(), EngineError> {
+    fn commit_in_order(&self, batch: Batch, in_order: &mut dyn InOrder) -> Result<(), EngineError> {
         let changes: Vec<_> = batch.changes().iter().filter(|change| change.space == Space::Data).cloned().collect();
-        let committed = self.engine.commit(batch);
+        let committed = self.engine.commit_in_order(batch, in_order);
         for change in changes {
             match change.value {
                 Some(value) if committed.is_ok() => self.records.insert(change.key, Some(value)),
@@ -174,8 +176,8 @@ impl<E: Engine> Engine for RecordCache<E> {
         self.engine.is_behind()
     }
 
-    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
-        self.engine.snapshot()
+    fn snapshot(&self, prefix: &[u8]) -> Result<Box<dyn EngineReader>, EngineError> {
+        self.engine.snapshot(prefix)
     }
 
     fn reopen(&self) -> Result<(), EngineError> {
@@ -245,16 +247,16 @@ mod tests {
     }
 
     impl Engine for Pausing {
-        fn commit(&self, batch: Batch) -> Result<(), EngineError> {
-            self.engine.commit(batch)
+        fn commit_in_order(&self, batch: Batch, in_order: &mut dyn InOrder) -> Result<(), EngineError> {
+            self.engine.commit_in_order(batch, in_order)
         }
 
         fn sync(&self) -> Result<(), EngineError> {
             self.engine.sync()
         }
 
-        fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
-            self.engine.snapshot()
+        fn snapshot(&self, prefix: &[u8]) -> Result<Box<dyn EngineReader>, EngineError> {
+            self.engine.snapshot(prefix)
         }
 
         fn reopen(&self) -> Result<(), EngineError> {

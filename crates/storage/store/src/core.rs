@@ -1,8 +1,11 @@
 //! The decisions of a store, without its threads. A [`Core`] turns operations into one batch, commits the batch, and
 //! then updates what it keeps in memory.
 //!
-//! The applying thread of a [`Store`](crate::Store) drives it. A simulator drives the same code on one thread, over an
+//! The applying threads of a [`Store`](crate::Store) drive it. A simulator drives the same code on one thread, over an
 //! engine of its own. There is no clock, random number, queue or thread here, and nothing watches the free space.
+//!
+//! Each [shard](Op::shard) plans and commits one batch at a time. Different shards change different keys, and share
+//! only the [ledger](crate::ledger).
 
 use std::{
     path::Path,
@@ -15,6 +18,7 @@ use std::{
 use dynamo_engine::{Batch, Engine, EngineError, Scan, Space};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
+use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
 use crate::{
@@ -23,6 +27,7 @@ use crate::{
     error::StoreError,
     fences::Fences,
     highwater::HighWater,
+    ledger::{Entry, Ledger},
     live::Live,
     per_partition::PerPartition,
     plan::{Bounds, PlanSettings, Planned, Planner, Sweeps},
@@ -59,6 +64,9 @@ pub struct CoreSettings {
 /// With this many notes, an opening reads about 3 MB of them. A node with a million keys in 256 partitions then stores
 /// one page of leaves every eighth batch, if a batch has four writes.
 pub const LEAF_NOTES: u16 = 32_768;
+
+/// The most shards of a store.
+pub const SHARDS_MAX: usize = 8;
 
 /// What is known about the last run from the file beside the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,14 +133,17 @@ impl Uncommitted {
 pub struct Core {
     live: Arc<Live>,
     settings: CoreSettings,
-    totals: Totals,
-    epochs: Epochs,
-    notes: Notes,
-    sweeps: Sweeps,
+    /// It takes the place of the one in `settings`.
+    incarnation: AtomicU64,
+    /// A shard locks its own during a batch, and a reopening locks all.
+    shards: [Mutex<Sweeps>; SHARDS_MAX],
+    ledger: Mutex<Ledger>,
+    /// Only the first shard takes key epochs.
+    epochs: Mutex<Epochs>,
     /// The engine was reopened, but the state in memory was not, or not completely, loaded from it.
-    is_stale: bool,
+    is_stale: AtomicBool,
     /// See [`Opened::lost_tail`].
-    lost_tail: bool,
+    lost_tail: AtomicBool,
 }
 
 impl Core {
@@ -179,17 +190,19 @@ impl Core {
             history: history.into(),
             hinted: PerPartition::new(),
             broken: AtomicBool::new(false),
+            reopenings: AtomicU64::new(0),
         });
-        let mut core = Core {
+        // The numbers of lost commits are not used again.
+        let totals = Totals { commit: found.commit.max(opened.high_water), ..found };
+        let core = Core {
             live,
             settings,
-            // The numbers of lost commits are not used again.
-            totals: Totals { commit: found.commit.max(opened.high_water), ..found },
-            epochs,
-            notes: Notes::new(settings.leaf_notes),
-            sweeps: Sweeps::default(),
-            is_stale: false,
-            lost_tail: opened.lost_tail,
+            incarnation: settings.identity.incarnation.into(),
+            shards: Default::default(),
+            ledger: Mutex::new(Ledger { totals, notes: Notes::new(settings.leaf_notes) }),
+            epochs: Mutex::new(epochs),
+            is_stale: false.into(),
+            lost_tail: opened.lost_tail.into(),
         };
 
         // This commit also invalidates the mark of a clean end.
@@ -210,19 +223,25 @@ impl Core {
     /// If the engine fails, all operations fail that were not refused before. Everything after that fails, too, until
     /// [`Core::reopen`].
     pub fn apply(&mut self, ops: Vec<Op>) -> Vec<Result<OpOutcome, StoreError>> {
+        self.apply_in(0, ops)
+    }
+
+    /// The same for the operations of one shard.
+    pub fn apply_in(&mut self, shard: usize, ops: Vec<Op>) -> Vec<Result<OpOutcome, StoreError>> {
         let count = ops.len();
         let writes = ops.iter().filter(|op| op.mints()).count();
         let mut results = Vec::with_capacity(count);
         let reserved = self.try_reserve(writes).map_err(Uncommitted::from);
         let unbounded =
             Bounds { siblings_bytes_max: usize::MAX, results_bytes_max: usize::MAX, reserve: &mut |_, _| true };
-        if let Err(failed) = reserved.and_then(|_| self.try_apply(ops, unbounded, &mut results)) {
+        if let Err(failed) = reserved.and_then(|_| self.try_apply(shard, ops.into_iter(), unbounded, &mut results)) {
             let error = failed.to_store_error();
             results.resize_with(count, || Err(error.clone()));
             for result in results.iter_mut().filter(|result| result.is_ok()) {
                 *result = Err(error.clone());
             }
         }
+        self.live.history.lock().write_tail();
         results
     }
 
@@ -230,21 +249,24 @@ impl Core {
     /// only if this call succeeds. Takes no further operations once the batch is full. Returns the bytes that were
     /// committed.
     pub(crate) fn try_apply(
-        &mut self,
-        ops: impl IntoIterator<Item = Op>,
+        &self,
+        shard: usize,
+        ops: impl ExactSizeIterator<Item = Op>,
         bounds: Bounds<'_>,
         results: &mut Vec<Result<OpOutcome, StoreError>>,
     ) -> Result<usize, Uncommitted> {
+        let sweeps = &mut *self.shards[shard].lock();
         self.check_not_broken()?;
-        let Core { live, settings, totals, epochs, sweeps, .. } = self;
+        let live = &*self.live;
         let settings = PlanSettings {
-            node: settings.identity.node,
-            incarnation: settings.identity.incarnation,
-            hints_bytes_max: settings.hints_bytes_max,
-            siblings_max: settings.siblings_max,
+            node: self.settings.identity.node,
+            incarnation: self.incarnation.load(Ordering::Acquire),
+            hints_bytes_max: self.settings.hints_bytes_max,
+            siblings_max: self.settings.siblings_max,
         };
-        let mut planner =
-            Planner::new(live, settings, totals, epochs, sweeps, Bounds { reserve: bounds.reserve, ..bounds });
+        let totals = self.ledger.lock().totals.clone();
+        let bounds = Bounds { reserve: bounds.reserve, ..bounds };
+        let mut planner = Planner::new(live, settings, &totals, &self.epochs, sweeps, bounds, ops.len());
         for op in ops {
             let result = planner.add(op);
             if matches!(result, Err(StoreError::Corrupt { .. })) {
@@ -255,28 +277,22 @@ impl Core {
                 break;
             }
         }
-        let Planned { batch, totals, leaves, fences, watermark, hinted } = planner.finish(&self.totals, &self.notes);
-        if batch.is_empty() {
+        let (batch, planned) = planner.finish(totals);
+        if batch.is_empty() && planned.leaves.changed().next().is_none() {
             return Ok(0);
         }
 
         let bytes = batch.bytes();
-        self.live.history.lock().flush();
-        let committed = self.commit(batch, totals);
+        let committed = self.commit(batch, &planned);
         // Counted even after a failure, because the engine may have the batch when it is reopened.
-        for partition in hinted {
+        for partition in planned.hinted {
             self.live.hinted.get_or(partition, AtomicU64::default).fetch_add(1, Ordering::AcqRel);
         }
         committed.map_err(|error| Uncommitted { error, may_be_stored: true })?;
-
-        // Readers may see the new state in memory only now that the engine has it.
-        self.live.tables.on_committed();
-        self.live.trees.on_committed(&leaves);
-        self.notes.on_committed(&leaves);
-        for (partition, epoch) in fences {
-            self.live.fences.raise(partition, epoch);
+        // Only now does the record cache have the unlocked items.
+        for partition in planned.unlocked {
+            live.tables.lock(partition).is_unlocking = false;
         }
-        self.live.fences.raise_watermark(watermark);
         Ok(bytes)
     }
 
@@ -289,10 +305,11 @@ impl Core {
         self.try_reserve(writes).map_err(|error| StoreError::running(&error))
     }
 
-    pub(crate) fn try_reserve(&mut self, writes: usize) -> Result<bool, EngineError> {
-        if writes as u64 <= self.epochs.left() {
+    pub(crate) fn try_reserve(&self, writes: usize) -> Result<bool, EngineError> {
+        if writes == 0 || writes as u64 <= self.epochs.lock().left() {
             return Ok(false);
         }
+        let _no_reopening = self.shards[0].lock();
         self.check_not_broken()?;
         self.reserve_block(writes as u64, Batch::new())?;
         Ok(true)
@@ -316,28 +333,32 @@ impl Core {
         self.try_reopen().map_err(|error| StoreError::running(&error))
     }
 
-    pub(crate) fn try_reopen(&mut self) -> Result<bool, EngineError> {
+    pub(crate) fn try_reopen(&self) -> Result<bool, EngineError> {
         self.live.broken.store(true, Ordering::Release);
+        let mut shards = self.shards.each_ref().map(Mutex::lock);
+        for sweeps in &mut shards {
+            **sweeps = Sweeps::default();
+        }
+        self.live.reopenings.fetch_add(1, Ordering::SeqCst);
         let engine = self.live.engine.clone();
         self.live.tables.stop_leading();
-        self.sweeps = Sweeps::default();
         engine.reopen()?;
         self.live.tables.load(&*engine)?;
         let found = Totals::load(&*engine)?;
-        let committed = self.totals.commit;
+        let committed = self.ledger.lock().totals.commit;
         let commit = found.commit;
         // If the engine has lost commits that were durable, the next opening has to report it.
         let synced = self.live.counters.synced.fetch_min(commit, Ordering::AcqRel);
-        self.lost_tail |= commit < synced;
+        self.lost_tail.fetch_or(commit < synced, Ordering::Relaxed);
         if commit < committed {
             error!(committed, found = commit, "the engine lost commits while it was opened again");
-            self.epochs.raise_watermark();
+            self.epochs.lock().raise_watermark();
         }
         // If the engine has the last commit that is known here, it matches the state in memory.
-        if commit != committed || self.is_stale {
-            self.is_stale = true;
+        if commit != committed || self.is_stale.load(Ordering::Relaxed) {
+            self.is_stale.store(true, Ordering::Relaxed);
             self.reload_state(&*engine, found)?;
-            self.is_stale = false;
+            self.is_stale.store(false, Ordering::Relaxed);
         }
         self.live.broken.store(false, Ordering::Release);
         info!(commit, "the engine is open again");
@@ -345,12 +366,14 @@ impl Core {
     }
 
     /// Replaces the state in memory by the engine's.
-    fn reload_state(&mut self, engine: &dyn Engine, found: Totals) -> Result<(), EngineError> {
+    fn reload_state(&self, engine: &dyn Engine, found: Totals) -> Result<(), EngineError> {
         let mut batch = Batch::new();
         self.live.fences.restore(engine, &mut batch)?;
         let loaded = load::load(engine, self.settings.tree_shape, self.settings.leaf_notes)?;
         // Commit numbers never go back, because each names one batch only.
-        self.totals = Totals { commit: found.commit.max(self.totals.commit), ..found };
+        let mut ledger = self.ledger.lock();
+        ledger.totals = Totals { commit: found.commit.max(ledger.totals.commit), ..found };
+        drop(ledger);
         // A raised watermark and the fences must be durable before anything relies on them.
         self.reserve_block(1, batch)?;
         self.install_trees(loaded)?;
@@ -386,7 +409,7 @@ impl Core {
     }
 
     /// Sets the size of the history. Each call deletes only a part of the excess.
-    pub fn limit_history(&mut self, bytes: u64) {
+    pub fn limit_history(&self, bytes: u64) {
         self.live.history.lock().set_limit(bytes);
     }
 
@@ -397,8 +420,8 @@ impl Core {
 
     /// From the next batch on, mints dots under another incarnation. The node calls it when it finds that its disk is
     /// an old copy.
-    pub fn set_incarnation(&mut self, incarnation: u64) {
-        self.settings.identity.incarnation = incarnation;
+    pub fn set_incarnation(&self, incarnation: u64) {
+        self.incarnation.store(incarnation, Ordering::Release);
     }
 
     /// True after a commit or a sync has failed. All operations fail until [`Core::reopen`] succeeds.
@@ -410,17 +433,17 @@ impl Core {
     pub fn high_water(&self) -> HighWater {
         HighWater {
             commit: self.live.counters.synced(),
-            epochs_end: self.epochs.end(),
+            epochs_end: self.epochs.lock().end(),
             clean: false,
             sync_failed: false,
-            lost: self.lost_tail,
+            lost: self.lost_tail.load(Ordering::Relaxed),
         }
     }
 
     /// Only for the known-bad variants: it lets them take key epochs twice.
     #[cfg(feature = "known-bad")]
     pub fn epochs_mut(&mut self) -> &mut Epochs {
-        &mut self.epochs
+        self.epochs.get_mut()
     }
 
     pub(crate) fn live(&self) -> &Arc<Live> {
@@ -431,41 +454,29 @@ impl Core {
         if self.is_broken() { Err(EngineError::Broken) } else { Ok(()) }
     }
 
-    /// `totals` must be valid once the batch is committed, including its commit number.
-    fn commit(&mut self, batch: Batch, totals: Totals) -> Result<(), EngineError> {
-        assert_eq!(totals.commit, self.totals.commit + 1, "each batch has the next commit number");
-        if let Err(error) = self.live.engine.commit(batch) {
-            self.live.broken.store(true, Ordering::Release);
-            return Err(error);
-        }
-        self.totals = totals;
-        self.live.counters.publish(&self.totals);
-        Ok(())
+    fn commit(&self, batch: Batch, planned: &Planned) -> Result<(), EngineError> {
+        let committed = self.live.engine.commit_in_order(batch, &mut Entry::new(&self.live, &self.ledger, planned));
+        committed.inspect_err(|_| self.live.broken.store(true, Ordering::Release))
     }
 
     /// Commits a batch that changes no record.
-    fn commit_book_keeping(&mut self, mut batch: Batch) -> Result<(), EngineError> {
-        let totals = Totals { commit: self.totals.commit + 1, ..self.totals.clone() };
-        totals.store(&self.totals, &mut batch);
-        self.commit(batch, totals)
+    fn commit_book_keeping(&self, batch: Batch) -> Result<(), EngineError> {
+        self.commit(batch, &Planned::default())
     }
 
     /// Reserves key epochs for at least this many writes. They are durable before the first is used.
-    fn reserve_block(&mut self, writes: u64, mut batch: Batch) -> Result<(), EngineError> {
-        let next = self.epochs.reserve(writes, &mut batch);
+    fn reserve_block(&self, writes: u64, mut batch: Batch) -> Result<(), EngineError> {
+        let next = self.epochs.lock().reserve(writes, &mut batch);
         self.commit_book_keeping(batch)?;
-        if let Err(error) = self.live.sync() {
-            self.live.broken.store(true, Ordering::Release);
-            return Err(error);
-        }
-        self.epochs = next;
-        assert!(self.epochs.left() >= writes, "the block has a key epoch for each write");
+        self.live.sync()?;
+        assert!(next.left() >= writes, "the block has a key epoch for each write");
+        *self.epochs.lock() = next;
         Ok(())
     }
 
     /// Replaces the trees in memory by those from the disk, and rebuilds those that could not be read. Returns how
     /// many were rebuilt.
-    fn install_trees(&mut self, loaded: Loaded) -> Result<usize, EngineError> {
+    fn install_trees(&self, loaded: Loaded) -> Result<usize, EngineError> {
         let Loaded { trees, damaged, notes, is_complete } = loaded;
         let known = |partition: &Partition| trees.contains_key(partition) || damaged.contains(partition);
         for gone in self.live.trees.occupied().into_iter().filter(|partition| !known(partition)) {
@@ -479,7 +490,7 @@ impl Core {
             let tree = load::build(&*self.live.engine, self.settings.tree_shape, partition)?;
             self.live.trees.install(partition, tree);
         }
-        self.notes = notes;
+        self.ledger.lock().notes = notes;
         if !is_complete || !damaged.is_empty() {
             self.store_all_leaves()?;
         }
@@ -487,7 +498,7 @@ impl Core {
     }
 
     /// Stores all leaves in pages. If this is interrupted, the next opening rebuilds all trees.
-    fn store_all_leaves(&mut self) -> Result<(), EngineError> {
+    fn store_all_leaves(&self) -> Result<(), EngineError> {
         let CoreSettings { tree_shape, leaf_notes, .. } = self.settings;
         let engine = self.live.engine.clone();
         let mut batch = Batch::new();
@@ -503,7 +514,7 @@ impl Core {
         let mut batch = Batch::new();
         load::mark(&*engine, tree_shape, leaf_notes, &mut batch)?;
         self.commit_book_keeping(batch)?;
-        self.notes = Notes::new(leaf_notes);
+        self.ledger.lock().notes = Notes::new(leaf_notes);
         Ok(())
     }
 }

@@ -86,6 +86,19 @@ impl Totals {
         }
     }
 
+    /// The totals after the next commit, whose batch has changed a copy of earlier totals from `before` to `after`.
+    /// Only one shard has hints and tombstones.
+    pub(crate) fn next(&self, before: &Totals, after: &Totals) -> Totals {
+        let changed = |now: u64, before: u64, after: u64| now.wrapping_add(after).wrapping_sub(before);
+        Totals {
+            commit: self.commit + 1,
+            keys: changed(self.keys, before.keys, after.keys),
+            tombstones: changed(self.tombstones, before.tombstones, after.tombstones),
+            bytes: changed(self.bytes, before.bytes, after.bytes),
+            hints: if before.hints == after.hints { self.hints.clone() } else { after.hints.clone() },
+        }
+    }
+
     /// Loads the counts from an engine. All are zero if it has none.
     pub fn load(engine: &dyn EngineReader) -> Result<Totals, EngineError> {
         let mut totals = Totals::default();

@@ -30,6 +30,7 @@ mod facts;
 mod fences;
 mod highwater;
 pub mod key;
+mod ledger;
 mod live;
 mod per_partition;
 mod plan;
@@ -56,4 +57,4 @@ pub use store::{
 };
 pub use trees::TREE_DEPTH_MAX;
 
-pub use crate::core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened};
+pub use crate::core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, SHARDS_MAX};

@@ -1,5 +1,5 @@
-//! The state that all reads use: the engine, and what is kept in memory beside it. One thread changes it
-//! ([`Core`](crate::Core)), and any number read it.
+//! The state that all reads use: the engine, and what is kept in memory beside it. The [`Core`](crate::Core)
+//! changes it, and any number of threads read it.
 
 use std::sync::{
     Arc,
@@ -29,6 +29,8 @@ pub(crate) struct Live {
     pub hinted: PerPartition<AtomicU64>,
     /// A commit or a sync has failed. Nothing is applied until the engine is reopened.
     pub broken: AtomicBool,
+    /// How often it was reopened. A sync says nothing about a commit from before that.
+    pub reopenings: AtomicU64,
 }
 
 impl Live {
@@ -36,7 +38,7 @@ impl Live {
     pub fn sync(&self) -> Result<u64, EngineError> {
         // Read before the sync, so that the sync covers all commits up to here.
         let commit = self.counters.commits();
-        // The applying thread reopens a broken engine, even if there is nothing to commit.
+        // An applying thread reopens a broken engine, even if there is nothing to commit.
         self.engine.sync().inspect_err(|_| self.broken.store(true, Ordering::Release))?;
         // Two threads may sync at once, and the one that began first may end last.
         let commit = self.counters.synced.fetch_max(commit, Ordering::AcqRel).max(commit);

@@ -17,7 +17,6 @@ pub mod api_plan;
 mod archiver;
 pub mod backup_plan;
 mod bank_client;
-mod buffers;
 mod campaign;
 mod check;
 mod client;

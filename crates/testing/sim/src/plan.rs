@@ -103,9 +103,20 @@ pub struct ClusterPlan {
     /// Whether the nodes have `cluster.founded_ms`, so that each knows if its disk is younger than the cluster.
     #[serde(default)]
     pub knows_founding: bool,
-    /// The size of a write buffer. 0: none is ever full.
-    #[serde(default)]
+    /// The size of a write buffer.
+    #[serde(default = "buffer_bytes")]
     pub buffer_bytes: u32,
+    /// Whether a flush takes time, so that commits may have to wait for one.
+    #[serde(default)]
+    pub slow_flushes: bool,
+    /// A node has up to so many shards more than one. Their number changes with each of its starts.
+    #[serde(default)]
+    pub more_shards: u8,
+}
+
+/// The default. It is so small that most runs use each segment of the log again.
+pub fn buffer_bytes() -> u32 {
+    16 << 10
 }
 
 /// The default for plans that do not set it.

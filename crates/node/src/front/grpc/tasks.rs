@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use dynamo_store::{CompactionPhase, CompactionStatus};
 use dynamo_table_layer::tasks::{TaskKind, TaskReport};
-use dynamo_table_replication::{Summary, Tables};
+use dynamo_table_replication::Summary;
 use dynamo_wire::v1::{ListTasksRequest, ListTasksResponse, Task, tasks_server::Tasks};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};
@@ -109,7 +109,7 @@ impl TasksService {
             None => resting("scrub-buckets", "partitions"),
         });
         if status.ring_config.has_tables() {
-            tasks.push(match self.node.tables.with_machine(Tables::scrubbed) {
+            tasks.push(match self.node.tables.driver.scrubbed() {
                 Some((done, total)) => working("scrub-tables", done as u64, total as u64, "partitions"),
                 None => resting("scrub-tables", "partitions"),
             });

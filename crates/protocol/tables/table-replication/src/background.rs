@@ -12,7 +12,7 @@ use dynamo_store::tables::TableRead;
 
 use crate::node::Waiter;
 
-/// The chunks that are compared at once, and as many more if clients wait. Each takes a few MiB of memory at most.
+/// The chunks that a node compares at once, and as many more if clients wait. Each takes a few MiB of memory at most.
 const CHUNKS_MAX: usize = 8;
 /// How far work may run ahead of its rate.
 const BURST_BYTES: u64 = 4 << 20;
@@ -38,6 +38,10 @@ impl Budget {
         self.debt < BURST_BYTES
     }
 
+    pub fn is_in_debt(&self) -> bool {
+        self.debt > 0
+    }
+
     pub fn charge(&mut self, bytes: usize) {
         let bytes = (bytes as u64).min(DEBT_MAX_BYTES - self.debt);
         self.debt += bytes;
@@ -45,12 +49,12 @@ impl Budget {
     }
 
     /// Pays off the debt for the time since the last call. `report` takes the bytes that were moved, and returns the
-    /// bytes that may be moved in a second.
-    pub fn pace(&mut self, now: u64, report: impl FnOnce(u64) -> u64) {
+    /// bytes that may be moved in a second. So many shards share that rate.
+    pub fn pace(&mut self, now: u64, busy_shards: usize, report: impl FnOnce(u64) -> u64) {
         let passed = now - self.paced_at;
         self.paced_at = now;
         if self.debt > 0 {
-            let rate = report(std::mem::take(&mut self.moved));
+            let rate = report(std::mem::take(&mut self.moved)) / busy_shards.max(1) as u64;
             self.debt = self.debt.saturating_sub(rate.saturating_mul(passed) / 1_000_000);
         }
     }
@@ -64,6 +68,8 @@ pub(crate) struct CopyQueue {
     paced: BTreeSet<u16>,
     /// The open calls and store operations of followers that catch up.
     pub running: usize,
+    /// This shard's part of [`CHUNKS_MAX`].
+    chunks_max: usize,
     /// Each [`HeldChunk`] is a reference to this.
     held: Arc<()>,
     /// The reads of this node as a leader that wait for the budget, the oldest first.
@@ -85,6 +91,10 @@ pub(crate) struct DelayedRead {
 }
 
 impl CopyQueue {
+    pub fn new(shards: usize) -> CopyQueue {
+        CopyQueue { chunks_max: CHUNKS_MAX.div_ceil(shards), ..CopyQueue::default() }
+    }
+
     pub fn hold(&self) -> HeldChunk {
         HeldChunk { _counted: self.held.clone() }
     }
@@ -99,10 +109,10 @@ impl CopyQueue {
         // One of the references is the queue's own.
         let held_chunks = Arc::strong_count(&self.held) - 1;
         let chunks = self.running + held_chunks;
-        if chunks < 2 * CHUNKS_MAX && !self.urgent.is_empty() {
+        if chunks < 2 * self.chunks_max && !self.urgent.is_empty() {
             return self.urgent.pop_first();
         }
-        if chunks < CHUNKS_MAX && self.budget.has_room() { self.paced.pop_first() } else { None }
+        if chunks < self.chunks_max && self.budget.has_room() { self.paced.pop_first() } else { None }
     }
 
     pub fn delay(&mut self, read: DelayedRead) {

@@ -73,10 +73,6 @@ pub(crate) struct Coordinator {
 }
 
 impl Coordinator {
-    pub fn in_flight(&self) -> usize {
-        self.pending.len()
-    }
-
     pub fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }

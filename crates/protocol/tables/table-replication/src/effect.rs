@@ -1,16 +1,20 @@
-//! What [`Tables`](crate::Tables) asks its driver to do.
+//! What [`Tables`](crate::router::Tables) asks its driver to do.
 
-use dynamo_item::{Ballot, Error, Response, log::Logged};
+use dynamo_item::{Ballot, Error, LogPosition, Response, log::Logged};
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{TableOp, TableRead};
+use smallvec::SmallVec;
 
-use crate::message::{ReplicationRequest, ReplicationResponse};
+use crate::{
+    emptiness::EmptyPartitions,
+    message::{ReplicationRequest, ReplicationResponse},
+};
 
 /// What the driver has to do, in this order. [`Host`](crate::driver::Host) has the contract of each effect.
 #[derive(Debug)]
 pub(crate) enum Effect {
-    /// Send a request to a peer.
-    Request { to: NodeId, call: u64, request: ReplicationRequest },
+    /// Send a request to each of these peers, as the call with that number.
+    Request { calls: SmallVec<(NodeId, u64), 2>, request: ReplicationRequest },
     /// Answer a peer. `reply_id` is the driver's number for the request.
     Response { reply_id: u64, response: ReplicationResponse },
     /// Queue an operation of the store.
@@ -19,6 +23,10 @@ pub(crate) enum Effect {
     Read { io_id: u64, partition: u16, read: TableRead },
     /// Answer a client. `caller` is the driver's number for the request.
     Reply { caller: u64, result: Result<Response, Error>, attempts: Option<Attempts> },
+    /// Collect the views of all shards for a search, and pass them to `Tables::on_views`.
+    Views(Box<EmptyPartitions>),
+    /// Answer a client's search. The table is empty in each of these partitions after that write.
+    FoundEmpty { caller: u64, empty: Vec<(u16, LogPosition)> },
     /// Wake the sender of a change log.
     Logged(Logged),
     /// Report what has happened in a partition.

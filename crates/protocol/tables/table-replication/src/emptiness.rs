@@ -7,12 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_item::{LogPosition, PartitionRun, Request, Response};
+use dynamo_item::{LogPosition, PartitionRun, Request};
 use dynamo_ring::{NodeId, Partition, Ring};
 use dynamo_store::tables::TableRead;
 
 use crate::{
-    coordinator::Coordinator,
     effect::Effect,
     message::{ReplicaView, ReplicationRequest},
     node::{Node, PendingRequest, ReplyTo, Waiter},
@@ -46,11 +45,18 @@ pub(crate) struct NodeViews {
     pub views: Vec<ReplicaView>,
 }
 
-impl Searches {
-    pub fn in_flight(&self) -> usize {
-        self.0.len()
-    }
+/// What this node's store has found for a search.
+#[derive(Debug)]
+pub(crate) struct EmptyPartitions {
+    pub run: PartitionRun,
+    pub reply_to: ReplyTo,
+    /// The epoch of the ring of the shard that has asked the store.
+    pub epoch: u64,
+    /// See [`Detail::Empty`](dynamo_store::tables::Detail::Empty).
+    pub empty: Vec<(u16, LogPosition)>,
+}
 
+impl Searches {
     pub fn begin(&mut self, caller: u64, request: &Request, run: PartitionRun, ring: &Ring, node: &mut Node) {
         let id = node.next_id();
         let table = request.table;
@@ -86,13 +92,7 @@ impl Searches {
     }
 
     /// A node has answered, or will not answer.
-    pub fn on_response(
-        &mut self,
-        id: u64,
-        response: Option<NodeViews>,
-        coordinator: &mut Coordinator,
-        node: &mut Node,
-    ) {
+    pub fn on_response(&mut self, id: u64, response: Option<NodeViews>, node: &mut Node) {
         let Some(search) = self.0.get_mut(&id) else { return };
         if let Some(response) = response
             && response.epoch == search.epoch
@@ -101,13 +101,13 @@ impl Searches {
         }
         search.awaited -= 1;
         if search.awaited == 0 {
-            self.0.remove(&id).expect("it was just found").end(coordinator, node);
+            self.0.remove(&id).expect("it was just found").end(node);
         }
     }
 
-    pub fn expire(&mut self, coordinator: &mut Coordinator, node: &mut Node) {
+    pub fn expire(&mut self, node: &mut Node) {
         while let Some(oldest) = self.0.first_entry().filter(|oldest| node.now >= oldest.get().began + TIMEOUT_US) {
-            oldest.remove().end(coordinator, node);
+            oldest.remove().end(node);
         }
     }
 }
@@ -135,21 +135,13 @@ fn nodes_to_ask(is_consistent: bool, run: PartitionRun, ring: &Ring, me: NodeId)
 }
 
 impl Search {
-    fn end(mut self, coordinator: &mut Coordinator, node: &mut Node) {
+    fn end(mut self, node: &mut Node) {
         self.views.retain(|view| self.run.iter().contains(&view.partition));
         self.views.sort_by_key(|view| view.partition);
 
-        let mut empty = Vec::new();
-        for views in self.views.chunk_by(|one, next| one.partition == next.partition) {
-            let partition = views[0].partition;
-            if let Some(position) = empty_at(views, self.majority)
-                && coordinator.may_show(partition, position)
-            {
-                empty.push(partition);
-            }
-        }
-        let result = Ok(Response::Empty(empty));
-        node.effects.push_back(Effect::Reply { caller: self.caller, result, attempts: None });
+        let by_partition = self.views.chunk_by(|one, next| one.partition == next.partition);
+        let empty = by_partition.filter_map(|views| Some((views[0].partition, empty_at(views, self.majority)?)));
+        node.effects.push_back(Effect::FoundEmpty { caller: self.caller, empty: empty.collect() });
     }
 }
 

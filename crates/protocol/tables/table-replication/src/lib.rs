@@ -4,13 +4,13 @@
 //! in that order. There is no log: a replica that has missed writes compares hash trees with the leader.
 //! docs/internals/TABLES.md has the rules and their reasons. A "rule" in a comment is one of its section "Replication".
 //!
-//! Each node has one [`Tables`], a state machine without I/O. The node and the simulator run it with the same
-//! [`driver`].
+//! Each shard of a node has one `Tables`, a state machine without I/O. The node and the simulator run them with the
+//! same [`driver`].
 //!
 //! | module | what it does |
 //! | --- | --- |
-//! | [`driver`] | has a host carry out the machine's effects |
-//! | `router` | [`Tables`]: takes the driver's events, and passes them to the parts below |
+//! | [`driver`] | passes each event to its shard, and has a host carry out the effects |
+//! | `router` | `Tables`: takes the driver's events, and passes them to the parts below |
 //! | `coordinator` | takes a client's request to the partition's leader, and retries it while that is safe |
 //! | `route` | chooses the replica for each attempt, and a relay if the leader is out of reach |
 //! | `emptiness` | asks each node once in which partitions a table is empty |
@@ -21,7 +21,7 @@
 //! | [`trace`] | finds the items that a follower has missed, from the key histories |
 //! | `background`, `scrubber` | paces catching up; reads all items to find damage |
 //! | [`message`] | the messages between nodes, and their encoding |
-//! | `node` | what all partitions share: the time, and the open calls and store operations |
+//! | `node` | what all partitions of a shard share: the time, and the open calls and store operations |
 //!
 //! To add a message between replicas, follow the steps at the top of [`message`].
 //!
@@ -51,4 +51,4 @@ pub mod trace;
 pub use clocks::ClockReading;
 pub use effect::{Attempts, Event};
 pub use node::{Fitness, Settings};
-pub use router::{Summary, Tables};
+pub use router::Summary;

@@ -27,13 +27,15 @@
 //! A request that concerns no single replica is a variant of [`ReplicationRequest`]. `router/messages.rs` handles
 //! those.
 
+use std::cell::OnceCell;
+
 use bytes::Bytes;
 use dynamo_item::{
     Ballot, Error, LogPosition, PartitionRun, Request, Response, TableId, codec::Codec, enum_codec, struct_codec,
 };
 use dynamo_peer_link::Class;
 use dynamo_ring::NodeId;
-use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage};
+use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage, Replaced};
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply, replica_request};
 
 use crate::{idempotency::IdempotencyRecord, lineage::Lineage};
@@ -126,6 +128,8 @@ pub enum PartitionRequest {
         chosen: Option<u64>,
         /// What it changed.
         changes: Vec<Change>,
+        /// What it replaced.
+        replaced: Replaced,
     },
     /// The same, for a write whose client may retry it.
     AppendOnce {
@@ -135,6 +139,8 @@ pub enum PartitionRequest {
         chosen: Option<u64>,
         /// What it changed.
         changes: Vec<Change>,
+        /// What it replaced.
+        replaced: Replaced,
     },
     /// Send an idempotency record, if the receiver has it: [`ReplicationResponse::Recalled`].
     Recall {
@@ -323,14 +329,14 @@ enum_codec!(PartitionRequest {
     3 => TakeOver(ballot),
     4 => Probe { ballot, chosen, urgent },
     5 => Follow { from, vouched, urgent },
-    6 => Append { position, chosen, changes },
+    6 => Append { position, chosen, changes, replaced },
     8 => Compare { ballot, chunk },
     9 => CaughtUp,
     10 => Seal { ballot, epoch },
     11 => Outline { ballot, root },
     12 => History { ballot, leaves, cursor },
     13 => Fetch { ballot, storage_keys },
-    14 => AppendOnce { idempotency_record, chosen, changes },
+    14 => AppendOnce { idempotency_record, chosen, changes, replaced },
     15 => Recall { id },
 });
 enum_codec!(ReplicationResponse {
@@ -357,16 +363,63 @@ const MESSAGE_ID: u64 = u64::MAX >> 1;
 impl ReplicationResponse {
     /// The message that answers the peer's request with this number.
     pub fn to_wire(&self, call: u64) -> ReplicaReply {
-        let reply = replica_reply::Reply::Table(TableMessage { call, body: self.encode() });
+        let reply = replica_reply::Reply::Table(TableMessage { call, body: self.encode(), replaced: Bytes::new() });
         ReplicaReply { id: MESSAGE_ID, reply: Some(reply) }
     }
 }
 
-impl ReplicationRequest {
-    /// The message that carries the request. `epoch` is that of the sender's ring.
+/// A request on its way to one or more peers. It is encoded once for all of them.
+#[derive(Debug)]
+pub struct OutgoingRequest {
+    request: ReplicationRequest,
+    body: OnceCell<Bytes>,
+}
+
+impl From<ReplicationRequest> for OutgoingRequest {
+    fn from(request: ReplicationRequest) -> OutgoingRequest {
+        OutgoingRequest { request, body: OnceCell::new() }
+    }
+}
+
+impl OutgoingRequest {
+    /// The request.
+    pub fn request(&self) -> &ReplicationRequest {
+        &self.request
+    }
+
+    /// The message that carries it. `epoch` is that of the sender's ring.
     pub fn to_wire(&self, call: u64, epoch: u64) -> ReplicaRequest {
-        let request = replica_request::Request::Table(TableMessage { call, body: self.encode() });
+        use PartitionRequest::{Append, AppendOnce};
+        let replaced = match &self.request {
+            ReplicationRequest::Replica { request: Append { replaced, .. } | AppendOnce { replaced, .. }, .. } => {
+                replaced.0.clone()
+            }
+            _ => Bytes::new(),
+        };
+        let body = self.body.get_or_init(|| self.request.encode()).clone();
+        let request = replica_request::Request::Table(TableMessage { call, body, replaced });
         ReplicaRequest { id: MESSAGE_ID, epoch, request: Some(request) }
+    }
+}
+
+impl ReplicationRequest {
+    /// The request in a message. `None` if it can't be decoded.
+    pub fn from_wire(message: TableMessage) -> Option<ReplicationRequest> {
+        use PartitionRequest::{Append, AppendOnce};
+        let mut request = Self::decode(message.body)?;
+        if let Self::Replica { request: Append { replaced, .. } | AppendOnce { replaced, .. }, .. } = &mut request {
+            *replaced = Replaced(message.replaced);
+        }
+        Some(request)
+    }
+
+    /// The one partition that it concerns.
+    pub(crate) fn partition(&self) -> Option<u16> {
+        match self {
+            Self::Forward { request, .. } | Self::Relay { request, .. } => Some(request.partition),
+            Self::Replica { partition, .. } => Some(*partition),
+            Self::WallPing | Self::Emptiness { .. } => None,
+        }
     }
 
     /// The stream that carries the request and its response.

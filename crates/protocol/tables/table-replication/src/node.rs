@@ -1,4 +1,4 @@
-//! What all partitions of a node share: the time, the peers, the open calls and store operations, and the effects.
+//! What all partitions of a shard share: the time, the peers, the open calls and store operations, and the effects.
 //!
 //! A replica does all its I/O through the [`Node`]. With each call it leaves a [`PendingRequest`], and with each
 //! operation of the store a [`Waiter`]. These say where the result goes.
@@ -17,6 +17,7 @@ use dynamo_store::{
     DiskState,
     tables::{Change, TableOp, TableRead},
 };
+use smallvec::SmallVec;
 
 use crate::{
     Event,
@@ -52,6 +53,8 @@ pub struct Settings {
     pub deadline_us: u64,
     /// How long a jump of the wall clock has to last before the node believes it.
     pub clock_jump_us: u64,
+    /// The number of machines that share the partitions. Each has those with one remainder.
+    pub shards: usize,
     /// The most unfinished requests of clients.
     pub in_flight: usize,
     /// The memory for [idempotency records](crate::idempotency).
@@ -236,6 +239,8 @@ struct OldestOperation {
 
 pub(crate) struct Node {
     pub settings: Settings,
+    /// The remainder of this shard's partitions, and of the numbers of its calls and store operations.
+    pub shard: usize,
     pub now: u64,
     pub started_at: u64,
     pub clocks: Clocks,
@@ -262,7 +267,8 @@ pub(crate) struct Node {
     /// The operation that has waited longest for the store.
     oldest_operation: Option<OldestOperation>,
     /// Whether the store stands still, while those of the peers go on.
-    stalled: bool,
+    pub stalled: bool,
+    pub is_other_shard_stalled: bool,
     pub peers: Peers,
     pub copies: CopyQueue,
     pub idempotency_records: IdempotencyRecords,
@@ -275,9 +281,10 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub fn new(settings: Settings, now: u64) -> Node {
+    pub fn new(settings: Settings, shard: usize, now: u64) -> Node {
         Node {
             settings,
+            shard,
             now,
             started_at: now,
             clocks: Clocks::new(settings.clock_jump_us),
@@ -294,19 +301,25 @@ impl Node {
             demoted_since: BTreeMap::new(),
             oldest_operation: None,
             stalled: false,
+            is_other_shard_stalled: false,
             peers: Peers::default(),
-            copies: CopyQueue::default(),
-            idempotency_records: IdempotencyRecords::new(settings.idempotency_record_bytes),
+            copies: CopyQueue::new(settings.shards),
+            idempotency_records: IdempotencyRecords::new(settings.idempotency_record_bytes / settings.shards),
             calls: BTreeMap::new(),
             pending_io: BTreeMap::new(),
             served: VecDeque::new(),
             effects: VecDeque::new(),
-            counter: 0,
+            counter: shard as u64,
         }
     }
 
     pub fn me(&self) -> NodeId {
         self.settings.me
+    }
+
+    /// Whether a partition belongs to this shard.
+    pub fn has(&self, partition: u16) -> bool {
+        usize::from(partition) % self.settings.shards == self.shard
     }
 
     pub fn clock(&self) -> Moment {
@@ -319,9 +332,9 @@ impl Node {
         self.has_logs && self.clocks.is_unsure() && self.peers.neighbours().iter().any(is_awaited)
     }
 
-    /// A number above all earlier ones.
+    /// A number above all earlier ones, which no other shard has.
     pub fn next_id(&mut self) -> u64 {
-        self.counter += 1;
+        self.counter += self.settings.shards as u64;
         self.counter
     }
 
@@ -339,7 +352,7 @@ impl Node {
     pub fn health(&self, of: NodeId) -> Health {
         if of != self.me() {
             self.peers.health(of)
-        } else if !self.verified || self.stalled {
+        } else if !self.verified || self.stalled || self.is_other_shard_stalled {
             Health::Absent
         } else if !self.fitness.writable {
             Health::ReadOnly
@@ -414,6 +427,11 @@ impl Node {
 
     /// Sends a request to a peer. Its response, or its loss, comes back with `pending`.
     pub fn call(&mut self, to: NodeId, partition: u16, request: ReplicationRequest, pending: PendingRequest) {
+        self.call_each(&[(to, pending)], partition, request);
+    }
+
+    /// The same for several peers.
+    pub fn call_each(&mut self, peers: &[(NodeId, PendingRequest)], partition: u16, request: ReplicationRequest) {
         let bytes = match &request {
             ReplicationRequest::Replica {
                 request: PartitionRequest::Append { changes, .. } | PartitionRequest::AppendOnce { changes, .. },
@@ -421,17 +439,20 @@ impl Node {
             } => WRITE_BYTES + changes.iter().map(Change::bytes).sum::<usize>(),
             _ => 0,
         };
-        // Pings do not count as use, so that a peer which shares no partition is forgotten at last.
-        if !matches!(pending, PendingRequest::Ping) {
-            self.peers.on_call(to, bytes, self.now);
+        let mut calls = SmallVec::new();
+        for &(to, pending) in peers {
+            // Pings do not count as use, so that a peer which shares no partition is forgotten at last.
+            if !matches!(pending, PendingRequest::Ping) {
+                self.peers.on_call(to, bytes, self.now);
+            }
+            if matches!(pending, PendingRequest::CatchUp { .. }) {
+                self.copies.running += 1;
+            }
+            let call = self.next_id();
+            self.calls.insert(call, Call { to, class: request.class(), partition, pending, since: self.now, bytes });
+            calls.push((to, call));
         }
-        if matches!(pending, PendingRequest::CatchUp { .. }) {
-            self.copies.running += 1;
-        }
-
-        let call = self.next_id();
-        self.calls.insert(call, Call { to, class: request.class(), partition, pending, since: self.now, bytes });
-        self.effects.push_back(Effect::Request { to, call, request });
+        self.effects.push_back(Effect::Request { calls, request });
     }
 
     /// Sends a request to another replica of the partition.

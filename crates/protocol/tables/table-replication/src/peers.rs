@@ -25,6 +25,8 @@ struct Peer {
     used_at: u64,
     /// The bytes of writes that it has not answered.
     backlog: usize,
+    /// The same for this node's other shards, at the last tick.
+    other_backlog: usize,
     /// How long the last write has waited for its answer. 0 once the backlog is gone.
     lag_us: u64,
 }
@@ -61,8 +63,23 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.down)
     }
 
+    /// The bytes of this node's writes that a peer has not answered.
     pub fn backlog(&self, node: NodeId) -> usize {
-        self.peers.get(&node).map_or(0, |peer| peer.backlog)
+        self.peers.get(&node).map_or(0, |peer| peer.backlog + peer.other_backlog)
+    }
+
+    /// This shard's part of each backlog.
+    pub fn backlogs(&self) -> impl Iterator<Item = (NodeId, usize)> {
+        self.peers.iter().filter(|(_, peer)| peer.backlog > 0).map(|(node, peer)| (*node, peer.backlog))
+    }
+
+    pub fn set_other_backlogs(&mut self, backlogs: impl Iterator<Item = (NodeId, usize)>) {
+        for peer in self.peers.values_mut() {
+            peer.other_backlog = 0;
+        }
+        for (node, bytes) in backlogs {
+            self.peers.entry(node).and_modify(|peer| peer.other_backlog += bytes);
+        }
     }
 
     pub fn lag_us(&self, node: NodeId) -> u64 {
@@ -87,6 +104,7 @@ impl Peers {
             ping_at: now,
             used_at: now,
             backlog: 0,
+            other_backlog: 0,
             lag_us: 0,
         };
         let peer = self.peers.entry(node).or_insert(new);

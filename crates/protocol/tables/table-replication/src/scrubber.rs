@@ -1,7 +1,8 @@
 //! The scrubber of tables: it reads all items in small steps, to find damaged ones early.
 //!
 //! It repairs nothing. The replica does that when a page reports damage. With a large store, the first pass begins at a
-//! random item, so that a node which restarts often still reads everything.
+//! random item, so that a node which restarts often still reads everything. Each shard has a scrubber, and together they
+//! read at the node's rate.
 
 use std::collections::BTreeMap;
 
@@ -76,7 +77,8 @@ impl Scrubber {
         };
         if !self.in_pass {
             self.in_pass = true;
-            self.bytes_left = self.stored_bytes / replicas.len() as u64 * replicas.range(partition..).count() as u64;
+            let partition_bytes = self.stored_bytes / (replicas.len() * node.settings.shards) as u64;
+            self.bytes_left = partition_bytes * replicas.range(partition..).count() as u64;
         }
 
         self.partition = partition;
@@ -113,7 +115,7 @@ impl Scrubber {
     }
 
     /// Reports the last page, and pauses until it is paid for.
-    pub fn pace(&mut self, maintenance: &mut Maintenance, now: u64) {
+    pub fn pace(&mut self, maintenance: &mut Maintenance, shards: usize, now: u64) {
         self.stored_bytes = maintenance.stored_bytes();
         let Some(PageCounts { bytes, damaged }) = self.unreported.take() else { return };
         let mut pause_us = 0;
@@ -122,6 +124,6 @@ impl Scrubber {
             // Twice the time leaves half of the rate to the scrubber of buckets.
             pause_us = 2 * 1_000_000 * bytes / bytes_per_s;
         }
-        self.not_before = now + pause_us.max(PAGE_US);
+        self.not_before = now + pause_us.max(PAGE_US) * shards as u64;
     }
 }

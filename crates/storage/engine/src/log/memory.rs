@@ -1,4 +1,4 @@
-//! The files of a log in memory, for tests. A power cut tears and reorders the unsynced writes.
+//! The files of a log in memory, for tests and the simulator. A power cut tears and reorders the unsynced writes.
 
 use std::{io, sync::Arc};
 
@@ -18,6 +18,8 @@ struct MemoryFile {
     durable: Vec<u8>,
     /// The offset and the bytes of each write since the last sync.
     unsynced: Vec<(usize, Vec<u8>)>,
+    /// If a sync has begun: how many of these it covers.
+    covered: Option<usize>,
 }
 
 fn write_at(file: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
@@ -32,11 +34,19 @@ impl MemoryLog {
     /// Asks for each sector of each unsynced write whether it has reached the disk. The others are lost.
     pub fn lose_power(&self, mut is_stored: impl FnMut() -> bool) {
         for file in self.0.lock().iter_mut() {
+            file.covered = None;
             for (offset, bytes) in std::mem::take(&mut file.unsynced) {
                 for (index, sector) in bytes.chunks(SECTOR_BYTES).enumerate().filter(|_| is_stored()) {
                     write_at(&mut file.durable, offset + index * SECTOR_BYTES, sector);
                 }
             }
+        }
+    }
+
+    /// Syncs cover only the writes up to now, until this is called with false. So a sync can take time.
+    pub fn set_syncing(&self, is_syncing: bool) {
+        for file in self.0.lock().iter_mut() {
+            file.covered = is_syncing.then_some(file.unsynced.len());
         }
     }
 
@@ -72,9 +82,10 @@ impl LogFiles for MemoryLog {
     }
 
     fn sync(&self, segment: usize) -> io::Result<()> {
-        let file = &mut self.0.lock()[segment];
-        for (offset, bytes) in std::mem::take(&mut file.unsynced) {
-            write_at(&mut file.durable, offset, &bytes);
+        let MemoryFile { durable, unsynced, covered } = &mut self.0.lock()[segment];
+        let covered = covered.as_mut().map_or(unsynced.len(), std::mem::take);
+        for (offset, bytes) in unsynced.drain(..covered) {
+            write_at(durable, offset, &bytes);
         }
         Ok(())
     }

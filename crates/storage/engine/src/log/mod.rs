@@ -101,6 +101,15 @@ struct Writer {
     is_cached: [bool; SEGMENTS],
 }
 
+/// A sync whose records the operating system has.
+#[must_use]
+pub struct PendingSync {
+    /// The newest of these records.
+    last: u64,
+    /// The segments to sync.
+    is_due: [bool; SEGMENTS],
+}
+
 impl<F: LogFiles> Log<F> {
     /// The number of the newest record.
     pub(crate) fn last(&self) -> u64 {
@@ -195,12 +204,19 @@ impl<F: LogFiles> Log<F> {
     }
 
     fn sync_alone(&self) -> Result<(), EngineError> {
+        self.end_sync(self.begin_sync()?)
+    }
+
+    /// The first half of a sync. No other sync may begin before its end.
+    pub(crate) fn begin_sync(&self) -> Result<PendingSync, EngineError> {
         let mut writer = self.writer.lock();
         let last = self.write_with(&mut writer, Urgency::BeforeSync)?;
         let mut is_due = std::mem::take(&mut writer.is_cached);
         is_due[writer.block.segment] = true;
-        drop(writer);
+        Ok(PendingSync { last, is_due })
+    }
 
+    pub(crate) fn end_sync(&self, PendingSync { last, is_due }: PendingSync) -> Result<(), EngineError> {
         for segment in (0..SEGMENTS).filter(|segment| is_due[*segment]) {
             self.note_failure(self.files.sync(segment))?;
         }

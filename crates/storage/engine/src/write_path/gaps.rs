@@ -7,8 +7,8 @@
 //! **A gap has no key in any snapshot from its `since` on.** Two rules keep this true:
 //!
 //! 1. A commit splits the gaps at the keys that it stores, before these become visible.
-//! 2. A read that notes gaps begins a [`Watch`] before it takes its snapshot, and while no commit is under way. Its
-//!    gaps are split at all keys that were stored since then.
+//! 2. A read that notes gaps begins a [`Watch`] before it takes its snapshot, and while no commit to its lanes is
+//!    under way. Its gaps are split at all keys that were stored since then.
 
 use std::{
     collections::BTreeMap,
@@ -52,12 +52,17 @@ struct Gap {
 }
 
 impl Gaps {
-    /// Begins to collect the keys that are stored. No commit may be under way.
+    /// Begins to collect the keys that are stored.
     pub(super) fn watch(&mut self) -> Watch {
         let watch = Watch::default();
         self.watches.retain(|watch| watch.strong_count() > 0);
         self.watches.push(Arc::downgrade(&watch));
         watch
+    }
+
+    /// Whether [`Gaps::on_storing`] has anything to do.
+    pub(super) fn is_in_use(&self) -> bool {
+        !self.gaps.is_empty() || !self.watches.is_empty()
     }
 
     /// Splits the gaps at a key of a commit. Call it before the key becomes visible.

@@ -8,26 +8,32 @@
 //! [`WritePath::replace_files`], and [`WritePath::end_flush`].
 
 mod buffer;
+mod commit;
 mod gaps;
+mod lanes;
 mod merge;
 mod view;
 
 use std::{
+    collections::VecDeque,
     ops::Range,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicI64, AtomicU64, Ordering},
+    },
 };
 
-use buffer::{Buffer, Buffers, tagged};
+use buffer::{Buffers, across, tagged};
 use bytes::Bytes;
 use gaps::{Gaps, Watch};
-use merge::Merged;
+use lanes::{LANES, lane_of, lanes_of};
 pub use merge::{Entries, Entry, Value};
 use parking_lot::{Mutex, RwLock};
 use smallvec::SmallVec;
 use view::View;
 
 use crate::{
-    Batch, EngineError, LogFiles, Page, ReadEffort, Recovery, Scan, Space,
+    EngineError, LogFiles, Page, PendingSync, ReadEffort, Recovery, Scan, Space,
     log::{Log, Replayed},
 };
 
@@ -35,8 +41,6 @@ use crate::{
 const SEGMENT_BUFFERS: u64 = 4;
 /// It also ends at this size, unless a buffer is larger. That bounds the start after a kill.
 const SEGMENT_BYTES_MAX: u64 = 128 << 20;
-/// With its tag, the longest key that the sorted files take.
-const KEY_BYTES_MAX: usize = u16::MAX as usize - 1;
 
 /// The flushed data at one moment. Each key has its space's tag in front.
 pub trait SortedFiles: Send + Sync {
@@ -53,31 +57,74 @@ pub trait SortedFiles: Send + Sync {
 /// A log, its write buffers, and the sorted files below them.
 pub struct WritePath<L, S> {
     log: Log<L>,
-    layers: RwLock<Layers<S>>,
-    /// Taken after `layers`, if both are held.
-    gaps: Mutex<Gaps>,
-    /// Held during a commit, and while a buffer is frozen. So each buffer has the batches of one segment.
+    memory: Memory<S>,
+    /// Held while a batch enters the log, and while a buffer is frozen. So each buffer has the batches of one segment.
     committing: Mutex<()>,
     buffer_bytes: u64,
 }
 
-/// All data at one commit.
-struct Layers<S> {
-    buffers: Buffers,
-    files: Arc<S>,
+/// What readers see. Its other locks are taken after those of the lanes.
+struct Memory<S> {
+    lanes: Box<[RwLock<Buffers>]>,
+    /// The number of the newest batch. It changes while that batch has locked its lanes.
+    last: AtomicU64,
+    /// The memory of the active buffer, roughly.
+    active_bytes: AtomicI64,
+    /// Oldest first. A buffer is here from when all lanes have frozen it, until none has it any more.
+    frozen: Mutex<VecDeque<FrozenBuffer>>,
+    files: RwLock<Arc<S>>,
+    gaps: Mutex<Gaps>,
+}
+
+struct FrozenBuffer {
+    bytes: u64,
+    /// The number of its newest batch.
+    last: u64,
 }
 
 /// The frozen buffers that one flush writes.
 pub struct Flush {
-    /// Oldest first.
-    buffers: SmallVec<Buffer, 3>,
+    /// Their active buffers are empty.
+    lanes: Vec<Buffers>,
+    buffers: usize,
+    last: Option<u64>,
 }
 
-/// All data at one commit. It keeps no sorted files alive, but their owner can see that it wants them.
+/// The data of some lanes at one commit. It keeps no sorted files alive, but their owner can see that it wants them.
 pub struct Snapshot<S> {
-    buffers: Buffers,
+    first_lane: usize,
+    lanes: SmallVec<Buffers, 1>,
+    /// The number of that commit's batch.
+    last: u64,
     files: Weak<S>,
     watch: Option<Watch>,
+}
+
+impl<S> Memory<S> {
+    fn files(&self) -> Arc<S> {
+        self.files.read().clone()
+    }
+
+    /// No batch may enter the log meanwhile. It waits for those that are still filling their lanes.
+    fn freeze(&self) {
+        for lane in &self.lanes {
+            lane.write().freeze();
+        }
+        let bytes = self.active_bytes.swap(0, Ordering::Relaxed) as u64;
+        self.frozen.lock().push_back(FrozenBuffer { bytes, last: self.last.load(Ordering::Relaxed) });
+    }
+
+    fn snapshot(&self, lanes: Range<usize>) -> (Snapshot<S>, Arc<S>) {
+        let first_lane = lanes.start;
+        let locked: SmallVec<_, 1> = self.lanes[lanes].iter().map(RwLock::read).collect();
+        // The watch begins while no commit is filling these lanes.
+        let is_long = ReadEffort::of_this_thread() == Some(ReadEffort::Long);
+        let watch = if is_long { Some(self.gaps.lock().watch()) } else { None };
+        let files = self.files();
+        let lanes = locked.iter().map(|lane| Buffers::clone(lane)).collect();
+        let last = self.last.load(Ordering::Relaxed);
+        (Snapshot { first_lane, lanes, last, files: Arc::downgrade(&files), watch }, files)
+    }
 }
 
 impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
@@ -86,27 +133,19 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
     /// # Errors
     /// The log is damaged, or the disk failed.
     pub fn open(log: L, files: Arc<S>, recovery: Recovery, buffer_bytes: u64) -> Result<Self, EngineError> {
-        let mut buffers = Buffers::default();
-        buffers.active.last = recovery.flushed;
-        let layers = RwLock::new(Layers { buffers, files });
-        let gaps = Mutex::default();
+        let memory = Memory {
+            lanes: (0..LANES).map(|_| RwLock::default()).collect(),
+            last: AtomicU64::new(recovery.flushed),
+            active_bytes: AtomicI64::new(0),
+            frozen: Mutex::default(),
+            files: RwLock::new(files),
+            gaps: Mutex::default(),
+        };
         let log = Log::open(log, recovery, |replayed| match replayed {
-            Replayed::Batch(number, batch) => apply(&layers, &gaps, number, batch),
-            Replayed::NextSegment => layers.write().buffers.freeze(),
+            Replayed::Batch(number, batch) => memory.replay(number, batch),
+            Replayed::NextSegment => memory.freeze(),
         })?;
-        Ok(WritePath { log, layers, gaps, committing: Mutex::default(), buffer_bytes })
-    }
-
-    /// See [`Engine::commit`](crate::Engine::commit). It takes the batch even if the buffer is full.
-    ///
-    /// # Errors
-    /// The log has failed, now or earlier.
-    pub fn commit(&self, batch: Batch) -> Result<(), EngineError> {
-        assert!(batch.changes().iter().all(|change| change.key.len() <= KEY_BYTES_MAX), "a key is too long");
-        let _committing = self.committing.lock();
-        let number = self.log.append(&batch)?;
-        apply(&self.layers, &self.gaps, number, batch);
-        Ok(())
+        Ok(WritePath { log, memory, committing: Mutex::default(), buffer_bytes })
     }
 
     /// See [`Engine::sync`](crate::Engine::sync).
@@ -117,6 +156,23 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
         self.log.sync()
     }
 
+    /// The first half of [`WritePath::sync`], for a simulator that lets time pass in between. Commits may follow, but
+    /// no other sync and no flush.
+    ///
+    /// # Errors
+    /// The log has failed, now or earlier.
+    pub fn begin_sync(&self) -> Result<PendingSync, EngineError> {
+        self.log.begin_sync()
+    }
+
+    /// The second half.
+    ///
+    /// # Errors
+    /// The log has failed.
+    pub fn end_sync(&self, pending: PendingSync) -> Result<(), EngineError> {
+        self.log.end_sync(pending)
+    }
+
     /// The number of the newest batch.
     pub fn last(&self) -> u64 {
         self.log.last()
@@ -125,7 +181,11 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
     /// Whether the active buffer should be frozen.
     pub fn is_full(&self) -> bool {
         let segment_bytes = (SEGMENT_BUFFERS * self.buffer_bytes).min(SEGMENT_BYTES_MAX).max(self.buffer_bytes);
-        self.layers.read().buffers.active.bytes as u64 >= self.buffer_bytes || self.log.segment_bytes() >= segment_bytes
+        self.active_bytes() >= self.buffer_bytes || self.log.segment_bytes() >= segment_bytes
+    }
+
+    fn active_bytes(&self) -> u64 {
+        self.memory.active_bytes.load(Ordering::Relaxed) as u64
     }
 
     /// Freezes the active buffer, if it has any batch. Returns false if the log has no free segment for the next one.
@@ -133,25 +193,37 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
     /// # Errors
     /// The log has failed, now or earlier.
     pub fn freeze(&self) -> Result<bool, EngineError> {
+        self.freeze_if(|| self.log.segment_bytes() > 0)
+    }
+
+    /// The same, if it is full. Of several threads that find it so, only one freezes it.
+    ///
+    /// # Errors
+    /// The log has failed, now or earlier.
+    pub fn freeze_if_full(&self) -> Result<bool, EngineError> {
+        self.freeze_if(|| self.is_full())
+    }
+
+    fn freeze_if(&self, is_due: impl FnOnce() -> bool) -> Result<bool, EngineError> {
         let _committing = self.committing.lock();
-        if self.log.segment_bytes() == 0 {
+        if !is_due() {
             return Ok(true);
         }
         let has_begun = self.log.begin_segment()?;
         if has_begun {
-            self.layers.write().buffers.freeze();
+            self.memory.freeze();
         }
         Ok(has_begun)
     }
 
     /// The number of frozen buffers.
     pub fn frozen(&self) -> usize {
-        self.layers.read().buffers.frozen.len()
+        self.memory.frozen.lock().len()
     }
 
     /// The memory of all buffers, roughly. A flush of them writes less.
     pub fn buffered_bytes(&self) -> u64 {
-        self.layers.read().buffers.newest_first().map(|buffer| buffer.bytes as u64).sum()
+        self.active_bytes() + self.memory.frozen.lock().iter().map(|buffer| buffer.bytes).sum::<u64>()
     }
 
     /// Returns the frozen buffers, once the log has them durably. So the sorted files never get a batch that a power
@@ -160,28 +232,39 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
     /// # Errors
     /// The log has failed, now or earlier.
     pub fn begin_flush(&self) -> Result<Flush, EngineError> {
-        let flush = Flush { buffers: self.layers.read().buffers.frozen.clone() };
-        self.log.sync_up_to(flush.last().unwrap_or(0))?;
-        Ok(flush)
+        let frozen = self.memory.frozen.lock();
+        let buffers = frozen.len();
+        let last = frozen.back().map(|buffer| buffer.last);
+        drop(frozen);
+        self.log.sync_up_to(last.unwrap_or(0))?;
+
+        let frozen_of = |lane: &RwLock<Buffers>| Buffers {
+            frozen: lane.read().frozen[..buffers].iter().cloned().collect(),
+            ..Buffers::default()
+        };
+        Ok(Flush { lanes: self.memory.lanes.iter().map(frozen_of).collect(), buffers, last })
     }
 
     /// Drops the buffers of a flush, and frees their segments. The present sorted files must have them durably.
     pub fn end_flush(&self, flush: Flush) {
-        for flushed in &flush.buffers {
-            let oldest = self.layers.write().buffers.frozen.remove(0);
-            assert_eq!(oldest.last, flushed.last, "buffers are flushed in their order");
+        for lane in &self.memory.lanes {
+            // The flush still has the maps, so their memory is not freed under the lock.
+            lane.write().frozen.drain(..flush.buffers);
+        }
+        for _ in 0..flush.buffers {
+            self.memory.frozen.lock().pop_front();
             self.log.free_oldest_segment();
         }
     }
 
     /// The present sorted files.
     pub fn files(&self) -> Arc<S> {
-        self.layers.read().files.clone()
+        self.memory.files()
     }
 
     /// Shows readers other sorted files, and returns the former ones. They may differ only in keys of frozen buffers.
     pub fn replace_files(&self, files: Arc<S>) -> Arc<S> {
-        std::mem::replace(&mut self.layers.write().files, files)
+        std::mem::replace(&mut self.memory.files.write(), files)
     }
 
     /// Gives back the disk space of the segments that have no batch. Commits wait meanwhile.
@@ -199,14 +282,11 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
     /// # Errors
     /// The sorted files can't be read.
     pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        let lane = &self.memory.lanes[lane_of(space, key)];
         let key = tagged(space, key);
-        let layers = self.layers.read();
-        if let Some(value) = layers.buffers.get(&key) {
-            return Ok(value.clone());
-        }
-        let files = layers.files.clone();
-        drop(layers);
-        files.get(&key)
+        let buffered = lane.read().get(&key).cloned();
+        // The files are taken second, because they get a buffer before the lanes drop it.
+        buffered.map_or_else(|| self.files().get(&key), Ok)
     }
 
     /// See [`EngineReader::range`](crate::EngineReader::range).
@@ -214,22 +294,13 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
     /// # Errors
     /// The sorted files can't be read, or the read has used up its [`ReadEffort`].
     pub fn range(&self, scan: &Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
-        let (snapshot, _files) = self.snapshot_with_files();
+        let (snapshot, _files) = self.memory.snapshot(lanes_of(scan.space, scan.prefix));
         self.range_in(&snapshot, scan, from, backward)
     }
 
-    /// The data as it is now.
-    pub fn snapshot(&self) -> Snapshot<S> {
-        self.snapshot_with_files().0
-    }
-
-    fn snapshot_with_files(&self) -> (Snapshot<S>, Arc<S>) {
-        let layers = self.layers.read();
-        // The watch begins while no commit is being applied.
-        let is_long = ReadEffort::of_this_thread() == Some(ReadEffort::Long);
-        let watch = if is_long { Some(self.gaps.lock().watch()) } else { None };
-        let snapshot = Snapshot { buffers: layers.buffers.clone(), files: Arc::downgrade(&layers.files), watch };
-        (snapshot, layers.files.clone())
+    /// See [`Engine::snapshot`](crate::Engine::snapshot).
+    pub fn snapshot(&self, prefix: &[u8]) -> Snapshot<S> {
+        self.memory.snapshot(if prefix.is_empty() { 0..LANES } else { lanes_of(Space::Data, prefix) }).0
     }
 
     /// As [`WritePath::range`], in one of its snapshots.
@@ -244,79 +315,44 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
         backward: bool,
     ) -> Result<Page, EngineError> {
         let files = snapshot.files.upgrade().ok_or(EngineError::Broken)?;
-        let view =
-            View { buffers: &snapshot.buffers, files: &*files, gaps: &self.gaps, watch: snapshot.watch.as_ref() };
+        let lanes = snapshot.lanes(lanes_of(scan.space, scan.prefix));
+        let gaps = &self.memory.gaps;
+        let view = View { lanes, last: snapshot.last, files: &*files, gaps, watch: snapshot.watch.as_ref() };
         view.range(scan, from, backward)
     }
 }
 
 impl<S: SortedFiles> Snapshot<S> {
+    fn lanes(&self, lanes: Range<usize>) -> &[Buffers] {
+        let from = lanes.start.checked_sub(self.first_lane);
+        from.and_then(|from| self.lanes.get(from..from + lanes.len())).expect("a snapshot is read within its prefix")
+    }
+
     /// The value of a key.
     ///
     /// # Errors
     /// The sorted files can't be read, or are gone.
     pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let files = self.files.upgrade().ok_or(EngineError::Broken)?;
+        let lane = lane_of(space, key);
         let key = tagged(space, key);
-        self.buffers.get(&key).map_or_else(|| files.get(&key), |value| Ok(value.clone()))
+        self.lanes(lane..lane + 1)[0].get(&key).map_or_else(|| files.get(&key), |value| Ok(value.clone()))
     }
 }
 
 impl Flush {
     /// The number of its newest batch. `None` if no buffer was frozen.
     pub fn last(&self) -> Option<u64> {
-        self.buffers.last().map(|buffer| buffer.last)
+        self.last
     }
 
     /// Its keys in their order, each with its newest value. `None` is a tombstone.
     pub fn changes(&self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
         static ALL_KEYS: Range<Bytes> = Bytes::new()..Bytes::from_static(&[u8::MAX]);
-        let sources = self.buffers.iter().rev().map(|buffer| buffer.range(&ALL_KEYS, false));
-        Merged::new(sources, false).map(|entry| match entry {
-            Ok(Entry { key, value: Value::Present(value) }) => (key, Some(value)),
-            Ok(Entry { key, value: Value::Deleted }) => (key, None),
-            _ => unreachable!("a buffer has its values in memory"),
+        across(&self.lanes, &ALL_KEYS, false).map(|Entry { key, value }| match value {
+            Value::Present(value) => (key, Some(value)),
+            Value::Deleted => (key, None),
+            Value::Elsewhere => unreachable!("a buffer has its values in memory"),
         })
     }
-}
-
-/// Puts a batch into the active buffer. Readers see all of it or nothing.
-fn apply<S: SortedFiles>(layers: &RwLock<Layers<S>>, gaps: &Mutex<Gaps>, number: u64, batch: Batch) {
-    // This may read the disk, so it comes before the lock.
-    let deletions = batch.changes().iter().filter(|change| change.value.is_none());
-    let needs_tombstone: SmallVec<bool, 32> =
-        deletions.map(|change| !is_only_in_active(layers, &tagged(change.space, &change.key))).collect();
-    let mut needs_tombstone = needs_tombstone.into_iter();
-
-    let mut layers = layers.write();
-    let mut gaps = gaps.lock();
-    let active = &mut layers.buffers.active;
-    assert_eq!(number, active.last + 1, "the buffers get each batch of the log, in its order");
-    active.last = number;
-    for change in batch.into_changes() {
-        let key = tagged(change.space, &change.key);
-        if change.value.is_some() {
-            gaps.on_storing(&key);
-        } else if needs_tombstone.next() == Some(false) {
-            active.forget(&key);
-            continue;
-        }
-        active.set(key, change.value);
-    }
-}
-
-/// Whether a key was created since the last freeze. If it is deleted now, it never reaches the sorted files. That is
-/// the life of most locks, and of the items of a queue.
-fn is_only_in_active<S: SortedFiles>(layers: &RwLock<Layers<S>>, key: &[u8]) -> bool {
-    let layers = layers.read();
-    if layers.buffers.active.get(key).is_none() {
-        return false;
-    }
-    if let Some(older) = layers.buffers.frozen.iter().rev().find_map(|buffer| buffer.get(key)) {
-        return older.is_none();
-    }
-    let files = layers.files.clone();
-    drop(layers);
-    // If the lookup fails, a needless tombstone does no harm.
-    matches!(files.contains(key), Ok(false))
 }

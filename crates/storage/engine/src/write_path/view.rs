@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use super::{
     SortedFiles,
-    buffer::Buffers,
+    buffer::{Buffers, across},
     gaps::{Gaps, Watch, successor},
     merge::{Entry, Merged, Value},
 };
@@ -21,7 +21,9 @@ const TOMBSTONES_PER_CHECK: usize = 32;
 
 /// A snapshot, with what a read of it needs.
 pub(super) struct View<'a, S> {
-    pub buffers: &'a Buffers,
+    /// The lanes that the read may meet, and the number of the newest batch in them.
+    pub lanes: &'a [Buffers],
+    pub last: u64,
     pub files: &'a S,
     pub gaps: &'a Mutex<Gaps>,
     /// Only a long read has one.
@@ -109,8 +111,11 @@ impl<S: SortedFiles> View<'_, S> {
         if keys.is_empty() {
             return Merged::new(std::iter::empty(), backward);
         }
-        let buffers = self.buffers.newest_first().map(|buffer| buffer.range(keys, backward));
-        Merged::new(buffers.chain([self.files.range(keys, backward)]), backward)
+        let files = self.files.range(keys, backward);
+        match self.lanes {
+            [lane] => Merged::new(lane.ranges(keys, backward).chain([files]), backward),
+            lanes => Merged::new([Box::new(across(lanes, keys, backward).map(Ok)), files].into_iter(), backward),
+        }
     }
 
     /// Counts a tombstone. If it lies in a gap, this may return the keys behind that gap.
@@ -138,7 +143,7 @@ impl<S: SortedFiles> View<'_, S> {
     }
 
     fn jump(&self, rest: &mut Range<Bytes>, backward: bool) -> bool {
-        self.gaps.lock().jump(rest, backward, self.buffers.active.last)
+        self.gaps.lock().jump(rest, backward, self.last)
     }
 
     /// Notes that there is no key between the page's last entry and `reached`.
@@ -150,7 +155,7 @@ impl<S: SortedFiles> View<'_, S> {
         } else {
             last.map_or_else(|| reading.keys.start.clone(), |last| successor(&last))..reached
         };
-        self.gaps.lock().note(empty, self.buffers.active.last, watch);
+        self.gaps.lock().note(empty, self.last, watch);
     }
 }
 

@@ -143,7 +143,7 @@ fn a_compaction_waits_for_a_snapshot_and_ends_when_the_engine_is_opened_again() 
     let dir = tempfile::tempdir().unwrap();
     let engine = busy_engine(dir.path());
     let kept = mostly_deleted(&engine, 5_000);
-    let snapshot = engine.snapshot().unwrap();
+    let snapshot = engine.snapshot(b"").unwrap();
     let asked = Arc::new(AtomicU64::new(0));
     std::thread::scope(|scope| {
         let counts = asked.clone();

@@ -89,7 +89,7 @@ fn a_snapshot_from_before_the_deletions_has_their_keys() {
     let engine = busy_engine(dir.path());
     change(&engine, (0..2_000).map(|number| (number, value())));
     engine.settle().unwrap();
-    let before = engine.snapshot().unwrap();
+    let before = engine.snapshot(b"").unwrap();
     change(&engine, (0..1_999).map(|number| (number, None)));
     assert_eq!(numbers(&patiently(|| read(&engine, first(1), &[], false)).0), [1_999]);
     assert_eq!(numbers(&read(&*before, first(1), &[], false)), [0]);

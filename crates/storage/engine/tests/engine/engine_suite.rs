@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use dynamo_engine::{
-    Batch, Engine, EngineError, EngineReader, FjallEngine, FjallSettings, MemoryEngine, Page, RecordCache, Scan, Space,
+    Batch, Engine, EngineError, EngineReader, FjallEngine, FjallSettings, InOrder, MemoryEngine, Page, RecordCache,
+    Scan, Space,
 };
 use proptest::prelude::*;
 
@@ -126,7 +127,7 @@ fn a_prefix_of_all_ones_ends_where_its_space_ends() {
 fn a_snapshot_does_not_see_later_commits() {
     on_each(|engine| {
         put(engine, Space::Data, "a", "1");
-        let view = engine.snapshot().unwrap();
+        let view = engine.snapshot(b"").unwrap();
         put(engine, Space::Data, "a", "2");
         put(engine, Space::Data, "b", "2");
         assert_eq!(view.get(Space::Data, b"a").unwrap().unwrap(), b("1"));
@@ -155,6 +156,49 @@ fn a_reader_never_sees_half_a_batch() {
                 assert!(page.entries.iter().all(|(_, value)| *value == page.entries[0].1), "{page:?}");
             }
         });
+    });
+}
+
+/// Numbers the batches, as the store does.
+struct Numbering<'a>(&'a AtomicU64);
+
+impl InOrder for Numbering<'_> {
+    fn complete(&mut self, batch: &mut Batch) {
+        batch.put(Space::Meta, b("number"), b(&(self.0.load(Ordering::Relaxed) + 1).to_string()));
+    }
+
+    fn on_logged(&mut self) {
+        self.0.store(self.0.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn threads_commit_side_by_side_and_keep_their_shared_book_keeping_in_order() {
+    on_each(|engine| {
+        let number = AtomicU64::new(0);
+        let commit_rounds = |thread: u8| {
+            for round in 1..=300 {
+                let mut batch = Batch::new();
+                // Each thread has one partition of its own, and other keys in one that all share.
+                for partition in [thread, 9] {
+                    batch.put(Space::Data, vec![0, partition, thread].into(), b(&round.to_string()));
+                }
+                engine.commit_in_order(batch, &mut Numbering(&number)).unwrap();
+                let snapshot = engine.snapshot(&[]).unwrap();
+                let read = |space, key: &[u8]| snapshot.get(space, key).unwrap();
+                let rounds = (0..4).map(|other| [other, 9].map(|partition| read(Space::Data, &[0, partition, other])));
+                let parse = |value: Bytes| str::from_utf8(&value).unwrap().parse::<u64>().unwrap();
+                let batches = rounds.map(|[own, shared]| {
+                    assert_eq!(own, shared, "a snapshot has half a batch");
+                    own.map_or(0, parse)
+                });
+                assert_eq!(read(Space::Meta, b"number").map(parse), Some(batches.sum()));
+            }
+        };
+        std::thread::scope(|scope| (0..4).for_each(|thread| drop(scope.spawn(move || commit_rounds(thread)))));
+        engine.sync().unwrap();
+        engine.reopen().unwrap();
+        assert_eq!(engine.get(Space::Meta, b"number").unwrap(), Some(b("1200")));
     });
 }
 
@@ -215,7 +259,7 @@ fn a_snapshot_from_before_a_reopening_is_void_and_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let engine = fjall(dir.path());
     put(&engine, Space::Data, "a", "1");
-    let view = engine.snapshot().unwrap();
+    let view = engine.snapshot(b"").unwrap();
     engine.reopen().unwrap();
     assert!(matches!(view.get(Space::Data, b"a"), Err(EngineError::Broken)));
     put(&engine, Space::Data, "b", "2");

@@ -42,7 +42,7 @@ pub(crate) fn bytes_of(outcome: &OpOutcome) -> usize {
     match outcome {
         OpOutcome::Applied(applied) => applied.set.len(),
         OpOutcome::Table(outcome) => {
-            let Detail::Served { result, changes } = &outcome.detail else { return 0 };
+            let Detail::Served { result, changes, .. } = &outcome.detail else { return 0 };
             let response = match result {
                 Ok(Response::Written { response, .. }) => response.len(),
                 Ok(Response::Locked { findings, .. }) => findings.iter().map(finding_bytes).sum(),

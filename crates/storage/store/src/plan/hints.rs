@@ -31,13 +31,13 @@ impl Planner<'_> {
                     let after = storage_key.len() + value.len();
                     self.check_hint_bound(before, after)?;
                     self.totals.hint_changed(target, Some(before), Some(after));
-                    self.overlay.insert((Space::Hints, storage_key), Some(value));
+                    self.overlay.set(Space::Hints, storage_key, Some(value));
                 }
             }
             None => {
                 self.check_hint_bound(0, storage_key.len())?;
                 self.totals.hint_changed(target, None, Some(storage_key.len()));
-                self.overlay.insert((Space::Hints, storage_key), Some(Bytes::new()));
+                self.overlay.set(Space::Hints, storage_key, Some(Bytes::new()));
             }
         }
         Ok(OpOutcome::HintKept)
@@ -62,7 +62,7 @@ impl Planner<'_> {
             return Ok(OpOutcome::HintDropped(false));
         }
         self.totals.hint_changed(target, Some(storage_key.len() + body.len()), None);
-        self.overlay.insert((Space::Hints, storage_key), None);
+        self.overlay.set(Space::Hints, storage_key, None);
         Ok(OpOutcome::HintDropped(true))
     }
 

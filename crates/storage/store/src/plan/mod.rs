@@ -8,6 +8,7 @@
 
 mod bounds;
 mod hints;
+mod overlay;
 mod ranges;
 mod records;
 mod removal;
@@ -19,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::bounds::Bounds;
 pub use self::sweeps::Sweeps;
+use self::{overlay::Overlay, tables::TableChanges};
 use crate::{
     apply::{ApplyError, MergeInput, WriteInput},
     counters::Totals,
@@ -29,11 +31,12 @@ use crate::{
     live::Live,
     record::{Record, RecordError},
     store::{Op, OpOutcome},
-    trees::{notes::Notes, plan::PlannedLeaves},
+    trees::plan::PlannedLeaves,
 };
 use bytes::Bytes;
-use dynamo_engine::{Batch, Space};
+use dynamo_engine::{Batch, Change, Space};
 use dynamo_ring::{NodeId, Partition};
+use parking_lot::Mutex;
 
 /// The identity and the limits for planning a batch.
 #[derive(Clone, Copy, Debug)]
@@ -53,15 +56,15 @@ pub struct Planner<'a> {
     live: &'a Live,
     settings: PlanSettings,
     totals: Totals,
-    epochs: &'a mut Epochs,
+    epochs: &'a Mutex<Epochs>,
     sweeps: &'a mut Sweeps,
     leaves: PlannedLeaves,
     /// The fences that this batch raises.
     fences: BTreeMap<Partition, u64>,
     /// The watermark that this batch sets, or 0.
     watermark: u64,
-    /// The new values of keys that this batch changes. `None` means removed.
-    overlay: BTreeMap<(Space, Bytes), Option<Bytes>>,
+    overlay: Overlay,
+    tables: TableChanges,
     bounds: Bounds<'a>,
     /// The operations so far.
     op_count: usize,
@@ -71,11 +74,11 @@ pub struct Planner<'a> {
     has_non_table_ops: bool,
 }
 
-/// A batch that is ready to be committed, and the state after the commit.
+/// What a batch changes in memory when it is committed.
+#[derive(Default)]
 pub struct Planned {
-    /// The batch to commit.
-    pub batch: Batch,
-    /// The totals after the commit. `commit` is one higher, unless the batch is empty.
+    /// The totals at the batch's beginning, and with its changes. Other shards may have changed them since.
+    pub totals_before: Totals,
     pub totals: Totals,
     /// The changed leaves of the hash trees.
     pub leaves: PlannedLeaves,
@@ -85,17 +88,20 @@ pub struct Planned {
     pub watermark: u64,
     /// The partitions for whose keys hints were stored.
     pub hinted: BTreeSet<Partition>,
+    /// The partitions in which it ends the last lock of a table.
+    pub unlocked: Vec<u16>,
 }
 
 impl<'a> Planner<'a> {
-    /// Begins a batch on top of the committed state, whose totals are `totals`.
+    /// Begins a batch on top of the committed state, whose totals are `totals`. It will have about `ops` operations.
     pub(crate) fn new(
         live: &'a Live,
         settings: PlanSettings,
         totals: &Totals,
-        epochs: &'a mut Epochs,
+        epochs: &'a Mutex<Epochs>,
         sweeps: &'a mut Sweeps,
         bounds: Bounds<'a>,
+        ops: usize,
     ) -> Planner<'a> {
         Planner {
             live,
@@ -106,7 +112,8 @@ impl<'a> Planner<'a> {
             leaves: PlannedLeaves::default(),
             fences: BTreeMap::new(),
             watermark: 0,
-            overlay: BTreeMap::new(),
+            overlay: Overlay::with_capacity(ops),
+            tables: TableChanges::with_capacity(ops),
             bounds,
             op_count: 0,
             results_bytes: 0,
@@ -153,52 +160,38 @@ impl<'a> Planner<'a> {
             Op::Rebuild { partition } => self.rebuild(partition),
             Op::Table(partition, op) => self.table_op(partition, op),
             Op::PutMeta { key, value } => {
-                self.overlay.insert((Space::Meta, node_meta_key(&key)), value);
+                self.overlay.set(Space::Meta, node_meta_key(&key), value);
                 Ok(OpOutcome::MetaSet)
             }
         }
     }
 
-    /// Ends the batch. `before` are the totals at its beginning, and `notes` those of earlier batches.
-    pub fn finish(mut self, before: &Totals, notes: &Notes) -> Planned {
-        // With room for the note of the leaves, and for the totals.
-        let mut batch = Batch::with_capacity(self.overlay.len() + 2);
+    /// Ends the batch. `totals_before` are those at its beginning.
+    pub fn finish(self, totals_before: Totals) -> (Batch, Planned) {
+        let mut changes = self.overlay.into_changes();
         let mut hinted = BTreeSet::new();
-        for ((space, key), value) in self.overlay {
-            let Some(value) = value else {
-                batch.delete(space, key);
-                continue;
-            };
+        for Change { space, key, .. } in changes.iter().filter(|change| change.value.is_some()) {
             match space {
-                Space::Hints => hinted.extend(partition_of_hint(&key)),
-                Space::Data | Space::Meta => self.sweeps.on_stored(&key),
+                Space::Hints => hinted.extend(partition_of_hint(key)),
+                Space::Data | Space::Meta => self.sweeps.on_stored(key),
                 Space::Indexes | Space::Trees => {}
             }
-            batch.put(space, key, value);
         }
-        notes.store(&self.leaves, &self.live.trees, &mut batch);
+        let unlocked = self.tables.finish(self.live, &mut changes);
+
+        let mut batch = Batch::of(changes);
         // Operations on tables count only after a sync. But the version of a bucket's key may leave the node as soon as
         // the commit returns, so the operating system must have it by then.
         if self.op_count > 0 && !self.has_non_table_ops {
             batch.set_needs_sync();
         }
-        if !batch.is_empty() {
-            self.totals.commit += 1;
-            self.totals.store(before, &mut batch);
-        }
-        Planned {
-            batch,
-            totals: self.totals,
-            leaves: self.leaves,
-            fences: self.fences,
-            watermark: self.watermark,
-            hinted,
-        }
+        let Planner { totals, leaves, fences, watermark, .. } = self;
+        (batch, Planned { totals_before, totals, leaves, fences, watermark, hinted, unlocked })
     }
 
     /// The value of a key, with the changes of this batch so far.
-    fn get(&self, space: Space, key: &Bytes) -> Result<Option<Bytes>, StoreError> {
-        if let Some(value) = self.overlay.get(&(space, key.clone())) {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        if let Some(value) = self.overlay.get(space, key) {
             return Ok(value.clone());
         }
         self.get_committed(space, key)
@@ -211,11 +204,8 @@ impl<'a> Planner<'a> {
     /// The node's own record of a key, with the changes of this batch so far.
     fn own_record(&self, key: &RecordKey) -> Result<Option<OwnRecord>, StoreError> {
         let storage_key = key.as_bytes();
-        // The check for an empty overlay saves a clone of the key.
-        let planned =
-            if self.overlay.is_empty() { None } else { self.overlay.get(&(Space::Data, storage_key.clone())) };
         // A record from this batch or from the cache needs no second check of its body.
-        let (value, is_verified) = if let Some(planned) = planned {
+        let (value, is_verified) = if let Some(planned) = self.overlay.get(Space::Data, storage_key) {
             (planned.clone(), true)
         } else if let Some(cached) = self.live.engine.cached(Space::Data, storage_key) {
             (Some(cached), true)
@@ -228,14 +218,6 @@ impl<'a> Planner<'a> {
         let record =
             if is_verified { decode_unverified(storage_key, value, key)? } else { decode(storage_key, value, key)? };
         Ok(Some(OwnRecord { record, stored_bytes }))
-    }
-
-    /// Sets or removes a record whose key may share its memory with the value.
-    fn replace_record(&mut self, storage_key: Bytes, value: Option<Bytes>) {
-        // An insertion alone would keep the old key of the map, and with it the memory of the old record.
-        let overlay_key = (Space::Data, storage_key);
-        self.overlay.remove(&overlay_key);
-        self.overlay.insert(overlay_key, value);
     }
 
     /// The partition's fence, with the changes of this batch so far.
@@ -256,12 +238,12 @@ impl<'a> Planner<'a> {
     fn raise_fences(&mut self, partitions: &[Partition], epoch: u64, watermark: u64) -> OpOutcome {
         if watermark > self.watermark.max(self.live.fences.watermark()) {
             self.watermark = watermark;
-            self.overlay.insert((Space::Meta, watermark_key()), Some(fence_value(watermark)));
+            self.overlay.set(Space::Meta, watermark_key(), Some(fence_value(watermark)));
         }
         for &partition in partitions {
             if self.fence(partition) < epoch {
                 self.fences.insert(partition, epoch);
-                self.overlay.insert((Space::Meta, fence_key(partition)), Some(fence_value(epoch)));
+                self.overlay.set(Space::Meta, fence_key(partition), Some(fence_value(epoch)));
             }
         }
         OpOutcome::Fenced

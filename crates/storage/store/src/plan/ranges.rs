@@ -65,11 +65,11 @@ impl Planner<'_> {
     }
 
     /// Whether this batch sets or removes the key.
-    pub(super) fn is_changed(&self, space: Space, storage_key: &Bytes) -> bool {
-        self.overlay.contains_key(&(space, storage_key.clone()))
+    pub(super) fn is_changed(&self, space: Space, storage_key: &[u8]) -> bool {
+        self.overlay.get(space, storage_key).is_some()
     }
 
-    /// The keys in a range that this batch changes, with their new values.
+    /// The keys in a range that this batch changes, with their new values, in no order.
     fn changes_in<'b>(
         &'b self,
         space: Space,
@@ -77,11 +77,10 @@ impl Planner<'_> {
         after: Option<&'b [u8]>,
         until: Option<&'b [u8]>,
     ) -> impl Iterator<Item = (&'b Bytes, Option<&'b Bytes>)> {
-        let start = (space, Bytes::copy_from_slice(after.unwrap_or(prefix)));
-        let is_in_range = move |(key_space, storage_key): &(Space, Bytes)| {
-            *key_space == space && storage_key.starts_with(prefix) && until.is_none_or(|until| storage_key[..] < *until)
+        let is_in_range = move |key: &[u8]| {
+            key.starts_with(prefix) && after.is_none_or(|after| key >= after) && until.is_none_or(|until| key < until)
         };
-        let in_range = self.overlay.range(start..).take_while(move |(key, _)| is_in_range(key));
-        in_range.map(|((_, storage_key), value)| (storage_key, value.as_ref()))
+        let changes = self.overlay.changes().iter().filter(move |change| change.space == space);
+        changes.filter(move |change| is_in_range(&change.key)).map(|change| (&change.key, change.value.as_ref()))
     }
 }

@@ -56,12 +56,13 @@ impl Planner<'_> {
         // One key epoch is reserved for each operation. Both attempts may use the same one, because the first result
         // is not stored if there is a second. An epoch that is taken and not used does no harm.
         let mut taken = None;
-        let mut next = apply::write(current, input, &minter, || *taken.get_or_insert_with(|| self.epochs.take()));
+        let mut next =
+            apply::write(current, input, &minter, || *taken.get_or_insert_with(|| self.epochs.lock().take()));
         self.check_siblings(&next)?;
         if let Some((record, input)) = second_attempt
             && next.as_ref().is_ok_and(|next| self.exceeds_siblings(next) || self.has_large_copies(record, next))
         {
-            let mut take_epoch = || *taken.get_or_insert_with(|| self.epochs.take());
+            let mut take_epoch = || *taken.get_or_insert_with(|| self.epochs.lock().take());
             next = apply::join_equal(record, &input, &minter, &mut take_epoch)
                 .and_then(|joined| apply::write(Some(&joined), input, &minter, &mut take_epoch));
         }
@@ -82,7 +83,8 @@ impl Planner<'_> {
     ) -> Result<Applied, StoreError> {
         let destination = self.destination(key, hint_for)?;
         let minter = self.minter();
-        let next = apply::update(destination.current.as_ref(), update, limit, wall_ms, &minter, || self.epochs.take());
+        let next =
+            apply::update(destination.current.as_ref(), update, limit, wall_ms, &minter, || self.epochs.lock().take());
         self.store_next(destination, key, next)
     }
 
@@ -101,7 +103,7 @@ impl Planner<'_> {
         Minter {
             node: self.settings.node,
             incarnation: self.settings.incarnation,
-            epoch_watermark: self.epochs.watermark(),
+            epoch_watermark: self.epochs.lock().watermark(),
         }
     }
 
@@ -178,13 +180,13 @@ impl Planner<'_> {
                 self.bounds.check_hint(&next)?;
                 self.check_hint_bound(stored_bytes.unwrap_or(0), bytes)?;
                 self.totals.hint_changed(target, stored_bytes, Some(bytes));
-                self.overlay.insert((Space::Hints, storage_key), Some(value));
+                self.overlay.set(Space::Hints, storage_key, Some(value));
             } else {
                 let digest_before = current.as_ref().map(|record| record.digest);
                 self.leaves.record_changed(&self.live.trees, key, digest_before, Some(next.record.digest));
                 let size_before = stored_bytes.map(|bytes| RecordSize { bytes, deleted: next.was_deleted });
                 self.totals.record_changed(size_before, Some(RecordSize { bytes, deleted: next.deleted }));
-                self.replace_record(storage_key, Some(value));
+                self.overlay.set(Space::Data, storage_key, Some(value));
             }
         }
         let Next { record, changed, dot, timestamp, siblings, values, .. } = next;

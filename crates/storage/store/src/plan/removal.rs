@@ -91,13 +91,13 @@ impl Planner<'_> {
         for HintCopy { target, storage_key, body } in copies {
             // The limit on hints does not apply, because each copy replaces a record that is removed.
             self.totals.hint_changed(target, Some(storage_key.len()), Some(storage_key.len() + body.len()));
-            self.overlay.insert((Space::Hints, storage_key), Some(body));
+            self.overlay.set(Space::Hints, storage_key, Some(body));
         }
         for removal in removals {
             self.remove(removal);
         }
         for storage_key in malformed_keys {
-            self.overlay.insert((Space::Data, storage_key), None);
+            self.overlay.set(Space::Data, storage_key, None);
         }
         for (leaf, sum) in leaf_sums {
             self.leaves.set(&self.live.trees, partition, leaf, sum);
@@ -169,7 +169,7 @@ impl Planner<'_> {
         let size = |bytes| Some(RecordSize { bytes, deleted: set.is_deleted() });
         self.totals.record_changed(size(before.stored_bytes), size(storage_key.len() + value.len()));
         self.leaves.record_changed(&self.live.trees, key, Some(digest), Some(pruned.digest));
-        self.overlay.insert((Space::Data, storage_key), Some(value));
+        self.overlay.set(Space::Data, storage_key, Some(value));
         Ok(OpOutcome::Pruned(true))
     }
 
@@ -199,6 +199,6 @@ impl Planner<'_> {
         if digest.is_some() {
             self.leaves.record_changed(&self.live.trees, &key, digest, None);
         }
-        self.overlay.insert((Space::Data, key.as_bytes().clone()), None);
+        self.overlay.set(Space::Data, key.as_bytes().clone(), None);
     }
 }

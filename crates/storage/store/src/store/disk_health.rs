@@ -1,7 +1,6 @@
-//! How the applying thread watches the disk.
+//! How the applying threads watch the disk. Whichever comes by does what is due.
 //!
-//! It refuses all writes but deletions while [free space](super::headroom) is short. It also reopens a broken engine,
-//! because no other thread commits.
+//! They refuse all writes but deletions while [free space](super::headroom) is short. They also reopen a broken engine.
 
 use std::{
     sync::atomic::Ordering,
@@ -11,7 +10,7 @@ use std::{
 use dynamo_engine::{EngineError, FjallEngine};
 use tracing::{error, info, warn};
 
-use super::{CompactionPhase, Completion, Shared, headroom::Headroom, writer::Writer};
+use super::{CompactionPhase, Shared, headroom::Headroom};
 use crate::{
     core::Uncommitted, counters::DiskState, error::StoreError, highwater::HighWater, space::Room, tables::history,
 };
@@ -25,13 +24,13 @@ const EXHAUSTED_BYTES: u64 = 1 << 20;
 const REOPEN_WAIT_MIN: Duration = Duration::from_millis(500);
 const REOPEN_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// What the applying thread knows about the disk.
+/// What the store knows about the disk.
 pub(super) struct DiskHealth {
     /// The free space at the last check.
     headroom: Headroom,
     probed_at: Option<Instant>,
-    /// The bytes that were committed since then.
-    pub bytes_since_probe: usize,
+    /// The bytes that were committed by then.
+    probed_at_bytes: u64,
     is_full: bool,
     /// When to reopen a broken engine, and how long to wait after the next failure.
     reopen_at: Instant,
@@ -43,7 +42,7 @@ impl Default for DiskHealth {
         DiskHealth {
             headroom: Headroom::default(),
             probed_at: None,
-            bytes_since_probe: 0,
+            probed_at_bytes: 0,
             is_full: false,
             reopen_at: Instant::now(),
             reopen_wait: REOPEN_WAIT_MIN,
@@ -51,9 +50,38 @@ impl Default for DiskHealth {
     }
 }
 
-impl<C: Completion> Writer<C> {
+/// What the disk does not take at present.
+pub(super) struct Refusal {
+    pub error: StoreError,
+    /// What it still has room for. `None` while the engine is broken.
+    pub room: Option<Room>,
+}
+
+impl Shared {
+    /// Checks the engine and the free space if that is due, and reopens a broken engine. Returns `None` if the disk
+    /// takes all operations.
+    pub(super) fn watch_disk(&self) -> Option<Refusal> {
+        let mut watch = Watch { shared: self, health: &mut self.health.lock() };
+        watch.do_what_is_due();
+        let error = watch.refusal()?;
+        Some(Refusal { error, room: if self.core.is_broken() { None } else { Some(watch.room()) } })
+    }
+
+    /// Notes that the engine has failed. Returns the error for the operations in the batch.
+    pub(super) fn on_engine_failed(&self, failed: &Uncommitted) -> StoreError {
+        Watch { shared: self, health: &mut self.health.lock() }.on_engine_failed(failed)
+    }
+}
+
+/// The store while one thread has locked its [`DiskHealth`].
+struct Watch<'a> {
+    shared: &'a Shared,
+    health: &'a mut DiskHealth,
+}
+
+impl Watch<'_> {
     /// What the disk has room for.
-    pub(super) fn room(&self) -> Room {
+    fn room(&self) -> Room {
         if !self.health.is_full {
             return Room::Everything;
         }
@@ -62,7 +90,7 @@ impl<C: Completion> Writer<C> {
     }
 
     /// The error for the operations that the disk can't take now. `None` if it takes all.
-    pub(super) fn refusal(&self) -> Option<StoreError> {
+    fn refusal(&self) -> Option<StoreError> {
         match self.disk_state() {
             DiskState::Ok => None,
             DiskState::Full => Some(StoreError::DiskFull),
@@ -74,15 +102,14 @@ impl<C: Completion> Writer<C> {
     fn disk_state(&self) -> DiskState {
         if self.health.is_full {
             DiskState::Full
-        } else if self.core.is_broken() {
+        } else if self.shared.core.is_broken() {
             DiskState::Failing
         } else {
             DiskState::Ok
         }
     }
 
-    /// Notes that the engine has failed. Returns the error for the operations in the batch.
-    pub(super) fn on_engine_failed(&mut self, failed: &Uncommitted) -> StoreError {
+    fn on_engine_failed(&mut self, failed: &Uncommitted) -> StoreError {
         let error = &failed.error;
         let short_of_space = match error {
             EngineError::NoSpace => true,
@@ -107,13 +134,13 @@ impl<C: Completion> Writer<C> {
         store_error
     }
 
-    /// Checks the engine and the free space if that is due, and reopens a broken engine.
-    pub(super) fn watch_disk(&mut self) {
+    fn do_what_is_due(&mut self) {
         let now = Instant::now();
         let due = self.health.probed_at.is_none_or(|at| now - at >= PROBE_EVERY);
-        if due || self.health.bytes_since_probe >= self.probe_every_bytes() {
+        let written_bytes = self.shared.compaction.written_bytes.load(Ordering::Relaxed);
+        if due || written_bytes - self.health.probed_at_bytes >= self.probe_every_bytes() {
             self.health.probed_at = Some(now);
-            self.health.bytes_since_probe = 0;
+            self.health.probed_at_bytes = written_bytes;
             self.check_engine();
             self.probe_space();
             self.limit_history();
@@ -122,7 +149,7 @@ impl<C: Completion> Writer<C> {
             let are_late = self.shared.on_disk.as_ref().is_some_and(FjallEngine::are_flushes_late);
             self.shared.are_flushes_late.store(are_late, Ordering::Relaxed);
         }
-        if self.core.is_broken() && now >= self.health.reopen_at {
+        if self.shared.core.is_broken() && now >= self.health.reopen_at {
             if self.may_reopen() {
                 self.reopen();
             } else {
@@ -133,21 +160,23 @@ impl<C: Completion> Writer<C> {
 
     /// The history gives its space up before writes are refused.
     fn limit_history(&mut self) {
-        let Shared { live, keeps_history, history_bytes, on_disk, .. } = &*self.shared;
+        let Shared { live, keeps_history, history_bytes, on_disk, .. } = self.shared;
         let headroom = self.health.headroom;
         let is_wanted = keeps_history.load(Ordering::Relaxed) && on_disk.is_some() && !headroom.is_short();
-        self.core.limit_history(history::limit_bytes(live.counters.bytes(), headroom.free, is_wanted));
-        history_bytes.store(live.history.lock().bytes(), Ordering::Relaxed);
+        self.shared.core.limit_history(history::limit_bytes(live.counters.bytes(), headroom.free, is_wanted));
+        let mut history = live.history.lock();
+        history.write_tail();
+        history_bytes.store(history.bytes(), Ordering::Relaxed);
     }
 
     /// A small reserve must not be gone between two checks.
-    fn probe_every_bytes(&self) -> usize {
-        (self.shared.settings.reserve_bytes / 16).clamp(1 << 16, PROBE_EVERY_BYTES) as usize
+    fn probe_every_bytes(&self) -> u64 {
+        (self.shared.settings.reserve_bytes / 16).clamp(1 << 16, PROBE_EVERY_BYTES)
     }
 
     /// A store that refuses writes, or gets none, would not notice that a flush or a merge has failed.
     fn check_engine(&mut self) {
-        if !self.core.is_broken()
+        if !self.shared.core.is_broken()
             && let Some(engine) = &self.shared.on_disk
             && let Err(error) = engine.check()
         {
@@ -185,15 +214,15 @@ impl<C: Completion> Writer<C> {
                 info!(free, "the disk has space again");
             }
         }
-        let exhausted = self.core.is_broken() || (full && free < EXHAUSTED_BYTES);
+        let exhausted = self.shared.core.is_broken() || (full && free < EXHAUSTED_BYTES);
         self.shared.live.counters.exhausted.store(exhausted, Ordering::Relaxed);
         self.shared.live.counters.set_disk(self.disk_state());
     }
 
     fn reopen(&mut self) {
-        match self.core.try_reopen() {
+        match self.shared.core.try_reopen() {
             Ok(_) => {
-                let HighWater { epochs_end, lost, .. } = self.core.high_water();
+                let HighWater { epochs_end, lost, .. } = self.shared.core.high_water();
                 self.shared.update_high_water(|state| {
                     state.sync_failed = false;
                     state.epochs_end = epochs_end;

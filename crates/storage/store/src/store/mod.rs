@@ -3,9 +3,9 @@
 //!
 //! The threads:
 //!
-//! - One applies operations: it makes one batch of all that wait, and commits it.
+//! - One for each shard applies operations: it makes one batch of all that wait, and commits it.
 //! - One syncs the disk. Meanwhile more batches are applied, and the next sync covers them all. If the disk is fast
-//!   and every operation waits for it, the applying thread syncs by itself.
+//!   and every operation waits for it, the applying threads take turns to sync for all.
 //! - A few read, and more while reads wait for the disk. One more takes the reads that meet many deleted keys.
 //! - One compacts the files after many deletions, and when the disk is nearly full.
 //!
@@ -13,9 +13,9 @@
 //!
 //! - `ops` and `reads` are limited in number, and `ops` also in bytes. A full queue returns the completion with
 //!   [`Busy`].
-//! - The batches between the applying and the syncing thread are limited in bytes. Beyond that, the applying thread
+//! - The batches between the applying and the syncing thread are limited in bytes. Beyond that, an applying thread
 //!   waits for the disk, and `ops` fills up behind it. Their number has no limit, because reads wait for the applying
-//!   thread, and many small batches gather during a slow sync.
+//!   threads, and many small batches gather during a slow sync.
 
 mod compactor;
 mod deletions;
@@ -28,15 +28,16 @@ mod outcome;
 mod peak;
 mod read;
 mod reader;
+mod sync_turn;
 mod syncer;
 mod writer;
 
 use std::{
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
-    thread::JoinHandle,
+    thread::{JoinHandle, Thread},
     time::{Duration, Instant},
 };
 
@@ -52,7 +53,9 @@ pub use outcome::{Applied, Busy, Completion, HintEntry, Hinted, OpOutcome, Recor
 use parking_lot::{Condvar, Mutex};
 pub use read::Read;
 
+use self::{disk_health::DiskHealth, sync_turn::SyncTurn};
 use crate::{
+    Core,
     counters::Counters,
     directory::DataDir,
     error::StoreError,
@@ -67,8 +70,6 @@ use crate::{
 
 /// Behind so many requests, a prefetch would come too late.
 const PREFETCHES_MAX: usize = 256;
-/// The keys in one prefetch, while the data is in memory.
-const PREFETCHED_TOGETHER: usize = 64;
 
 /// When an operation counts as done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,9 +107,10 @@ pub struct Identity {
 
 /// What the threads share.
 struct Shared {
+    core: Core,
     live: Arc<Live>,
     settings: Settings,
-    incarnation: AtomicU64,
+    health: Mutex<DiskHealth>,
     /// Bytes of operations that wait.
     queued_bytes: AtomicUsize,
     /// Calls of `send` that may have read `closing` as false, and have not queued their message yet.
@@ -116,7 +118,7 @@ struct Shared {
     closing: AtomicBool,
     /// See [`Store::keep_history`].
     keeps_history: AtomicBool,
-    /// The applying thread updates this and the next two fields, so that a caller never waits for a lock.
+    /// The check of the disk updates this and the next two fields, so that a caller never waits for a lock.
     history_bytes: AtomicU64,
     are_merges_late: AtomicBool,
     are_flushes_late: AtomicBool,
@@ -125,7 +127,11 @@ struct Shared {
     /// The zero of the stopwatches' clock.
     opened_at: Instant,
     syncs: Mutex<Stopwatch>,
-    commits: Mutex<Stopwatch>,
+    /// One for each shard.
+    commits: Box<[Mutex<Stopwatch>]>,
+    sync_turn: SyncTurn,
+    /// The applying thread of each shard. It does not wait on its queue, so that the submitter chooses when to wake it.
+    applying: OnceLock<Box<[Thread]>>,
     /// The bytes of the batches that the syncing thread has not taken yet, and the signal that it has taken them.
     unsynced_bytes: Mutex<usize>,
     unsynced_taken: Condvar,
@@ -134,6 +140,12 @@ struct Shared {
     probe: Mutex<Box<dyn SpaceProbe>>,
     /// The engine, unless it is in memory.
     on_disk: Option<FjallEngine>,
+}
+
+impl Shared {
+    fn wake(&self, shard: usize) {
+        self.applying.get().expect("the store is open")[shard].unpark();
+    }
 }
 
 #[expect(clippy::large_enum_variant, reason = "almost every command is an operation")]
@@ -145,8 +157,8 @@ enum Command<C> {
 
 enum ReadRequest<C> {
     Read(Read, C),
-    /// Brings records into memory, for an operation that waits.
-    Prefetch(Vec<Bytes>),
+    /// Brings a record into memory, for an operation that waits.
+    Prefetch(Bytes),
     Probe(Probe),
     Close,
 }
@@ -157,13 +169,14 @@ type Probe = Arc<dyn Send + Sync>;
 /// A node's store. All methods take `&self`; share it in an `Arc`.
 pub struct Store<C: Completion> {
     shared: Arc<Shared>,
-    ops: Sender<Command<C>>,
+    /// One queue for each shard.
+    ops: Vec<Sender<Command<C>>>,
     reads: Sender<ReadRequest<C>>,
     threads: Mutex<Option<Threads>>,
 }
 
 struct Threads {
-    writer: JoinHandle<bool>,
+    writers: Vec<JoinHandle<()>>,
     syncer: JoinHandle<()>,
     readers: Vec<JoinHandle<()>>,
     long_reader: JoinHandle<()>,
@@ -179,12 +192,34 @@ impl<C: Completion> Store<C> {
     /// # Errors
     /// Returns the completion, and why the operation was not taken. Nothing was done.
     pub fn submit(&self, op: Op, completion: C) -> Result<(), (C, Busy)> {
+        let shard = op.shard(self.shards());
+        self.submit_quietly(op, completion).inspect(|()| self.shared.wake(shard))
+    }
+
+    /// The number of shards. [`Op::shard`] deals the operations out to them.
+    pub fn shards(&self) -> usize {
+        self.ops.len()
+    }
+
+    /// Wakes a shard's applying thread, if operations wait for it.
+    pub fn wake(&self, shard: usize) {
+        if !self.ops[shard].is_empty() {
+            self.shared.wake(shard);
+        }
+    }
+
+    /// As [`Store::submit`], but the operation may wait until [`Store::wake`] is called. So more can join its batch.
+    ///
+    /// # Errors
+    /// As for [`Store::submit`].
+    pub fn submit_quietly(&self, op: Op, completion: C) -> Result<(), (C, Busy)> {
         let bytes = op.bytes();
-        // The applying thread would wait for the disk once for each record, or search for it while processors idle.
-        if self.shared.live.engine.is_cold() || (self.shared.settings.has_many_processors() && !self.ops.is_empty()) {
+        // The applying thread would wait for the disk once for each record.
+        if self.shared.live.engine.is_cold() {
             self.prefetch(&op);
         }
-        self.send(&self.ops, Command::Op(op, completion), bytes).map_err(|(command, busy)| match command {
+        let queue = &self.ops[op.shard(self.shards())];
+        self.send(queue, Command::Op(op, completion), bytes).map_err(|(command, busy)| match command {
             Command::Op(_, completion) => (completion, busy),
             Command::Probe(_) | Command::Close => unreachable!("only operations are sent here"),
         })
@@ -193,20 +228,16 @@ impl<C: Completion> Store<C> {
     /// Asks the reading threads to bring the records of an operation into the cache, if they have time for that.
     fn prefetch(&self, op: &Op) {
         let engine = &self.shared.live.engine;
-        let mut storage_keys = Vec::new();
+        // A disk is faster with many reads at once, so each key may go to another thread.
         op.for_each_key_to_read(|storage_key| {
             // A storage key may come from a peer, and is checked only when the operation is applied.
-            if storage_key.len() <= ENCODED_BYTES_MAX && engine.cached(Space::Data, &storage_key).is_none() {
-                storage_keys.push(storage_key);
+            if storage_key.len() <= ENCODED_BYTES_MAX
+                && self.reads.len() < PREFETCHES_MAX
+                && engine.cached(Space::Data, &storage_key).is_none()
+            {
+                let _ = self.reads.try_send(ReadRequest::Prefetch(storage_key));
             }
         });
-        // A disk is faster with many reads at once, so each key may then go to another thread.
-        let keys_per_request = if engine.is_cold() { 1 } else { PREFETCHED_TOGETHER };
-        for chunk in storage_keys.chunks(keys_per_request) {
-            if self.reads.len() < PREFETCHES_MAX {
-                let _ = self.reads.try_send(ReadRequest::Prefetch(chunk.to_vec()));
-            }
-        }
     }
 
     /// Queues a request.
@@ -227,7 +258,10 @@ impl<C: Completion> Store<C> {
     /// # Errors
     /// A queue is full, or the store is closed.
     pub fn probe(&self, probe: Probe) -> Result<(), Busy> {
-        self.send(&self.ops, Command::Probe(probe.clone()), 0).map_err(|(_, busy)| busy)?;
+        for (shard, queue) in self.ops.iter().enumerate() {
+            self.send(queue, Command::Probe(probe.clone()), 0).map_err(|(_, busy)| busy)?;
+            self.shared.wake(shard);
+        }
         self.send(&self.reads, ReadRequest::Probe(probe), 0).map_err(|(_, busy)| busy)
     }
 
@@ -272,7 +306,7 @@ impl<C: Completion> Store<C> {
     /// # Errors
     /// The store is closed.
     pub fn snapshot(&self) -> Result<Box<dyn EngineReader>, StoreError> {
-        self.shared.live.engine.snapshot().map_err(|error| StoreError::running(&error))
+        self.shared.live.engine.snapshot(&[]).map_err(|error| StoreError::running(&error))
     }
 
     /// What the disk has of tables, by partition.
@@ -309,7 +343,7 @@ impl<C: Completion> Store<C> {
     pub fn disk_us(&self) -> u64 {
         let now = self.shared.now_us();
         let sync_us = self.shared.syncs.lock().present_us(now);
-        sync_us.max(self.shared.commits.lock().present_us(now))
+        self.shared.commits.iter().map(|commits| commits.lock().present_us(now)).fold(sync_us, u64::max)
     }
 
     /// Statistics of the record cache. Never waits.
@@ -336,7 +370,7 @@ impl<C: Completion> Store<C> {
     /// From the next batch on, mints dots under another incarnation. The node calls it when it finds that its disk is
     /// an old copy.
     pub fn set_incarnation(&self, incarnation: u64) {
-        self.shared.incarnation.store(incarnation, Ordering::Release);
+        self.shared.core.set_incarnation(incarnation);
     }
 
     /// Confirms that the node has reacted durably to [`Opened::lost_tail`](crate::Opened::lost_tail). The next opening
@@ -368,11 +402,15 @@ impl<C: Completion> Store<C> {
         for _ in &threads.readers {
             let _ = self.reads.send(ReadRequest::Close);
         }
-        let _ = self.ops.send(Command::Close);
+        for (shard, queue) in self.ops.iter().enumerate() {
+            let _ = queue.send(Command::Close);
+            self.shared.wake(shard);
+        }
         for reader in threads.readers.into_iter().chain([threads.long_reader]) {
             let _ = reader.join();
         }
-        let healthy = threads.writer.join().unwrap_or(false);
+        let panicked = threads.writers.into_iter().filter_map(|writer| writer.join().err()).count();
+        let healthy = panicked == 0 && !self.shared.core.is_broken();
         let _ = threads.syncer.join();
         open::finish(&self.shared, threads.directory.as_deref(), healthy);
     }

@@ -13,7 +13,7 @@ use crate::{
     tables::{TableOp, layout},
 };
 
-/// A change. All changes go through one thread, in the order in which they were submitted.
+/// A change. Those of one [shard](Op::shard) are applied in the order in which they were submitted.
 #[derive(Clone, Debug)]
 pub enum Op {
     /// This node coordinates a write (§4.4). It mints a dot, and the new value replaces what `context` covers.
@@ -163,6 +163,12 @@ const OVERHEAD_BYTES: usize = 64;
 const BOOK_KEEPING_VALUE_BYTES_MAX: usize = 64 << 10;
 
 impl Op {
+    /// Which of so many shards applies it. The partitions of tables are dealt out. All other operations go to the first
+    /// shard, because fences, hints and key epochs concern many partitions.
+    pub fn shard(&self, shards: usize) -> usize {
+        if let Op::Table(partition, _) = self { usize::from(*partition) % shards } else { 0 }
+    }
+
     /// Whether it may take a key epoch.
     pub(crate) fn mints(&self) -> bool {
         matches!(self, Op::Write { .. } | Op::Update { .. })
@@ -197,7 +203,9 @@ impl Op {
             Op::Table(partition, TableOp::Write { table, action, .. }) => {
                 action.reads(*table, |table, key| visit(layout::storage_key(*partition, table, key)));
             }
-            Op::Table(_, TableOp::Append { changes, .. }) if changes.len() <= APPEND_READS_MAX => {
+            Op::Table(_, TableOp::Append { changes, replaced, .. })
+                if replaced.0.is_empty() && changes.len() <= APPEND_READS_MAX =>
+            {
                 for change in changes {
                     visit(change.storage_key.clone());
                 }

@@ -20,7 +20,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{
     Completion, Durability, Identity, Shared, Store, Threads,
     compactor::Compactor,
-    disk_health::DiskHealth,
     headroom::book_keeping_bytes,
     merges::{DRAINING_THREADS, drain_levels},
     reader::{self, Reader},
@@ -28,7 +27,7 @@ use super::{
     writer::{HeldOps, Writer},
 };
 use crate::{
-    core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, check_shape},
+    core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, SHARDS_MAX, check_shape},
     directory::{DIRECTORY_FORMAT, DataDir, FORMAT_WITHOUT_LOG},
     error::StoreError,
     highwater::{HighWater, HighWaterFile},
@@ -61,7 +60,7 @@ pub struct Settings {
     /// The shape of the hash trees (§4.7), the same at all nodes. It must not be deeper than
     /// [`TREE_DEPTH_MAX`](crate::TREE_DEPTH_MAX). If it has changed, the store rebuilds its trees when it is opened.
     pub tree_shape: Shape,
-    /// How many operations may wait, and also how many requests.
+    /// How many operations may wait for a shard, and also how many requests.
     pub queue_ops: usize,
     /// How many bytes of operations may wait.
     pub queue_bytes: usize,
@@ -71,19 +70,12 @@ pub struct Settings {
     pub batch_bytes_max: usize,
     /// Threads that answer requests.
     pub read_threads: usize,
-    /// The processors that the node may use.
-    pub processors: usize,
+    /// Threads that apply operations, at most [`SHARDS_MAX`]. See [`Op::shard`](crate::Op::shard).
+    pub shards: usize,
     /// How many files the engine may have open, roughly.
     pub files_open_max: usize,
     /// A compaction begins when deletions have paused for this long.
     pub compaction_delay: Duration,
-}
-
-impl Settings {
-    /// Whether the applying thread is what limits the node. Other threads then read and sync for it.
-    pub(super) fn has_many_processors(&self) -> bool {
-        self.processors > 3
-    }
 }
 
 impl Default for Settings {
@@ -103,7 +95,7 @@ impl Default for Settings {
             batch_ops_max: 512,
             batch_bytes_max: 2 << 20,
             read_threads: 2,
-            processors: 2,
+            shards: 1,
             files_open_max: 512,
             compaction_delay: Duration::from_secs(5),
         }
@@ -120,6 +112,9 @@ impl Settings {
         }
         if self.batch_ops_max as u64 > crate::epochs::BLOCK {
             return Err(StoreError::Settings("batch_ops_max must not exceed 65536".into()));
+        }
+        if !(1..=SHARDS_MAX).contains(&self.shards) {
+            return Err(StoreError::Settings(format!("a store has 1 to {SHARDS_MAX} shards")));
         }
         check_shape(self.tree_shape)
     }
@@ -269,8 +264,8 @@ fn start<C: Completion>(
 
     let shared = Arc::new(Shared {
         live: core.live().clone(),
-        settings,
-        incarnation: AtomicU64::new(identity.incarnation),
+        core,
+        health: Mutex::default(),
         queued_bytes: AtomicUsize::new(0),
         submitting: AtomicUsize::new(0),
         closing: AtomicBool::new(false),
@@ -281,21 +276,25 @@ fn start<C: Completion>(
         sync_us: AtomicU64::new(0),
         opened_at: std::time::Instant::now(),
         syncs: Mutex::default(),
-        commits: Mutex::default(),
+        commits: (0..settings.shards).map(|_| Mutex::default()).collect(),
+        sync_turn: Default::default(),
+        applying: Default::default(),
         unsynced_bytes: Mutex::new(0),
         unsynced_taken: parking_lot::Condvar::new(),
         high_water,
         compaction: Default::default(),
         probe: Mutex::new(probe),
         on_disk: fjall_engine,
+        settings,
     });
-    let store = spawn(shared, directory, core).map_err(|error| StoreError::unusable(&location, &error))?;
+    let store = spawn(shared, directory).map_err(|error| StoreError::unusable(&location, &error))?;
     Ok((store, opened))
 }
 
 /// Starts all threads. `directory` is `None` for a store in memory.
-fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>, core: Core) -> io::Result<Store<C>> {
-    let (ops, ops_rx) = bounded(shared.settings.queue_ops);
+fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>) -> io::Result<Store<C>> {
+    let (ops, queues): (Vec<_>, Vec<_>) =
+        (0..shared.settings.shards).map(|_| bounded(shared.settings.queue_ops)).unzip();
     let (reads, reads_rx) = bounded(shared.settings.queue_ops);
     let (unsynced, unsynced_rx) = flume::unbounded();
     let named = |name: &str| std::thread::Builder::new().name(name.into());
@@ -303,15 +302,14 @@ fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>, co
     let on_disk = shared.on_disk.clone().zip(directory.clone());
     let compactor = on_disk.map(|(engine, directory)| Compactor::new(shared.clone(), engine, directory));
 
-    let writer = Writer {
-        shared: shared.clone(),
-        ops: ops_rx,
-        unsynced,
-        core,
-        health: DiskHealth::default(),
-        held: HeldOps::default(),
-    };
-    let writer = named("store-apply").spawn(move || writer.run())?;
+    let mut writers = Vec::new();
+    for (shard, queue) in queues.into_iter().enumerate() {
+        let writer =
+            Writer { shared: shared.clone(), shard, ops: queue, unsynced: unsynced.clone(), held: HeldOps::default() };
+        writers.push(named("store-apply").spawn(move || writer.run())?);
+    }
+    let applying = writers.iter().map(|writer| writer.thread().clone()).collect();
+    shared.applying.set(applying).expect("the threads are started once");
     let syncer = named("store-sync").spawn({
         let shared = shared.clone();
         move || syncer::run(shared, unsynced_rx)
@@ -338,12 +336,13 @@ fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>, co
             merging.push(named("store-drain").spawn(move || drain_levels(&shared, &engine))?);
         }
     }
-    let threads = Threads { writer, syncer, readers, long_reader, merging, directory };
+    let threads = Threads { writers, syncer, readers, long_reader, merging, directory };
     Ok(Store { shared, ops, reads, threads: Mutex::new(Some(threads)) })
 }
 
 /// Called when all threads have ended. Marks the end as clean if nothing has failed.
 pub(super) fn finish(shared: &Shared, directory: Option<&DataDir>, healthy: bool) {
+    shared.live.history.lock().write_tail();
     let commit = shared.live.counters.commits();
     let clean = healthy && shared.live.engine.sync().is_ok();
     if clean {

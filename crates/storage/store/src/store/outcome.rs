@@ -145,7 +145,7 @@ pub enum OpOutcome {
 /// allocation or a virtual call.
 ///
 /// The store calls it on its own threads, so it must not block: let it send to a channel, or wake a task.
-pub trait Completion: Send + 'static {
+pub trait Completion: Sized + Send + 'static {
     /// A write or a merge is about to make a state of this size. Returns whether the caller has memory for it.
     /// Otherwise the operation fails with [`StoreError::NoMemory`].
     fn reserve(&mut self, bytes: usize) -> bool {
@@ -159,13 +159,20 @@ pub trait Completion: Send + 'static {
         let _ = applied;
     }
 
-    /// The same for an [`Op::Table`](super::Op::Table). The calls come in the order of the operations.
-    fn table_applied(&mut self, outcome: &TableOutcome) {
-        let _ = outcome;
+    /// The same for all operations of a batch that wait for a sync. The calls of one shard come in its order.
+    fn all_applied(ops: &[(Self, OpOutcome)]) {
+        let _ = ops;
     }
 
     /// The operation is over. Called exactly once.
     fn done(self, result: Result<OpOutcome, StoreError>);
+
+    /// The same for all operations of a batch, with the result of their sync.
+    fn all_done(ops: Vec<(Self, OpOutcome)>, synced: &Result<(), StoreError>) {
+        for (completion, outcome) in ops {
+            completion.done(synced.clone().map(|()| outcome));
+        }
+    }
 }
 
 /// Why the store did not take an operation. Nothing was done: try again later, or ask another node.

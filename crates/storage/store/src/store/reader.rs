@@ -84,11 +84,7 @@ impl<C: Completion> Reader<C> {
                     }
                 }
             },
-            ReadRequest::Prefetch(storage_keys) => {
-                for storage_key in &storage_keys {
-                    shared.live.engine.read_ahead(storage_key);
-                }
-            }
+            ReadRequest::Prefetch(storage_key) => shared.live.engine.read_ahead(&storage_key),
             ReadRequest::Probe(probe) => drop(probe),
             ReadRequest::Close => return false,
         }

@@ -1,7 +1,7 @@
 //! The syncing thread: one `fdatasync` for all batches that were committed before it began. It is used if the disk is
 //! slow, or if not every operation waits for a sync.
 //!
-//! While it waits for the disk, the applying thread commits more batches, and the next sync covers all of them. So the
+//! While it waits for the disk, the applying threads commit more batches, and the next sync covers all of them. So the
 //! number of syncs depends on the disk's speed, not on the number of writes.
 
 use std::{
@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use dynamo_engine::EngineError;
 use flume::{Receiver, RecvTimeoutError};
 use parking_lot::Mutex;
 use tracing::error;
@@ -17,7 +18,25 @@ use super::{Completion, OpOutcome, Shared};
 use crate::{error::StoreError, highwater::HighWater, stopwatch::Stopwatch};
 
 /// The operations of one batch that wait to become durable.
-pub(super) type Unsynced<C> = Vec<(C, OpOutcome)>;
+pub(super) struct Unsynced<C> {
+    pub ops: Vec<(C, OpOutcome)>,
+    /// A commit that is not older than the batch.
+    pub commit: u64,
+    /// [`Live::reopenings`](crate::live::Live::reopenings) before the batch.
+    pub reopenings: u64,
+}
+
+impl<C: Completion> Unsynced<C> {
+    /// Completes the operations with the result of a sync that covers their commit.
+    pub fn complete(self, shared: &Shared, synced: &Result<(), StoreError>) {
+        let result = if shared.live.reopenings.load(Ordering::SeqCst) == self.reopenings {
+            synced.clone()
+        } else {
+            Err(StoreError::in_doubt(&EngineError::Broken))
+        };
+        C::all_done(self.ops, &result);
+    }
+}
 
 /// What an operation that waits for a sync counts for, besides the bytes of its batch.
 const OPERATION_BYTES: usize = 1 << 10;
@@ -28,14 +47,15 @@ pub(super) fn run<C: Completion>(shared: Arc<Shared>, batches: Receiver<Unsynced
     loop {
         let received = batches.recv_deadline(last_round + interval);
         let ended = matches!(received, Err(RecvTimeoutError::Disconnected));
-        let mut waiting = received.unwrap_or_default();
+        let mut waiting = Vec::from_iter(received);
         shared.make_room_for_batches();
-        while let Ok(more) = batches.try_recv() {
-            waiting.extend(more);
-        }
+        waiting.extend(batches.try_iter());
         let has_unsynced_commits = shared.live.counters.commits() > shared.live.counters.synced();
         if !waiting.is_empty() || has_unsynced_commits {
-            sync_all(&shared, waiting);
+            let synced = sync(&shared);
+            for batch in waiting {
+                batch.complete(&shared, &synced);
+            }
         }
         last_round = Instant::now();
         if ended {
@@ -44,15 +64,7 @@ pub(super) fn run<C: Completion>(shared: Arc<Shared>, batches: Receiver<Unsynced
     }
 }
 
-/// Syncs, and completes the operations that wait for it.
-pub(super) fn sync_all<C: Completion>(shared: &Shared, waiting: Unsynced<C>) {
-    let result = sync(shared);
-    for (completion, outcome) in waiting {
-        completion.done(result.clone().map(|()| outcome));
-    }
-}
-
-fn sync(shared: &Shared) -> Result<(), StoreError> {
+pub(super) fn sync(shared: &Shared) -> Result<(), StoreError> {
     let began = Instant::now();
     match shared.time(&shared.syncs, || shared.live.sync()) {
         Ok(commit) => {
@@ -61,8 +73,8 @@ fn sync(shared: &Shared) -> Result<(), StoreError> {
             Ok(())
         }
         Err(error) => {
-            // The next commit finds the engine broken, too, and the applying thread then reopens it.
-            if !matches!(error, dynamo_engine::EngineError::Broken) {
+            // The next commit finds the engine broken, too, and its thread then reopens it.
+            if !matches!(error, EngineError::Broken) {
                 error!(
                     %error,
                     "the disk could not be synced: this node has not acknowledged the writes that waited for it, and \
@@ -98,7 +110,7 @@ impl Shared {
     /// The syncing thread is about to take all batches.
     fn make_room_for_batches(&self) {
         *self.unsynced_bytes.lock() = 0;
-        self.unsynced_taken.notify_one();
+        self.unsynced_taken.notify_all();
     }
 
     /// How long a sync took recently, microseconds.

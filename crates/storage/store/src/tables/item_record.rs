@@ -39,8 +39,8 @@ impl ItemRecord {
     }
 
     /// Returns a copy of the storage key, and the bytes to store under it.
-    pub fn encode_with_key(&self, storage_key: &[u8]) -> (Bytes, Bytes) {
-        Head { own_epoch: None, digest: self.digest }.encode_record(storage_key, &self.body)
+    pub fn encode_with_key(storage_key: &[u8], body: &[u8], digest: u64) -> (Bytes, Bytes) {
+        Head { own_epoch: None, digest }.encode_record(storage_key, body)
     }
 
     /// The form that a [`Change`](super::Change) carries.

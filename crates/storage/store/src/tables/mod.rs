@@ -11,6 +11,7 @@
 //! | `state` | each partition's log positions and counts |
 //! | `query` | the reads of clients |
 //! | `compare`, `scrub` | the reads of the protocol |
+//! | `replaced` | what a leader tells its followers about the old records of a write |
 //! | `quarantine` | the items that a replica had to give up |
 //! | `undo` | the records from before a catch-up |
 //! | `history` | the keys of the latest changes |
@@ -23,6 +24,7 @@ mod item_record;
 pub(crate) mod layout;
 pub(crate) mod quarantine;
 mod query;
+mod replaced;
 mod scrub;
 pub(crate) mod state;
 pub(crate) mod undo;
@@ -38,6 +40,8 @@ pub use history::{HistoryCursor, HistoryFiles, HistoryInMemory, HistoryPage, Tra
 pub(crate) use item_record::ItemRecord;
 pub use layout::key_at;
 pub use quarantine::QuarantinedItem;
+pub(crate) use replaced::OldRecord;
+pub use replaced::Replaced;
 pub use state::ReplicaState;
 
 use crate::{Room, StoreError, live::Live};
@@ -94,6 +98,8 @@ pub enum TableOp {
         position: LogPosition,
         /// What it changed.
         changes: Vec<Change>,
+        /// What it replaced at the leader.
+        replaced: Replaced,
         /// As in [`TableOp::Copy`].
         quarantine: bool,
         /// As in [`TableOp::Copy`].
@@ -256,6 +262,8 @@ pub enum Detail {
         result: Result<Response, Error>,
         /// What a write has changed. If there is nothing, it took no log position.
         changes: Vec<Change>,
+        /// What these changes have replaced.
+        replaced: Replaced,
     },
     /// The partitions that are complete, and have no item, lock or drop marker of the table, in ascending order. Each
     /// has the log position of its last write. A later write may have begun to change the counts.
@@ -306,6 +314,13 @@ pub enum Detail {
         /// Whether there are more.
         left: bool,
     },
+}
+
+impl Detail {
+    /// A request that has changed nothing.
+    fn unchanged(result: Result<Response, Error>) -> Detail {
+        Detail::Served { result, changes: Vec::new(), replaced: Replaced::default() }
+    }
 }
 
 impl Change {
@@ -433,7 +448,7 @@ pub(crate) fn outcome(
         Err(Failure::Store(error)) => return Err(error),
         Err(Failure::OutOfOrder) => Detail::OutOfOrder,
         Err(Failure::Damaged(storage_key)) => Detail::Damaged(compare::found_damage(live, &storage_key)),
-        Err(Failure::Refused(error)) => Detail::Served { result: Err(error), changes: Vec::new() },
+        Err(Failure::Refused(error)) => Detail::unchanged(Err(error)),
     };
     Ok(TableOutcome { state: live.tables.state(partition), detail })
 }
@@ -490,5 +505,5 @@ pub(crate) fn serve_from_memory(
 /// The drop marker is checked after the read, because a purge may have begun meanwhile.
 fn served(live: &Live, request: &Request, response: Result<Response, Failure>) -> Result<Detail, Failure> {
     live.tables.check_not_dropped(request.partition, request.table)?;
-    Ok(Detail::Served { result: Ok(response?), changes: Vec::new() })
+    Ok(Detail::unchanged(Ok(response?)))
 }

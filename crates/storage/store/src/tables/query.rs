@@ -18,7 +18,7 @@ pub(super) fn serve(engine: &dyn EngineReader, live: &Live, request: &Request) -
             let collection = layout::in_collection(partition, table, &query.partition_key, &[]);
             match query.index {
                 // From a snapshot, so that an item whose index key changes meanwhile is found exactly once.
-                Some(index) => by_index(&*live.engine.snapshot()?, &collection, index, query),
+                Some(index) => by_index(&*snapshot(live, partition)?, &collection, index, query),
                 None => {
                     let (limit, bytes_max) = bounds(query.size);
                     items_of(QueryRange::new(Space::Data, collection, query).next_page(engine, limit, bytes_max)?)
@@ -51,7 +51,7 @@ pub(super) fn serve_unless_locked(
     let Some(action) = action_on_locks else { return serve(engine, live, request) };
 
     // Both reads use one snapshot. The cache of records may still have an item whose lock has just left the engine.
-    let view = &*live.engine.snapshot()?;
+    let view = &*snapshot(live, request.partition)?;
     let locks_request = Request { table: request.table.locks(), action, ..*request };
     if let Response::Page { items, end } = serve(view, live, &locks_request)? {
         let mut locks = Vec::new();
@@ -67,6 +67,10 @@ pub(super) fn serve_unless_locked(
         }
     }
     serve(view, live, request)
+}
+
+fn snapshot(live: &Live, partition: u16) -> Result<Box<dyn EngineReader>, Failure> {
+    Ok(live.engine.snapshot(&layout::partition_prefix(partition))?)
 }
 
 /// The most items and bytes in a page.

@@ -4,10 +4,7 @@
 //! learns a log position that covers them all. If the commit fails, the engine is reopened, and the state is loaded
 //! again.
 
-use std::{
-    collections::BTreeMap,
-    sync::atomic::{AtomicU64, Ordering},
-};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dynamo_engine::{EngineError, EngineReader, Scan, Space};
@@ -64,28 +61,18 @@ pub(crate) struct PartitionTables {
     pub state: ReplicaState,
     /// Only tables with items.
     pub counts: BTreeMap<TableId, Count>,
-    /// The last [batch](TableStates::batch) that has ended all locks of a table.
-    pub unlocked_in: Option<u64>,
+    /// Whether a batch that readers can't see yet has ended all locks of a table. They still have to look for these.
+    pub is_unlocking: bool,
     pub turns: WriteTurns,
 }
 
 pub(crate) struct TableStates {
     by_partition: PerPartition<Mutex<PartitionTables>>,
-    committed_batches: AtomicU64,
 }
 
 impl TableStates {
     pub fn new() -> TableStates {
-        TableStates { by_partition: PerPartition::new(), committed_batches: AtomicU64::new(0) }
-    }
-
-    /// The number of the batch that readers can't see yet.
-    pub fn batch(&self) -> u64 {
-        self.committed_batches.load(Ordering::Acquire)
-    }
-
-    pub fn on_committed(&self) {
-        self.committed_batches.fetch_add(1, Ordering::AcqRel);
+        TableStates { by_partition: PerPartition::new() }
     }
 
     /// Whether a read has to look for locks. The counts lose a lock before a reader can see the unlocked item.
@@ -94,7 +81,7 @@ impl TableStates {
             return false;
         }
         let tables = self.lock(request.partition);
-        tables.counts.contains_key(&request.table.locks()) || tables.unlocked_in == Some(self.batch())
+        tables.counts.contains_key(&request.table.locks()) || tables.is_unlocking
     }
 
     /// Never hold the lock during I/O.
@@ -179,9 +166,9 @@ pub(crate) fn state_entry(partition: u16, state: &ReplicaState) -> (Bytes, Optio
 }
 
 /// The same for a table's count. That of an empty table is removed.
-pub(crate) fn count_entry(partition: u16, table: TableId, count: Count) -> (Bytes, Option<Bytes>) {
+pub(crate) fn count_entry(partition: u16, table: TableId, count: Option<&Count>) -> (Bytes, Option<Bytes>) {
     let key = [PREFIX, &partition.to_be_bytes(), &table.0.to_be_bytes()].concat();
-    (key.into(), (count.items > 0).then(|| with_check(&count)))
+    (key.into(), count.map(with_check))
 }
 
 /// Encodes a value, and appends its checksum.

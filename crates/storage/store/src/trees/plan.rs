@@ -49,6 +49,11 @@ impl PlannedLeaves {
         PlannedLeaf { before, ..*planned }
     }
 
+    /// The sum of the leaf with this [`tree_hash`](crate::tree_hash), after the changes so far.
+    pub fn sum(&mut self, trees: &Trees, partition: Partition, hash: u64) -> u64 {
+        self.touch(trees, partition, trees.shape().leaf_of(hash)).after
+    }
+
     /// Sets the sum of a leaf that was summed up again.
     pub fn set(&mut self, trees: &Trees, partition: Partition, leaf: u32, sum: u64) {
         self.touch(trees, partition, leaf).after = sum;

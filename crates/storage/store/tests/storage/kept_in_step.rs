@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use dynamo_engine::{
-    Batch, Engine, EngineError, EngineReader, EngineStats, FjallEngine, FjallSettings, MemoryEngine, Page, Scan, Space,
+    Batch, Engine, EngineError, EngineReader, EngineStats, FjallEngine, FjallSettings, InOrder, MemoryEngine, Page,
+    Scan, Space,
 };
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::{NodeId, Partition};
@@ -353,17 +354,20 @@ impl EngineReader for Uncertain {
 }
 
 impl Engine for Uncertain {
-    fn commit(&self, batch: Batch) -> Result<(), EngineError> {
-        self.inner.commit(batch)?;
-        if self.left.fetch_sub(1, Ordering::Relaxed) == 1 { Err(EngineError::Broken) } else { Ok(()) }
+    fn commit_in_order(&self, mut batch: Batch, in_order: &mut dyn InOrder) -> Result<(), EngineError> {
+        if self.left.fetch_sub(1, Ordering::Relaxed) != 1 {
+            return self.inner.commit_in_order(batch, in_order);
+        }
+        in_order.complete(&mut batch);
+        self.inner.commit(batch).and(Err(EngineError::Broken))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
         self.inner.sync()
     }
 
-    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
-        self.inner.snapshot()
+    fn snapshot(&self, prefix: &[u8]) -> Result<Box<dyn EngineReader>, EngineError> {
+        self.inner.snapshot(prefix)
     }
 
     fn reopen(&self) -> Result<(), EngineError> {

@@ -1,71 +1,19 @@
 //! Deleting a whole range, step by step, takes linear work and leaves nothing behind.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex},
-};
+use std::sync::Arc;
 
-use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, EngineError, EngineReader, EngineStats, MemoryEngine, Page, Scan, Space};
 use dynamo_item::{Action, Ballot, Condition, Key, Mutation, Response, TableId};
-use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
 use dynamo_store::{
-    Core, CoreSettings, LEAF_NOTES, Op, OpOutcome, OpenFacts, RecordKey,
+    Core, Op, OpOutcome, RecordKey,
     tables::{Detail, TableOp},
 };
 
-use crate::support::{ME, fence, put};
+use crate::support::{counting::Counting, fence, open_core, put};
 
 const RECORDS: u16 = 5_000;
 const BALLOT: Ballot = Ballot { epoch: 1, number: 1 };
 const TABLE: TableId = TableId(7);
-
-/// Counts the deleted records that scans pass over. The engine on disk has to read a marker for each of them.
-#[derive(Default)]
-struct Counting {
-    engine: MemoryEngine,
-    deleted: Mutex<BTreeSet<Bytes>>,
-    passed: Mutex<usize>,
-}
-
-impl EngineReader for Counting {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.engine.get(space, key)
-    }
-
-    fn scan(&self, scan: Scan<'_>) -> Result<Page, EngineError> {
-        let is_ahead = |key: &&Bytes| key.starts_with(scan.prefix) && scan.after.is_none_or(|after| key[..] > *after);
-        *self.passed.lock().unwrap() += self.deleted.lock().unwrap().iter().filter(is_ahead).count();
-        self.engine.scan(scan)
-    }
-}
-
-impl Engine for Counting {
-    fn commit(&self, batch: Batch) -> Result<(), EngineError> {
-        let deletions = batch.changes().iter().filter(|change| change.space == Space::Data && change.value.is_none());
-        self.deleted.lock().unwrap().extend(deletions.map(|change| change.key.clone()));
-        self.engine.commit(batch)
-    }
-
-    fn sync(&self) -> Result<(), EngineError> {
-        self.engine.sync()
-    }
-
-    fn snapshot(&self) -> Result<Box<dyn EngineReader>, EngineError> {
-        self.engine.snapshot()
-    }
-
-    fn reopen(&self) -> Result<(), EngineError> {
-        self.engine.reopen()
-    }
-
-    fn stats(&self) -> EngineStats {
-        self.engine.stats()
-    }
-
-    fn close(&self) {}
-}
 
 fn item(number: u16) -> Op {
     item_of(TABLE, number)
@@ -94,10 +42,7 @@ fn record(number: u16) -> Op {
 
 fn filled(write: fn(u16) -> Op) -> (Arc<Counting>, Core) {
     let engine = Arc::new(Counting::default());
-    let tree_shape = Shape::default();
-    let settings =
-        CoreSettings { identity: ME, hints_bytes_max: 0, siblings_max: 1, tree_shape, leaf_notes: LEAF_NOTES };
-    let (mut core, _) = Core::open(engine.clone(), settings, OpenFacts::NoFile).unwrap();
+    let mut core = open_core(engine.clone());
     let lead = [TableOp::Promise(BALLOT), TableOp::Lead { ballot: BALLOT, incarnation: 1 }].map(|op| Op::Table(0, op));
     core.apply(lead.into_iter().chain((0..RECORDS).map(write)).chain([fence(&[Partition(0)], 1)]).collect());
     assert_eq!(core.counters().keys(), u64::from(RECORDS));
@@ -161,9 +106,9 @@ fn a_follower_deletes_what_its_leader_purges_also_if_that_has_changed_in_the_sam
     let TableOp::Write { action: Action::Write { mutation, .. }, .. } = &mut deletion else { unreachable!() };
     *mutation = Mutation::Delete(Condition::Always);
     let Ok(OpOutcome::Table(purged)) = leader.apply(vec![purge()]).remove(0) else { panic!() };
-    let Detail::Served { changes, .. } = purged.detail else { panic!() };
+    let Detail::Served { changes, replaced, .. } = purged.detail else { panic!() };
     let position = BALLOT.at(u64::from(RECORDS) + 2);
-    let append = TableOp::Append { position, changes, quarantine: false, undo: false };
+    let append = TableOp::Append { position, changes, replaced, quarantine: false, undo: false };
     follower.apply(vec![Op::Table(0, deletion), Op::Table(0, append)]);
     assert_eq!([leader.counters().keys(), follower.counters().keys()], [u64::from(RECORDS) - 256; 2]);
 }

@@ -3,47 +3,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use dynamo_engine::{Batch, Engine, EngineReader, MemoryEngine, Scan, Space};
+use dynamo_engine::{Batch, Engine, MemoryEngine, Space};
 use dynamo_item::{
-    Action, Ballot, Condition, Decision, Error, Evaluated, IndexKey, Item, Key, Mutation, PageSize, PartitionRun,
-    Query, Request, Response, TableId,
+    Action, Ballot, Condition, Error, Item, Key, Mutation, PageSize, PartitionRun, Query, Request, Response, TableId,
 };
 use dynamo_store::{
     Durability, Op, OpOutcome, Read, Settings, Store,
-    tables::{Change, Chunk, Detail, TableOp, TableOutcome, TableRead},
+    tables::{Change, Chunk, Detail, Replaced, TableOp, TableOutcome, TableRead},
 };
 use dynamo_test_long::long;
 use dynamo_version::SiblingSet;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-use crate::support::{Notifier, end_of, in_memory, on_both, open, run, small, submit};
+use crate::support::{
+    Notifier, end_of, in_memory, on_both, open, run, small, submit,
+    tables::{FIRST, TABLE, evaluate, key, stored, write},
+};
 
 const PARTITION: u16 = 3;
-const TABLE: TableId = TableId(7);
-const FIRST: Ballot = Ballot { epoch: 1, number: 1 };
 const SECOND: Ballot = Ballot { epoch: 1, number: 2 };
-
-/// The program is the new value, and the item's key in index 0.
-fn evaluate(program: &Bytes, _: Option<&Item>) -> Evaluated {
-    let index_keys = vec![IndexKey { index: 0, order: program.clone() }];
-    Evaluated { decision: Decision::Put { value: program.clone(), index_keys }, response: Bytes::new() }
-}
-
-fn key(partition_key: &[u8], sort_key: &[u8]) -> Key {
-    Key { partition_key: Bytes::copy_from_slice(partition_key), sort_key: Bytes::copy_from_slice(sort_key) }
-}
-
-fn write(table: TableId, key: Key, value: Option<&[u8]>) -> TableOp {
-    let mutation = value.map_or(Mutation::Delete(Condition::Always), |value| Mutation::Program(value.to_vec().into()));
-    TableOp::Write {
-        ballot: FIRST,
-        table,
-        action: Action::Write { key, mutation },
-        evaluate,
-        uses_reserve: false,
-        clock: Default::default(),
-    }
-}
 
 fn apply(store: &Store<Notifier>, op: TableOp) -> TableOutcome {
     let Ok(OpOutcome::Table(outcome)) = run(store, Op::Table(PARTITION, op)) else { panic!("not applied") };
@@ -76,12 +54,6 @@ fn memory() -> (MemoryEngine, Store<Notifier>) {
     let engine = MemoryEngine::new();
     let (store, _) = in_memory(&engine, small());
     (engine, store)
-}
-
-fn stored(engine: &MemoryEngine, space: Space) -> Vec<(Bytes, Bytes)> {
-    let limit = usize::MAX;
-    let bytes_max = usize::MAX;
-    engine.scan(Scan { space, prefix: &[], after: None, until: None, limit, bytes_max }).unwrap().entries
 }
 
 fn changes(outcome: TableOutcome) -> Vec<Change> {
@@ -144,6 +116,7 @@ fn a_follower_takes_writes_only_in_order_and_is_complete_only_without_a_gap() {
             TableOp::Append {
                 position: FIRST.at(n as u64),
                 changes: made[n - 1].clone(),
+                replaced: Replaced::default(),
                 quarantine: false,
                 undo: true,
             },
@@ -321,7 +294,13 @@ fn an_item_with_an_unknown_part_is_stored_but_not_served() {
         &follower,
         [
             TableOp::Follow(FIRST.at(0)),
-            TableOp::Append { position: FIRST.at(1), changes, quarantine: false, undo: true },
+            TableOp::Append {
+                position: FIRST.at(1),
+                changes,
+                replaced: Replaced::default(),
+                quarantine: false,
+                undo: true,
+            },
         ],
     );
     assert_eq!(serve(&follower, TABLE, Action::Get(key(b"k", b""))), Err(Error::NewerFormat));

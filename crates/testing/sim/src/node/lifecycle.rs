@@ -256,7 +256,7 @@ impl stop::Host for LifecycleHost<'_> {
     }
 
     fn transferable_partitions(&self) -> usize {
-        self.node.tables.machine().summary().transferable
+        self.node.tables.driver().summary().transferable
     }
 
     fn requests_in_flight(&self) -> usize {

@@ -216,7 +216,7 @@ impl Host for MembershipHost<'_> {
     }
 
     fn are_flushes_late(&self) -> bool {
-        self.node.store.buffers().are_flushes_late()
+        self.node.store.disk().are_flushes_late()
     }
 
     fn load(&self) -> Load {

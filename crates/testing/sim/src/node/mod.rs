@@ -311,7 +311,7 @@ impl Node {
             NodeEvent::Listener(event) => self.on_listener(*event, kernel),
             NodeEvent::Lifecycle => self.advance_lifecycle(kernel),
             NodeEvent::Poll => self.poll_links_and_disk(kernel),
-            NodeEvent::Apply => self.apply(kernel),
+            NodeEvent::Apply(shard) => self.apply(shard, kernel),
             NodeEvent::Synced => self.synced(kernel),
             NodeEvent::Flushed => self.flushed(kernel),
             NodeEvent::Read { done, result } => self.done(done, *result, kernel),
@@ -344,9 +344,9 @@ impl Node {
     /// Gives an operation to the store, which applies it together with others that wait.
     fn submit(&mut self, mut op: Op, done: Done, kernel: &mut Kernel) {
         self.tamper_with_op(&mut op, &done, kernel);
-        if self.store.submit(op, done) {
+        if let Some(shard) = self.store.submit(op, done) {
             let after = APPLY_US * self.slow_disk + kernel.backlog_us(self.me);
-            kernel.node_after(after, self.me, self.boot, NodeEvent::Apply);
+            kernel.node_after(after, self.me, self.boot, NodeEvent::Apply(shard));
         }
     }
 
@@ -369,22 +369,29 @@ impl Node {
         self.disk_rng.between(READ_MIN_US, READ_MAX_US) * self.slow_disk + kernel.backlog_us(self.me)
     }
 
-    fn apply(&mut self, kernel: &mut Kernel) {
-        let events = self.store.apply(kernel);
+    fn apply(&mut self, shard: usize, kernel: &mut Kernel) {
+        let events = self.store.apply(shard, kernel);
         self.audit_accounts(kernel);
         self.on_store_events(events, kernel);
-        if self.store.wants_sync() {
-            self.begin_sync(kernel);
-        }
-        if self.store.buffers().begin_flush() {
+        self.flush_and_sync(kernel);
+    }
+
+    /// Begins the flush and the sync that are due.
+    fn flush_and_sync(&mut self, kernel: &mut Kernel) {
+        if self.store.disk().begin_flush() {
             let after = FLUSH_SYNCS * self.sync_time(kernel);
             kernel.node_after(after, self.me, self.boot, NodeEvent::Flushed);
+        }
+        if self.store.wants_sync() {
+            self.begin_sync(kernel);
         }
     }
 
     fn flushed(&mut self, kernel: &mut Kernel) {
-        self.store.buffers().end_flush();
-        self.apply(kernel);
+        self.store.disk().end_flush();
+        for shard in 0..self.store.shards() {
+            self.apply(shard, kernel);
+        }
     }
 
     /// Draws the duration of a sync.
@@ -395,7 +402,7 @@ impl Node {
     fn begin_sync(&mut self, kernel: &mut Kernel) {
         if self.store.begin_sync() {
             // It also waits for a sync of the flush.
-            let syncs = if self.store.buffers().is_flushing() { 2 } else { 1 };
+            let syncs = if self.store.disk().is_flushing() { 2 } else { 1 };
             let after = syncs * self.sync_time(kernel);
             self.syncs.start(kernel.clock_us());
             kernel.node_after(after, self.me, self.boot, NodeEvent::Synced);
@@ -406,9 +413,7 @@ impl Node {
         self.syncs.stop(kernel.clock_us());
         let events = self.store.synced();
         self.on_store_events(events, kernel);
-        if self.store.wants_sync() {
-            self.begin_sync(kernel);
-        }
+        self.flush_and_sync(kernel);
     }
 
     fn on_store_events(&mut self, events: Vec<StoreEvent>, kernel: &mut Kernel) {
@@ -484,7 +489,7 @@ fn begins_incarnation(identity: &mut Identity, opened: &Opened, store: &mut Stor
 /// What the checks of a run read from outside.
 impl Node {
     pub fn requests_in_flight(&self) -> usize {
-        self.requests.len() + self.tables.machine().in_flight()
+        self.requests.len() + self.tables.driver().in_flight()
     }
 
     pub fn hints_held(&self) -> u64 {
@@ -493,6 +498,10 @@ impl Node {
 
     pub fn hints_sent(&self) -> usize {
         self.requests.hints_sent()
+    }
+
+    pub fn root_of(&self, tree: dynamo_ring::Partition) -> u64 {
+        self.store.with_tree(tree, dynamo_merkle::Tree::root)
     }
 
     pub fn store_waits(&self) -> usize {
@@ -563,19 +572,19 @@ impl Node {
 
     /// How many partitions the node is being filled with.
     pub fn partitions_to_fill(&self) -> usize {
-        let lagging = self.tables.machine().summary().lagging;
+        let lagging = self.tables.driver().summary().lagging;
         self.maintenance.machine().refilling().max(lagging)
     }
 
     /// The partitions for whose tables this replica knows no leader.
     pub fn leaderless(&self) -> usize {
-        self.tables.machine().summary().leaderless
+        self.tables.driver().summary().leaderless
     }
 
     /// In how many partitions the node takes a disk for full or failing. Tables learn that from their own pings, which
     /// may come later than gossip.
     pub fn short_of_disks(&self) -> usize {
-        self.tables.machine().summary().short_of_disks
+        self.tables.driver().summary().short_of_disks
     }
 
     pub fn buckets_digest(&self) -> u64 {

@@ -1,7 +1,7 @@
 //! A node's store without threads. It drives `dynamo_store::Core` over a simulated disk, as
 //! `store/src/store/{open,writer,syncer}.rs` do with threads.
 //!
-//! Operations that wait are applied as one batch and committed. Those that must be durable wait for a sync, which
+//! Operations that wait for one shard are applied as one batch and committed. Those that must be durable wait for a sync, which
 //! covers what was committed before it began.
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -19,11 +19,9 @@ use dynamo_store::{
 };
 use dynamo_table_replication::driver::is_needed_when_applied;
 use dynamo_version::SiblingSet;
-use parking_lot::MappedMutexGuard;
 
 use super::Done;
 use crate::{
-    buffers::Buffers,
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
@@ -76,6 +74,14 @@ struct OpenSync {
     commit: u64,
 }
 
+/// The operations that wait for one shard.
+#[derive(Default)]
+struct ShardQueue {
+    ops: Vec<(Op, Done)>,
+    /// Whether a call of `apply` is scheduled.
+    is_due: bool,
+}
+
 /// The store of one node. An operation passes through `waiting`, and if it must be durable through `unsynced` and
 /// `syncing`.
 pub struct Store {
@@ -84,9 +90,7 @@ pub struct Store {
     durability: DurabilityPlan,
     known_bad: Option<KnownBad>,
     high_water: HighWater,
-    waiting: Vec<(Op, Done)>,
-    /// Whether a call of `apply` is scheduled.
-    applying: bool,
+    waiting: Vec<ShardQueue>,
     /// The operations that are committed, and wait for the next sync.
     unsynced: Vec<(Done, OpOutcome)>,
     syncing: Option<OpenSync>,
@@ -114,7 +118,6 @@ impl Store {
             tree_shape: TREE_SHAPE,
             leaf_notes: LEAF_NOTES,
         };
-        *disk.buffers() = Buffers::new(plan.cluster.buffer_bytes as usize);
         let facts = found.map_or(OpenFacts::Missing, OpenFacts::Found);
         let (mut core, opened) = Core::open(disk.clone(), settings, facts)?;
         core.keep_history_in(disk.history.clone());
@@ -127,14 +130,15 @@ impl Store {
         if opened.lost_tail {
             cover!("store.lost_tail");
         }
+        let start = usize::from(me) + kernel.boots[usize::from(me)] as usize;
+        let shards = 1 + start % (1 + usize::from(plan.cluster.more_shards));
         let store = Self {
             disk,
             high_water: core.high_water(),
             core,
             durability: plan.cluster.durability,
             known_bad: kernel.known_bad,
-            waiting: Vec::new(),
-            applying: false,
+            waiting: (0..shards).map(|_| ShardQueue::default()).collect(),
             unsynced: Vec::new(),
             syncing: None,
             hint_commit: 0,
@@ -161,20 +165,26 @@ impl Store {
         self.high_water.commit
     }
 
-    /// Takes an operation. Returns true if the caller has to schedule `apply`.
-    pub fn submit(&mut self, op: Op, done: Done) -> bool {
-        self.waiting.push((op, done));
-        !std::mem::replace(&mut self.applying, true)
+    pub fn shards(&self) -> usize {
+        self.waiting.len()
     }
 
-    /// Applies the operations that wait, unless they have to wait for a flush.
-    pub fn apply(&mut self, kernel: &mut Kernel) -> Vec<StoreEvent> {
-        self.applying = false;
-        if self.buffers().are_all_full() {
+    /// Takes an operation. Returns its shard if the caller has to schedule `apply` for that.
+    pub fn submit(&mut self, op: Op, done: Done) -> Option<usize> {
+        let shard = op.shard(self.shards());
+        let queue = &mut self.waiting[shard];
+        queue.ops.push((op, done));
+        (!std::mem::replace(&mut queue.is_due, true)).then_some(shard)
+    }
+
+    /// Applies the operations that wait for a shard, unless they have to wait for a flush.
+    pub fn apply(&mut self, shard: usize, kernel: &mut Kernel) -> Vec<StoreEvent> {
+        self.waiting[shard].is_due = false;
+        if self.disk.are_buffers_full() {
             return Vec::new();
         }
         self.check_disk(kernel.now);
-        let mut waiting = std::mem::take(&mut self.waiting);
+        let mut waiting = std::mem::take(&mut self.waiting[shard].ops);
         if waiting.len() > 1 {
             cover!("store.batched");
         }
@@ -182,7 +192,7 @@ impl Store {
         let batch_ops_max = if self.known_bad == Some(KnownBad::NoKeyEpochs) { 1 } else { BATCH_OPS_MAX };
         while !waiting.is_empty() {
             let rest = waiting.split_off(waiting.len().min(batch_ops_max));
-            self.apply_batch(waiting, kernel.now, &mut events);
+            self.apply_batch(shard, waiting, kernel.now, &mut events);
             waiting = rest;
         }
         if self.known_bad == Some(KnownBad::TombstonesByAge) {
@@ -192,7 +202,7 @@ impl Store {
     }
 
     /// Applies operations in one commit. Those that the disk can't take are refused first.
-    fn apply_batch(&mut self, waiting: Vec<(Op, Done)>, now: u64, events: &mut Vec<StoreEvent>) {
+    fn apply_batch(&mut self, shard: usize, waiting: Vec<(Op, Done)>, now: u64, events: &mut Vec<StoreEvent>) {
         let refused = self.refusal();
         let mut ops = Vec::with_capacity(waiting.len());
         let mut dones = Vec::with_capacity(waiting.len());
@@ -213,7 +223,7 @@ impl Store {
 
         let is_hint = |op: &Op| matches!(op, Op::Merge { hint_for: Some(_), .. } | Op::Write { hint_for: Some(_), .. });
         let hint = ops.iter().zip(&dones).position(|(op, (_, sync))| *sync && is_hint(op));
-        let results = self.apply_to_core(ops);
+        let results = self.apply_to_core(shard, ops);
         if hint.is_some_and(|at| results[at].is_ok()) {
             self.hint_commit = self.core.counters().commits();
         }
@@ -231,18 +241,18 @@ impl Store {
     }
 
     /// A known-bad variant forgets the key epochs that the batch has used.
-    fn apply_to_core(&mut self, ops: Vec<Op>) -> Vec<Result<OpOutcome, StoreError>> {
+    fn apply_to_core(&mut self, shard: usize, ops: Vec<Op>) -> Vec<Result<OpOutcome, StoreError>> {
         if ops.is_empty() {
             return Vec::new();
         }
         #[cfg(feature = "known-bad")]
         if self.known_bad == Some(KnownBad::NoKeyEpochs) {
             let before = self.core.epochs_mut().clone();
-            let results = self.core.apply(ops);
+            let results = self.core.apply_in(shard, ops);
             *self.core.epochs_mut() = before;
             return results;
         }
-        self.core.apply(ops)
+        self.core.apply_in(shard, ops)
     }
 
     /// Reports an operation's result at once, or keeps it for the next sync.
@@ -373,8 +383,8 @@ impl Store {
         waiting.into_iter().map(to_event).collect()
     }
 
-    pub fn buffers(&self) -> MappedMutexGuard<'_, Buffers> {
-        self.disk.buffers()
+    pub fn disk(&self) -> &SimDisk {
+        &self.disk
     }
 
     pub fn disk_state(&self) -> DiskState {
@@ -415,7 +425,8 @@ impl Store {
     }
 
     pub fn waiting(&self) -> usize {
-        self.waiting.len() + self.unsynced.len() + self.syncing.as_ref().map_or(0, |sync| sync.waiting.len())
+        let queued: usize = self.waiting.iter().map(|queue| queue.ops.len()).sum();
+        queued + self.unsynced.len() + self.syncing.as_ref().map_or(0, |sync| sync.waiting.len())
     }
 
     pub fn high_water(&self) -> HighWater {
@@ -435,7 +446,7 @@ impl Store {
     /// Only for a known-bad variant: a tree that lacks every third key.
     pub fn tree_without_some(&self, partition: Partition) -> Tree {
         let mut tree = self.with_tree(partition, Tree::clone);
-        for (storage_key, bytes) in self.disk.entries(Space::Data) {
+        for (storage_key, bytes) in self.disk.records() {
             let (Ok(key), Ok(record)) = (RecordKey::decode(&storage_key), Record::decode(&storage_key, bytes)) else {
                 continue;
             };
@@ -456,7 +467,7 @@ impl Store {
     /// Only for a known-bad variant: removes a record, whatever it has. The record is damaged first, so that `Mend`
     /// removes it.
     pub fn forget(&mut self, key: &RecordKey) {
-        if self.disk.damage(Space::Data, key.as_bytes()) {
+        if self.disk.damage(key.as_bytes()) {
             self.core.apply(vec![Op::Mend { key: key.clone() }]);
         }
     }
@@ -464,7 +475,7 @@ impl Store {
     /// Only for a known-bad variant: removes all old tombstones, whether or not the other replicas have them.
     fn collect_by_age(&mut self, now: u64) {
         let horizon = (EPOCH_MS + now / 1000).saturating_sub(TOMBSTONE_AGE_MS);
-        for (storage_key, bytes) in self.disk.entries(Space::Data) {
+        for (storage_key, bytes) in self.disk.records() {
             let Ok(record) = Record::decode(&storage_key, bytes) else { continue };
             let Ok(set) = SiblingSet::decode(record.set) else { continue };
             if set.is_deleted()

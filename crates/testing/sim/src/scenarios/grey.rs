@@ -107,7 +107,8 @@ pub fn disks(seed: u64, shape: &mut Rng) -> Plan {
 /// All disks are slow, and the writes bring more than they can flush. Each write succeeds or is throttled.
 pub fn flushes(seed: u64, shape: &mut Rng) -> Plan {
     let mut plan = cluster(seed, shape, 90_000);
-    plan.cluster.buffer_bytes = 4 << 10;
+    plan.cluster.buffer_bytes = 3 << 10;
+    plan.cluster.slow_flushes = true;
     let ms = *faults(seed).pick(&[700, 1_500]);
     for node in 0..plan.cluster.nodes {
         add_lasting(&mut plan, Fault::SlowSyncs { node, ms });

@@ -2,7 +2,9 @@
 
 use crate::{
     fault::{Fault, TimedFault},
-    plan::{BucketPlan, ClusterPlan, DurabilityPlan, NetworkPlan, OpKind, Plan, PlannedOp, collect_every_ms},
+    plan::{
+        BucketPlan, ClusterPlan, DurabilityPlan, NetworkPlan, OpKind, Plan, PlannedOp, buffer_bytes, collect_every_ms,
+    },
     rng::{Purpose, Rng},
 };
 
@@ -46,7 +48,9 @@ pub fn five_nodes(seed: u64, rng: &mut Rng, run_ms: u32) -> Plan {
             collect_every_ms: collect_every_ms(),
             quorum_read_every_ms: 0,
             knows_founding: false,
-            buffer_bytes: 0,
+            buffer_bytes: buffer_bytes(),
+            slow_flushes: false,
+            more_shards: if seed % 3 == 2 { 3 } else { 0 },
         },
         network: NetworkPlan {
             latency_us: rng.between(50, 1_000) as u32,

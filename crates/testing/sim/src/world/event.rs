@@ -87,8 +87,8 @@ pub enum NodeEvent {
     Listener(Box<ListenerEvent>),
     /// Check links and disk. Every tenth check also makes a round of gossip.
     Poll,
-    /// The store applies the operations that wait.
-    Apply,
+    /// The store applies the operations that wait for this shard.
+    Apply(usize),
     /// The store has synced.
     Synced,
     /// The store has flushed its frozen buffers.

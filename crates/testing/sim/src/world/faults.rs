@@ -1,7 +1,5 @@
 //! Carries out the plan's faults.
 
-use dynamo_engine::Space;
-
 use super::{World, event::Event, kernel::say, quota::Quota};
 use crate::{fault::Fault, network::Degradation, node::StopOrder};
 
@@ -252,7 +250,7 @@ impl World {
     fn flip_bits(&mut self, node: u8, count: u32) {
         let host = &mut self.hosts[usize::from(node)];
         for _ in 0..count {
-            if let Some(key) = host.disk.flip_bit(Space::Data, &mut host.rng) {
+            if let Some(key) = host.disk.flip_bit(&mut host.rng) {
                 say!(self.kernel, "a bit flips on node-{node} in {}", key.escape_ascii());
             }
         }

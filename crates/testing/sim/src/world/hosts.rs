@@ -13,11 +13,11 @@ use super::{
 };
 use crate::{
     coverage::cover,
-    disk::{Image, SimDisk, new_disk},
+    disk::{Image, SimDisk},
     history::WriteId,
     known_bad::KnownBad,
     node::{Identity, Node, NotStarted, Outlived, StopOrder, initial_buckets},
-    plan::DurabilityPlan,
+    plan::{DurabilityPlan, Plan},
     rng::{Purpose, Rng},
 };
 
@@ -71,9 +71,9 @@ pub struct Host {
 }
 
 impl Host {
-    pub fn new(node: u8, seed: u64) -> Self {
+    pub fn new(node: u8, plan: &Plan) -> Self {
         Self {
-            disk: new_disk(),
+            disk: Arc::new(SimDisk::new(&plan.cluster)),
             metadata: Metadata::default(),
             last_incarnation: 0,
             node: None,
@@ -86,7 +86,7 @@ impl Host {
             is_start_due: false,
             retired: false,
             absent: false,
-            rng: Rng::new(seed, Purpose::Node, u64::from(node)),
+            rng: Rng::new(plan.seed, Purpose::Node, u64::from(node)),
         }
     }
 

@@ -69,7 +69,7 @@ impl World {
     pub fn new(plan: Plan, trace: Trace, known_bad: Option<KnownBad>) -> Self {
         let shape = Rc::new(Shape::new(plan));
         let plan = &shape.plan;
-        let hosts = (0..shape.nodes()).map(|node| Host::new(node, plan.seed)).collect();
+        let hosts = (0..shape.nodes()).map(|node| Host::new(node, plan)).collect();
         let client = |index: usize| Client::new(index as u8, plan.clients.get(index).cloned().unwrap_or_default());
         let clients = (0..plan.clients.len()).map(client).collect();
         let rng = Rng::new(plan.seed, Purpose::Node, u64::from(u32::MAX));

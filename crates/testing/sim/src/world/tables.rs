@@ -101,16 +101,29 @@ impl World {
         let what = newest.ring().partitions().iter().find_map(|partition| {
             // The storage keys of tables begin with the partition's number and this bit.
             let prefix = &(partition.0 | TABLE_PARTITIONS_MAX as u16).to_be_bytes();
-            let items = |node: u8| {
+            let stored = |node: u8, space| {
                 let limit = usize::MAX;
                 let bytes_max = usize::MAX;
-                let scan = Scan { space: Space::Data, prefix, after: None, until: None, limit, bytes_max };
+                let scan = Scan { space, prefix, after: None, until: None, limit, bytes_max };
                 self.hosts[usize::from(node)].disk.scan(scan).expect("a simulated disk can be read").entries
             };
+            let items = |node: u8| stored(node, Space::Data);
             let replicas = newest.replicas(partition);
             let number = partition.0;
             if let Some(other) = replicas.iter().find(|replica| items(**replica) != items(replicas[0])) {
                 return Some(format!("node-{} and node-{other} have different items in p{number}", replicas[0]));
+            }
+            // Followers change these without a look at their own records.
+            let tree = Partition(u16::from_be_bytes(*prefix));
+            let derived = |node: u8| {
+                let root = self.hosts[usize::from(node)].node.as_ref().map(|node| node.root_of(tree));
+                (root, stored(node, Space::Indexes))
+            };
+            if let Some(other) = replicas.iter().find(|replica| derived(**replica) != derived(replicas[0])) {
+                return Some(format!(
+                    "node-{} and node-{other} have other leaves or indexes in p{number}",
+                    replicas[0]
+                ));
             }
             let mut others =
                 (0..self.kernel.shape.nodes()).filter(|node| !replicas.contains(node) && !self.is_away(*node));

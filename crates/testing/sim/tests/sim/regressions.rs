@@ -53,7 +53,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
     ("index-faults", &[289_426_156_695_149], &["door.refused_after_pause"]),
     ("index-losses", &[15], &["door.refused_after_pause"]),
     ("long-life", &[1290], &["archive.span_after_loss"]),
-    ("long-life", &[110], &["ring.admitted_in_change"]),
+    ("long-life", &[118], &["ring.admitted_in_change"]),
     ("loss-after-join", &[32, 263, 275], &["loss.join_forgotten", "loss.write_lost"]),
     ("loss-after-join", &[87, 515], &["loss.partition_moved", "loss.write_lost"]),
     ("loss-after-join", &[60], &["loss.join_missed"]),
@@ -75,7 +75,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
 /// Runs that keep the plan of one seed, and draw their delays from another. After a drift, new delays for the same plan
 /// reach a rare branch far sooner than new plans do.
 const RETIMED: &[Retimed] =
-    &[Retimed { scenario: "one-fsync", plan_seed: 703_369_716_672_614, seed: 158, branch: "get.missed_lost_copy" }];
+    &[Retimed { scenario: "one-fsync", plan_seed: 703_369_716_672_614, seed: 181, branch: "get.missed_lost_copy" }];
 
 struct Retimed {
     scenario: &'static str,

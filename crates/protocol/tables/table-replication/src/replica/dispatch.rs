@@ -43,14 +43,14 @@ impl Replica {
                 self.on_follow(from, reply_id, position, vouched, node);
                 self.set_urgent(position.ballot, urgent, node);
             }
-            PartitionRequest::Append { position, chosen, changes } => {
+            PartitionRequest::Append { position, chosen, changes, replaced } => {
                 self.on_leader_message(from, position.ballot, chosen, node);
-                self.on_append(reply_id, position, changes, node);
+                self.on_append(reply_id, position, changes, replaced, node);
             }
-            PartitionRequest::AppendOnce { idempotency_record: record, chosen, changes } => {
+            PartitionRequest::AppendOnce { idempotency_record: record, chosen, changes, replaced } => {
                 node.idempotency_records.keep(&record, node.now);
                 self.on_leader_message(from, record.position.ballot, chosen, node);
-                self.on_append(reply_id, record.position, changes, node);
+                self.on_append(reply_id, record.position, changes, replaced, node);
             }
             PartitionRequest::Recall { id } => self.on_recall(reply_id, id, node),
             PartitionRequest::Outline { ballot, root } => {

@@ -3,7 +3,7 @@
 
 use dynamo_item::{Ballot, LogPosition};
 use dynamo_ring::NodeId;
-use dynamo_store::tables::{Change, TableOp};
+use dynamo_store::tables::{Change, Replaced, TableOp};
 
 use super::{Replica, Role, TRUST_US, catch_up::CatchUp};
 use crate::node::{Node, Waiter};
@@ -91,16 +91,25 @@ impl Replica {
         node.submit(self.partition, TableOp::Follow(from), Waiter::Follow { session: self.session, reply_id });
     }
 
-    pub(super) fn on_append(&mut self, reply_id: u64, position: LogPosition, changes: Vec<Change>, node: &mut Node) {
+    pub(super) fn on_append(
+        &mut self,
+        reply_id: u64,
+        position: LogPosition,
+        changes: Vec<Change>,
+        mut replaced: Replaced,
+        node: &mut Node,
+    ) {
         let session = self.session;
         match self.following(session) {
             Some(follower) if position == follower.received.next() => {
                 follower.received = position;
                 if let Some(catch_up) = &mut follower.catch_up {
                     catch_up.on_write(&changes);
+                    // Its records may differ from the leader's, or be damaged.
+                    replaced = Replaced::default();
                 }
                 let quarantine = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
-                let op = TableOp::Append { position, changes, quarantine, undo: self.needs_undo() };
+                let op = TableOp::Append { position, changes, replaced, quarantine, undo: self.needs_undo() };
                 node.submit(self.partition, op, Waiter::Append { session, reply_id });
                 return self.use_early_response(node);
             }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use dynamo_item::{Ballot, LogPosition};
 use dynamo_ring::NodeId;
-use dynamo_store::tables::Change;
+use dynamo_store::tables::{Change, Replaced};
 use smallvec::SmallVec;
 
 use super::{
@@ -24,7 +24,7 @@ use super::{
 use crate::{
     Event,
     idempotency::IdempotencyRecord,
-    message::{PartitionRequest, Status},
+    message::{PartitionRequest, ReplicationRequest, Status},
     node::{Node, PendingRequest},
     replica_group::{ReplicaGroup, Vote},
 };
@@ -147,28 +147,37 @@ impl Leader {
     }
 
     /// Sends the next write, which this node's operating system has.
-    pub fn replicate(&mut self, changes: &[Change], record: Option<&IdempotencyRecord>, node: &mut Node) {
+    pub fn replicate(
+        &mut self,
+        changes: &[Change],
+        replaced: &Replaced,
+        record: Option<&IdempotencyRecord>,
+        node: &mut Node,
+    ) {
         self.last += 1;
-        let ballot = self.ballot;
-        let position = self.ballot.at(self.last);
-        let chosen = self.chosen;
+        let Leader { partition, ballot, chosen, .. } = *self;
+        let mut followers = SmallVec::<_, 4>::new();
         for index in 0..self.others.len() {
             let Stream::Open { id: stream } = self.others[index].stream else { continue };
-            let is_left_behind = self.leaves_behind(self.others[index].node, node);
-            let other = &mut self.others[index];
-            if is_left_behind {
-                other.close(node);
+            if self.leaves_behind(self.others[index].node, node) {
+                self.others[index].close(node);
             } else {
-                let changes = changes.to_vec();
-                let append = match record {
-                    Some(record) => {
-                        PartitionRequest::AppendOnce { idempotency_record: record.clone(), chosen, changes }
-                    }
-                    None => PartitionRequest::Append { position, chosen, changes },
-                };
-                node.call_replica(other.node, self.partition, append, PendingRequest::Stream { ballot, stream });
+                followers.push((self.others[index].node, PendingRequest::Stream { ballot, stream }));
             }
         }
+        if followers.is_empty() {
+            return;
+        }
+
+        let changes = changes.to_vec();
+        let replaced = replaced.clone();
+        let request = match record {
+            Some(record) => {
+                PartitionRequest::AppendOnce { idempotency_record: record.clone(), chosen, changes, replaced }
+            }
+            None => PartitionRequest::Append { position: ballot.at(self.last), chosen, changes, replaced },
+        };
+        node.call_each(&followers, partition, ReplicationRequest::Replica { partition, request });
     }
 
     /// A replica has answered a call of this leader. `status` is `None` if it has refused, or the call was lost.

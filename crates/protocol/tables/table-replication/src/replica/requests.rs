@@ -328,9 +328,9 @@ impl Replica {
         let Some(leader) = self.leading(ballot) else { return node.finish(reply_to, abandoned(wrote)) };
         assert!(leader.requests.unapplied.remove(&number), "the store applies a write once");
         leader.start_reads(node);
-        if let Detail::Served { result, changes } = &outcome.detail {
+        if let Detail::Served { result, changes, replaced } = &outcome.detail {
             if wrote {
-                leader.replicate(changes, record.as_ref(), node);
+                leader.replicate(changes, replaced, record.as_ref(), node);
                 assert_eq!(outcome.state.applied, ballot.at(leader.last), "followers get a write's own log position");
             } else {
                 // Rule 5: a write that has changed nothing, such as one with a failed condition, is a consistent read.

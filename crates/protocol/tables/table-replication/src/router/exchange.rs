@@ -7,19 +7,44 @@ use dynamo_maintenance::{Maintenance, TableReport};
 use dynamo_ring::ring_config::RingConfig;
 use dynamo_store::tables::ReplicaState;
 
-use super::Tables;
+use super::{Load, Tables};
 use crate::{Fitness, replica::Replica, replica_group::ReplicaGroup};
 
 /// The median clock needs three nodes, also with one replica, or at a node without partitions.
 const NEIGHBOURS_MIN: usize = 2;
 
-impl Tables {
-    /// Call this after each [`Maintenance::on_time`], and when maintenance has adopted a configuration.
-    pub(crate) fn exchange(&mut self, maintenance: &mut Maintenance, fitness: Fitness, now: u64) {
-        let config = maintenance.ring_config().clone();
-        if !config.has_tables() {
-            return;
+/// What all shards together tell maintenance.
+#[derive(Default)]
+pub(crate) struct ItemReport {
+    has_blank_replica: bool,
+    /// During a ring change: how far it is, and the partitions whose items this disk has.
+    change: TableReport,
+    filled: BTreeSet<u16>,
+}
+
+impl ItemReport {
+    pub fn give_to(mut self, maintenance: &mut Maintenance) {
+        maintenance.on_items(!self.has_blank_replica);
+        if maintenance.ring_config().change().is_some() {
+            self.change.caught_up.sort_unstable();
+            self.change.handed_over.sort_unstable();
+            maintenance.on_tables(self.change, self.filled);
         }
+    }
+}
+
+impl Tables {
+    /// Call this after each [`Maintenance::on_time`], and when maintenance has adopted a configuration with tables.
+    /// `loads` are those of all shards.
+    pub(crate) fn exchange(
+        &mut self,
+        maintenance: &mut Maintenance,
+        fitness: Fitness,
+        loads: &[Load],
+        report: &mut ItemReport,
+        now: u64,
+    ) {
+        let config = maintenance.ring_config().clone();
         self.set_time(now);
 
         let sealing = maintenance.is_sealing();
@@ -28,13 +53,13 @@ impl Tables {
         self.node.sealing = sealing;
         self.node.has_logs = config.has_logs();
         self.exchange_verdicts(maintenance);
-        self.pace(maintenance);
+        self.pace(maintenance, loads);
 
         let is_new_config = self.adopt(&config);
         if is_new_config || has_changed {
             self.visit_replicas();
         }
-        self.report_items(&config, maintenance);
+        self.report_items(&config, report);
     }
 
     /// Takes what maintenance knows about old copies and lost disks (RING.md, "Stale disks" and "Possible losses").
@@ -56,22 +81,25 @@ impl Tables {
         }
     }
 
-    fn pace(&mut self, maintenance: &mut Maintenance) {
+    fn pace(&mut self, maintenance: &mut Maintenance, loads: &[Load]) {
         let now = self.node.now;
-        self.node.copies.budget.pace(now, |bytes| maintenance.items_moved(bytes, now));
-        self.cleanup_budget.pace(now, |bytes| maintenance.items_deleted(bytes, now));
-        self.scrubber.pace(maintenance, now);
+        let copying = loads.iter().filter(|load| load.is_copying).count();
+        let cleaning_up = loads.iter().filter(|load| load.is_cleaning_up).count();
+        self.node.copies.budget.pace(now, copying, |bytes| maintenance.items_moved(bytes, now));
+        self.cleanup_budget.pace(now, cleaning_up, |bytes| maintenance.items_deleted(bytes, now));
+        self.scrubber.pace(maintenance, loads.len(), now);
     }
 
-    fn report_items(&self, config: &RingConfig, maintenance: &mut Maintenance) {
-        maintenance.on_items(self.replicas.values().all(|replica| !replica.is_blank_replica(&self.node)));
-        if config.change().is_some() {
-            let mut report = TableReport::default();
-            for replica in self.replicas.values() {
-                replica.report(&mut report, &self.node);
+    fn report_items(&self, config: &RingConfig, report: &mut ItemReport) {
+        report.has_blank_replica |= self.replicas.values().any(|replica| replica.is_blank_replica(&self.node));
+        if config.change().is_none() {
+            return;
+        }
+        for (partition, replica) in &self.replicas {
+            replica.report(&mut report.change, &self.node);
+            if replica.is_voter(&self.node) {
+                report.filled.insert(*partition);
             }
-            let filled = self.replicas.iter().filter(|(_, replica)| replica.is_voter(&self.node));
-            maintenance.on_tables(report, filled.map(|(partition, _)| *partition).collect());
         }
     }
 
@@ -83,11 +111,14 @@ impl Tables {
 
         let me = self.node.me();
         let next_ring = config.next_ring();
+        // Those of the whole node, so that all shards take the cluster's time from the same clocks.
         let mut neighbours = BTreeSet::new();
         for partition in config.ring().partitions().iter() {
             let group = ReplicaGroup::new(config, next_ring.as_ref(), partition);
             if group.keeps(me) {
                 neighbours.extend(group.participants().filter(|node| *node != me));
+            }
+            if group.keeps(me) && self.node.has(partition.0) {
                 self.replicas.entry(partition.0).or_insert_with(|| Replica::new(partition.0, ReplicaState::default()));
             }
             if let Some(replica) = self.replicas.get_mut(&partition.0) {

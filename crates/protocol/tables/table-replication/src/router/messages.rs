@@ -145,11 +145,9 @@ impl Tables {
             (PendingRequest::Forward { request, .. }, _) => self.coordinator.on_lost(request, maybe_begun, node),
             (PendingRequest::Relay { reply_id }, response) => relay::respond(reply_id, response, maybe_begun, node),
             (PendingRequest::Emptiness { search }, Some(ReplicationResponse::Emptiness { epoch, views })) => {
-                self.searches.on_response(search, Some(NodeViews { epoch, views }), &mut self.coordinator, node);
+                self.searches.on_response(search, Some(NodeViews { epoch, views }), node);
             }
-            (PendingRequest::Emptiness { search }, _) => {
-                self.searches.on_response(search, None, &mut self.coordinator, node)
-            }
+            (PendingRequest::Emptiness { search }, _) => self.searches.on_response(search, None, node),
             (pending, response) => {
                 if let Some(replica) = replica {
                     replica.on_response(call.to, pending, response, node);

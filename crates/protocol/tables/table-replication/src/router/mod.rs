@@ -1,9 +1,10 @@
 //! [`Tables`] takes the driver's events, and passes each to the coordinator or to a partition's replica.
 //!
 //! This file takes clients' requests, the store's results and the time. `messages` takes what peers send, `relay`
-//! passes their requests on, `exchange` talks to maintenance, and `status` answers queries.
+//! passes their requests on, `exchange` talks to maintenance, `load` to the other shards, and `status` answers queries.
 
 mod exchange;
+mod load;
 mod messages;
 mod relay;
 mod status;
@@ -11,7 +12,7 @@ mod status;
 use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_health::Advice;
-use dynamo_item::{Action, Ballot, Error, PartitionRun, Request};
+use dynamo_item::{Action, Ballot, Error, LogPosition, Request};
 use dynamo_ring::{Partition, ring_config::RingConfig};
 use dynamo_store::{
     StoreError,
@@ -19,13 +20,14 @@ use dynamo_store::{
 };
 
 pub use self::status::Summary;
+pub(crate) use self::{exchange::ItemReport, load::Load};
 use crate::{
     ClockReading, Settings,
     background::{Budget, DelayedRead},
     coordinator::Coordinator,
     effect::Effect,
-    emptiness::{NodeViews, Searches},
-    message::{ReplicationRequest, ReplicationResponse},
+    emptiness::{EmptyPartitions, NodeViews, Searches},
+    message::{ReplicaView, ReplicationRequest, ReplicationResponse},
     node::{Node, PendingIo, PendingRequest, ReplyTo, Waiter},
     peers::SILENCE_US,
     replica::Replica,
@@ -41,10 +43,10 @@ const CALL_US: u64 = 10_000_000;
 /// What one step of [`Replica::clean_up`] counts for in the rate of background work.
 const CLEANUP_BYTES: usize = 64 << 10;
 
-/// The tables of one node. Only the [`Driver`](crate::driver::Driver) gives them events.
+/// The tables of one shard. Only the [`Driver`](crate::driver::Driver) gives them events.
 ///
 /// `now` is a monotonic clock in microseconds.
-pub struct Tables {
+pub(crate) struct Tables {
     node: Node,
     /// `None` while the cluster does not use tables.
     config: Option<Arc<RingConfig>>,
@@ -61,11 +63,12 @@ pub struct Tables {
 
 impl Tables {
     /// Tables with what the disk has. They do nothing before their first exchange with maintenance.
-    pub fn new(settings: Settings, on_disk: Vec<(u16, ReplicaState)>, now: u64) -> Tables {
-        let replicas =
-            on_disk.into_iter().map(|(partition, state)| (partition, Replica::new(partition, state))).collect();
+    pub fn new(settings: Settings, shard: usize, on_disk: &[(u16, ReplicaState)], now: u64) -> Tables {
+        let node = Node::new(settings, shard, now);
+        let own = on_disk.iter().filter(|(partition, _)| node.has(*partition));
+        let replicas = own.map(|&(partition, state)| (partition, Replica::new(partition, state))).collect();
         Tables {
-            node: Node::new(settings, now),
+            node,
             config: None,
             replicas,
             coordinator: Coordinator::default(),
@@ -102,9 +105,6 @@ impl Tables {
         if !config.ring().partitions().contains(Partition(request.partition)) || !request.is_valid() {
             return self.refuse(caller, Error::Invalid);
         }
-        if self.in_flight() >= self.node.settings.in_flight {
-            return self.refuse(caller, Error::Overloaded);
-        }
         match request.action {
             Action::FindEmpty(run) => self.searches.begin(caller, &request, run, config.ring(), &mut self.node),
             _ => self.coordinator.begin(caller, request, leader, &mut self.node),
@@ -135,7 +135,11 @@ impl Tables {
         let detail = result.as_ref().ok().map(|outcome| &outcome.detail);
         match pending.waiter {
             Waiter::Scrub => self.scrubber.on_page(detail),
-            Waiter::Emptiness { run, reply_to } => return self.respond_to_emptiness(run, reply_to, detail),
+            Waiter::Emptiness { run, reply_to } => {
+                let empty = if let Some(Detail::Empty(empty)) = detail { empty.clone() } else { Vec::new() };
+                let found = EmptyPartitions { run, reply_to, epoch: self.epoch(), empty };
+                return self.node.effects.push_back(Effect::Views(Box::new(found)));
+            }
             _ => {}
         }
 
@@ -158,29 +162,39 @@ impl Tables {
         }
     }
 
-    /// The store has looked where a table is empty. Answers the search with the views of this node's replicas.
-    fn respond_to_emptiness(&mut self, run: PartitionRun, reply_to: ReplyTo, detail: Option<&Detail>) {
-        let empty = match detail {
-            Some(Detail::Empty(empty)) => &empty[..],
-            _ => &[],
-        };
+    fn epoch(&self) -> u64 {
+        self.config.as_ref().map_or(0, |config| config.ring().epoch())
+    }
+
+    /// Adds the views of this shard's replicas, unless it has another ring than the shard that has asked the store.
+    pub(crate) fn add_views(&mut self, found: &EmptyPartitions, views: &mut Vec<ReplicaView>, now: u64) {
+        self.set_time(now);
+        if self.epoch() != found.epoch {
+            return;
+        }
         // The store's list and the replicas are both in the order of the partitions.
-        let mut empty = empty.iter().peekable();
-        let mut views = Vec::new();
-        for (partition, replica) in self.replicas.range(run.iter()) {
+        let mut empty = found.empty.iter().peekable();
+        for (partition, replica) in self.replicas.range(found.run.iter()) {
             while empty.next_if(|(listed, _)| listed < partition).is_some() {}
             let empty_at = empty.next_if(|(listed, _)| listed == partition).map(|(_, position)| *position);
             views.push(replica.view(empty_at, &self.node));
         }
+    }
 
-        let node = &mut self.node;
-        let epoch = self.config.as_ref().map_or(0, |config| config.ring().epoch());
+    /// Answers a search with the views of all shards.
+    pub(crate) fn on_views(&mut self, reply_to: ReplyTo, views: NodeViews) {
         match reply_to {
-            ReplyTo::Here(search) => {
-                self.searches.on_response(search, Some(NodeViews { epoch, views }), &mut self.coordinator, node)
+            ReplyTo::Here(search) => self.searches.on_response(search, Some(views), &mut self.node),
+            ReplyTo::Peer(reply_id) => {
+                let NodeViews { epoch, views } = views;
+                self.node.respond(reply_id, ReplicationResponse::Emptiness { epoch, views });
             }
-            ReplyTo::Peer(reply_id) => node.respond(reply_id, ReplicationResponse::Emptiness { epoch, views }),
         }
+    }
+
+    /// Drops this shard's partitions of which the node has shown a later state. The others count as shown.
+    pub(crate) fn retain_fresh(&mut self, empty: &mut Vec<(u16, LogPosition)>) {
+        empty.retain(|&(partition, chosen)| !self.node.has(partition) || self.coordinator.may_show(partition, chosen));
     }
 
     /// Time has passed. Call this every [`Tables::tick_us`].
@@ -189,7 +203,7 @@ impl Tables {
         let now = self.node.now;
         let Some(config) = &self.config else { return };
         self.coordinator.expire(config.ring(), &mut self.node);
-        self.searches.expire(&mut self.coordinator, &mut self.node);
+        self.searches.expire(&mut self.node);
 
         // The rest is not due at each of the shorter ticks.
         if now < self.visited_at + TICK_US - TICK_WAITING_US {
@@ -238,11 +252,6 @@ impl Tables {
     /// The time until the next [`Driver::on_time`](crate::driver::Driver::on_time).
     pub fn tick_us(&self) -> u64 {
         if self.coordinator.is_waiting() { TICK_WAITING_US } else { TICK_US }
-    }
-
-    /// The number of unfinished requests of clients.
-    pub fn in_flight(&self) -> usize {
-        self.coordinator.in_flight() + self.searches.in_flight()
     }
 
     /// Tells the machine the time since 1970. Call this at the start, and before each [`Tables::exchange`].

@@ -1,4 +1,4 @@
-//! Answers queries about a node's tables, for its status, its metrics and its background tasks. It changes nothing.
+//! Answers queries about a shard's tables, for the [driver](crate::driver), which joins the answers. It changes nothing.
 
 use dynamo_item::{Leadership, WallClock};
 use dynamo_ring::Partition;
@@ -43,34 +43,29 @@ pub struct Summary {
 }
 
 impl Tables {
-    /// This node's part in the tables.
-    pub fn summary(&self) -> Summary {
-        let mut summary = Summary {
-            clock_skew_ms: self.node.clocks.skew_ms(),
-            bytes_to_scrub: self.scrubber.bytes_left,
-            retry_window_us: self.node.idempotency_records.window_us(self.node.now),
-            needs_history: self.node.now < self.behind_at + HISTORY_US,
-            is_store_slow: self.node.is_store_slow(),
-            ..Summary::default()
-        };
-        for replica in self.replicas.values() {
-            replica.summarize(&mut summary, &self.node);
+    /// Adds this shard's part in the tables.
+    pub fn summarize(&self, summary: &mut Summary) {
+        let node = &self.node;
+        if node.shard == 0 {
+            summary.clock_skew_ms = node.clocks.skew_ms();
         }
-        summary
+        summary.bytes_to_scrub += self.scrubber.bytes_left;
+        summary.retry_window_us = summary.retry_window_us.min(node.idempotency_records.window_us(node.now));
+        summary.needs_history |= node.now < self.behind_at + HISTORY_US;
+        summary.is_store_slow |= node.is_store_slow();
+        for replica in self.replicas.values() {
+            replica.summarize(summary, node);
+        }
     }
 
-    /// The partitions that this node leads and serves, in ascending order.
     pub fn leaderships(&self) -> Vec<Leadership> {
         self.replicas.values().filter_map(Replica::leadership).collect()
     }
 
-    /// This node's leadership of one partition, if it leads and serves that.
     pub fn leadership(&self, partition: u16) -> Option<Leadership> {
         self.replicas.get(&partition)?.leadership()
     }
 
-    /// The partitions that this node leads, and that take only deletions because most of their replicas' disks are
-    /// full.
     pub fn full_partitions(&self) -> Vec<u16> {
         self.replicas
             .iter()
@@ -79,19 +74,17 @@ impl Tables {
             .collect()
     }
 
-    /// Whether most replicas of any partition have full disks. This node knows only the disks of its neighbours.
     pub fn is_full(&self, partition: u16) -> bool {
         let replicas = self.config.as_ref().map(|config| ReplicaGroup::new(config, None, Partition(partition)));
         replicas.is_some_and(|group| self.node.are_most_full(&group))
     }
 
-    /// The cluster's time. Only it dates and expires data.
     pub fn wall_clock(&self, now: u64) -> WallClock {
         self.node.clocks.read(now)
     }
 
-    /// While the scrubber is in a pass: the partitions that it has read, and all that it has to read.
-    pub fn scrubbed(&self) -> Option<(usize, usize)> {
-        self.scrubber.position().map(|at| (self.replicas.range(..at).count(), self.replicas.len()))
+    /// The partitions that the scrubber has read, while it is in a pass, and all that it has to read.
+    pub fn scrubbed(&self) -> (Option<usize>, usize) {
+        (self.scrubber.position().map(|at| self.replicas.range(..at).count()), self.replicas.len())
     }
 }

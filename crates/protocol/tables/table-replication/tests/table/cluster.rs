@@ -23,10 +23,11 @@ use dynamo_store::{
     tables::{HistoryInMemory, TableOp, TableRead},
 };
 use dynamo_table_replication::{
-    Attempts, Event, Fitness, Settings, Tables,
+    Attempts, Event, Fitness, Settings,
     driver::{Driver, Host},
-    message::{PartitionRequest, ReplicationRequest, ReplicationResponse},
+    message::{OutgoingRequest, PartitionRequest, ReplicationRequest, ReplicationResponse},
 };
+use dynamo_wire::v1::replica_request::Request as Wire;
 
 const SHAPE: Shape = Shape::new(2).unwrap();
 const STEP_MS: u64 = 10;
@@ -91,14 +92,15 @@ struct ScriptedHost<'a> {
 }
 
 impl Host<u64, Message> for ScriptedHost<'_> {
-    fn now_us(&self) -> u64 {
+    fn now_us(&mut self) -> u64 {
         self.now
     }
 
     /// The script ticks in each of its steps.
     fn tick_now(&mut self) {}
 
-    fn send(&mut self, to: NodeId, call: u64, request: ReplicationRequest) -> Result<(), Unsent> {
+    fn send(&mut self, to: NodeId, call: u64, outgoing: &OutgoingRequest) -> Result<(), Unsent> {
+        let request = outgoing.request().clone();
         if !matches!(request, ReplicationRequest::Replica { partition: 1.., .. }) {
             self.network.push_back(Message { between: (self.me, to.0 as usize - 1), response: None, request, call });
         }
@@ -199,8 +201,10 @@ impl Node {
             incarnation,
             nonce: now + node as u64,
             deadline_us: 5_000_000,
+            // Peers need not have the same number.
+            shards: 1 + node % 3,
             in_flight: 10_000,
-            idempotency_record_bytes: 32 << 10,
+            idempotency_record_bytes: (1 + node % 3) * (32 << 10),
             evaluate: |program, _| Evaluated { decision: Decision::Delete, response: program.clone() },
             is_deletion: |_| false,
             clock_jump_us: 0,
@@ -217,7 +221,7 @@ impl Node {
             results_late: false,
             room: Room::Everything,
             events: Vec::new(),
-            driver: Driver::new(Tables::new(settings, core.table_states(), now)),
+            driver: Driver::new(settings, &core.table_states(), now),
             maintenance: maintenance(node, config),
             core,
             engine,
@@ -235,8 +239,8 @@ impl Node {
         self.engine.scan(all).unwrap().entries
     }
 
-    pub fn tables(&self) -> &Tables {
-        self.driver.machine()
+    pub fn tables(&self) -> &TablesDriver {
+        &self.driver
     }
 }
 
@@ -286,7 +290,7 @@ impl Cluster {
     /// Gives these nodes the advice of their health monitors.
     pub fn advise(&mut self, nodes: impl IntoIterator<Item = usize>, advice: &Advice) {
         for node in nodes {
-            self.nodes[node].driver.set_advice(advice.clone());
+            self.nodes[node].driver.set_advice(advice);
         }
     }
 
@@ -443,7 +447,11 @@ impl Cluster {
             let response = ReplicationResponse::decode(response.encode());
             return self.drive(from, |driver, host| driver.on_response(message.call, response, host));
         }
-        let request = ReplicationRequest::decode(message.request.encode());
+        let Some(Wire::Table(sent)) = OutgoingRequest::from(message.request.clone()).to_wire(message.call, 0).request
+        else {
+            unreachable!()
+        };
+        let request = ReplicationRequest::from_wire(sent);
         self.drive(to, |driver, host| driver.on_request(id(from), message.call, request, message, host));
     }
 

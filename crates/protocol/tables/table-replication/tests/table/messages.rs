@@ -71,7 +71,10 @@ fn requests_keep_their_bytes() {
     check(PartitionRequest::Probe { ballot: BALLOT, chosen: Some(6), urgent: false }, "4 ballot 1 6:8 0");
     check(PartitionRequest::Follow { from: POSITION, vouched: Some(6), urgent: true }, "5 stamp 1 6:8 1");
     let changes = vec![Change { storage_key: "a".into(), record: Some(("b".into(), 6)) }];
-    check(PartitionRequest::Append { position: POSITION, chosen: None, changes }, "6 stamp 0 1:4 1:4 61 1 1:4 62 6:8");
+    check(
+        PartitionRequest::Append { position: POSITION, chosen: None, changes, replaced: Default::default() },
+        "6 stamp 0 1:4 1:4 61 1 1:4 62 6:8",
+    );
     let chunk = Chunk { leaves: vec![6], after: None, last: Some("a".into()), sums: vec![7] };
     check(PartitionRequest::Compare { ballot: BALLOT, chunk }, "8 ballot 1:4 6:4 0 1 1:4 61 1:4 7:8");
     check(PartitionRequest::Seal { ballot: BALLOT, epoch: 6 }, "a ballot 6:8");
@@ -125,7 +128,12 @@ fn the_messages_about_retries_keep_their_bytes() {
         response: Some("a".into()),
     };
     check(
-        PartitionRequest::AppendOnce { idempotency_record: record, chosen: None, changes: Vec::new() },
+        PartitionRequest::AppendOnce {
+            idempotency_record: record,
+            chosen: None,
+            replaced: Default::default(),
+            changes: Vec::new(),
+        },
         "e 6:16 stamp 0 8:4 1 1 1:4 61 0 0:4",
     );
     check(PartitionRequest::Recall { id: 6 }, "f 6:16");

@@ -8,7 +8,7 @@ use dynamo_item::{Count, Draft, IfDamaged, Item, Key, LogPosition, TableId, Wall
 
 use crate::{
     plan::Planner,
-    tables::{self, Change, Failure, ItemRecord, layout},
+    tables::{self, Change, Failure, ItemRecord, Replaced, layout},
 };
 
 pub(super) struct StoreDraft<'a, 'b> {
@@ -54,19 +54,17 @@ impl<'a, 'b> StoreDraft<'a, 'b> {
         self.items.values().any(DraftItem::is_changed)
     }
 
-    /// Adds the changes to the batch, and returns them in key order.
-    pub fn commit(self) -> Vec<Change> {
+    /// Adds the changes to the batch. Returns them in key order, and what they have replaced.
+    pub fn commit(self) -> (Vec<Change>, Replaced) {
         let mut changes = Vec::with_capacity(self.items.len());
-        for (storage_key, item) in self.items {
-            if !item.is_changed() {
-                continue;
-            }
+        let mut stored = Vec::with_capacity(self.items.len());
+        for (storage_key, item) in self.items.into_iter().filter(|(_, item)| item.is_changed()) {
             let record = item.changed_to.flatten().map(|item| ItemRecord::of(&item).into_parts());
-            let change = Change { storage_key, record };
-            self.planner.replace(self.partition, item.stored, &change);
-            changes.push(change);
+            changes.push(Change { storage_key, record });
+            stored.push(item.stored);
         }
-        changes
+        let replaced = self.planner.replace_as_leader(self.partition, &changes, stored);
+        (changes, replaced)
     }
 }
 

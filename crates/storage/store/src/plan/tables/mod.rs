@@ -1,13 +1,15 @@
 //! Plans the operations on tables. An item, its index entries, its leaf, its table's count and the replica's log
 //! position all change in one batch.
 
+mod book_keeping;
 mod draft;
 mod undo;
 
 use bytes::Bytes;
-use dynamo_engine::{ReadEffort, Scan, Space};
+use dynamo_engine::Space;
 use dynamo_item::{Ballot, IndexKey, LogPosition, Response, TableId};
 
+pub(super) use self::book_keeping::TableChanges;
 use self::draft::StoreDraft;
 use super::{Planner, ranges::SweepStep};
 use crate::{
@@ -15,7 +17,10 @@ use crate::{
     counters::RecordSize,
     key::{ENCODED_BYTES_MAX, tree_hash},
     record::digest_of,
-    tables::{self, Change, Detail, Failure, ItemRecord, ReplicaState, TableOp, Transition, layout, quarantine, state},
+    tables::{
+        self, Change, Detail, Failure, ItemRecord, OldRecord, Replaced, ReplicaState, TableOp, Transition, layout,
+        quarantine,
+    },
     trees::plan::PlannedLeaf,
 };
 
@@ -50,6 +55,22 @@ fn is_valid(partition: u16, Change { storage_key, record }: &Change) -> bool {
         && record.as_ref().is_none_or(|(body, digest)| digest_of(body) == *digest)
 }
 
+fn check_changes(partition: u16, changes: &[Change]) -> Result<(), StoreError> {
+    let are_valid = changes.iter().all(|change| is_valid(partition, change));
+    if !are_valid || !changes.is_sorted_by(|one, next| one.storage_key < next.storage_key) {
+        return Err(StoreError::BadState("an item has a wrong key or digest".into()));
+    }
+    Ok(())
+}
+
+/// What one step of a deletion has done.
+struct Deleted {
+    changes: Vec<Change>,
+    replaced: Replaced,
+    /// Whether items are left.
+    left: bool,
+}
+
 /// Whether a change brings the record that is stored. A follower fetches each item that may differ.
 fn is_same(change: &Change, stored: &Bytes) -> bool {
     let stored = ItemRecord::decode(&change.storage_key, stored.clone()).ok();
@@ -64,8 +85,7 @@ impl Planner<'_> {
         if result.is_ok() && state != before {
             assert!(state.promised >= before.promised, "a replica never takes a promise back");
             self.live.tables.lock(partition).state = state;
-            let (key, value) = state::state_entry(partition, &state);
-            self.overlay.insert((Space::Meta, key), value);
+            self.tables.on_state(partition);
         }
         tables::outcome(self.live, partition, result).map(|outcome| OpOutcome::Table(Box::new(outcome)))
     }
@@ -100,29 +120,36 @@ impl Planner<'_> {
                     // Before the counts change: a reader of these must learn a log position that covers them.
                     live.tables.lock(partition).state = *state;
                 }
-                return Ok(Detail::Served { result, changes: draft.commit() });
+                let (changes, replaced) = draft.commit();
+                return Ok(Detail::Served { result, changes, replaced });
             }
             TableOp::Purge { ballot, table } => {
                 require(state.leading && state.promised == ballot)?;
-                let (changes, left) = self.delete_step(partition, &layout::table_prefix(partition, table))?;
+                let Deleted { changes, replaced, left } =
+                    self.delete_step(partition, &layout::table_prefix(partition, table))?;
                 if !changes.is_empty() {
                     advance(state);
                 }
-                return Ok(Detail::Served { result: Ok(Response::Purged { left }), changes });
+                return Ok(Detail::Served { result: Ok(Response::Purged { left }), changes, replaced });
             }
             TableOp::Follow(from) => {
                 promise(state, from.ballot)?;
                 require(from >= state.applied)?;
                 state.applied = from;
             }
-            TableOp::Append { position, changes, quarantine, undo } => {
+            TableOp::Append { position, changes, replaced, quarantine, undo } => {
                 require(state.promised == position.ballot && position == state.applied.next())?;
-                let quarantine_below = quarantine.then_some(position.ballot);
-                self.apply_changes(partition, state, &changes, quarantine_below, undo)?;
+                check_changes(partition, &changes)?;
+                // A replica that may have to keep its old records reads them.
+                let is_healthy = !quarantine && state.complete == state.applied;
+                if !(is_healthy && self.replace_unread(partition, &changes, replaced)) {
+                    self.apply_changes(partition, state, &changes, quarantine.then_some(position.ballot), undo)?;
+                }
                 advance(state);
             }
             TableOp::Copy { ballot, changes, quarantine, undo, .. } => {
                 require(state.promised == ballot && state.applied.ballot == ballot)?;
+                check_changes(partition, &changes)?;
                 self.apply_changes(partition, state, &changes, quarantine.then_some(ballot), undo)?;
             }
             TableOp::Complete { received, incarnation } => {
@@ -131,7 +158,7 @@ impl Planner<'_> {
                 state.incarnation = Some(incarnation);
             }
             TableOp::Forget => {
-                let (_, left) = self.delete_step(partition, &layout::partition_prefix(partition))?;
+                let Deleted { left, .. } = self.delete_step(partition, &layout::partition_prefix(partition))?;
                 // Until the last item is gone, `applied` shows after a restart that there is something to delete.
                 if !left {
                     state.applied = LogPosition::default();
@@ -154,10 +181,6 @@ impl Planner<'_> {
         quarantine_below: Option<Ballot>,
         wants_undo: bool,
     ) -> Result<(), Failure> {
-        let are_valid = changes.iter().all(|change| is_valid(partition, change));
-        if !are_valid || !changes.is_sorted_by(|one, next| one.storage_key < next.storage_key) {
-            return Err(StoreError::BadState("an item has a wrong key or digest".into()).into());
-        }
         let stored = self.stored_for(changes)?;
         if wants_undo && state.keeps_undo() {
             self.save_undo(partition, state.complete, changes, &stored)?;
@@ -169,28 +192,46 @@ impl Planner<'_> {
 
     /// What is stored now for the item of each change.
     fn stored_for(&self, changes: &[Change]) -> Result<Vec<Option<Bytes>>, StoreError> {
-        let scanned = self.scan_for_purge(changes).unwrap_or_default();
-        let mut stored = Vec::with_capacity(changes.len());
-        for Change { storage_key, .. } in changes {
-            stored.push(match scanned.binary_search_by(|(scanned_key, _)| scanned_key.cmp(storage_key)) {
-                // The scan does not see the changes of this batch.
-                Ok(at) if !self.is_changed(Space::Data, storage_key) => Some(scanned[at].1.clone()),
-                _ => self.get(Space::Data, storage_key)?,
-            });
-        }
-        Ok(stored)
+        changes.iter().map(|change| self.get(Space::Data, &change.storage_key)).collect()
     }
 
-    /// The items of a purge lie side by side, so one scan is cheaper than a lookup for each. It may miss any of them.
-    fn scan_for_purge(&self, changes: &[Change]) -> Option<Vec<(Bytes, Bytes)>> {
-        if changes.len() != DELETIONS_MAX || changes.iter().any(|change| change.record.is_some()) {
-            return None;
+    /// The sum of the leaves of these changes, with the batch so far.
+    fn leaves_sum(&mut self, partition: u16, changes: &[Change]) -> u64 {
+        let tree = layout::stored_as(partition);
+        let sums = changes.iter().map(|change| self.leaves.sum(&self.live.trees, tree, tree_hash(&change.storage_key)));
+        sums.fold(0, u64::wrapping_add)
+    }
+
+    /// Applies a write of this node. `stored` has what is stored for each change.
+    fn replace_as_leader(&mut self, partition: u16, changes: &[Change], stored: Vec<Option<Bytes>>) -> Replaced {
+        let mut has_damage = false;
+        let mut old_records = Vec::with_capacity(changes.len());
+        for (change, stored) in changes.iter().zip(stored) {
+            let (old, is_damaged) = stored.map(|stored| OldRecord::of(&change.storage_key, stored)).unzip();
+            has_damage |= is_damaged == Some(true);
+            old_records.push(old);
         }
-        let after = changes.first().map(|change| &change.storage_key[..]);
-        let until = changes.last().map(|change| &change.storage_key[..]);
-        let prefix = &changes[0].storage_key[..layout::partition_prefix(0).len()];
-        let scan = Scan { space: Space::Data, prefix, after, until, limit: DELETIONS_MAX, bytes_max: 1 << 20 };
-        ReadEffort::Short.attempt(|| self.live.engine.scan(scan))?.ok().map(|page| page.entries)
+        let replaced = if has_damage || changes.is_empty() {
+            Replaced::default()
+        } else {
+            Replaced::new(self.leaves_sum(partition, changes), &old_records)
+        };
+        for (change, old) in changes.iter().zip(old_records) {
+            self.replace(partition, old, change);
+        }
+        replaced
+    }
+
+    /// Applies a write of the leader without a read. Returns false if it is not proven that this replica has the
+    /// records that the leader has replaced.
+    fn replace_unread(&mut self, partition: u16, changes: &[Change], replaced: Replaced) -> bool {
+        let Some(old_records) = replaced.records(changes.len(), || self.leaves_sum(partition, changes)) else {
+            return false;
+        };
+        for (change, old) in changes.iter().zip(old_records) {
+            self.replace(partition, old, change);
+        }
+        true
     }
 
     /// `stored` has what is stored for each change. With a ballot, replaced items of lower ballots are quarantined.
@@ -206,7 +247,7 @@ impl Planner<'_> {
             if let (Some(stored), Some(ballot)) = (&stored, quarantine_below) {
                 self.quarantine_if_older(change, stored, ballot);
             }
-            self.replace(partition, stored, change);
+            self.replace(partition, stored.map(|stored| OldRecord::of(&change.storage_key, stored).0), change);
         }
     }
 
@@ -221,39 +262,38 @@ impl Planner<'_> {
         let key = quarantine::key_for(&change.storage_key);
         let quarantined = self.get(Space::Meta, &key).ok().flatten().and_then(version_of);
         if quarantined < Some(replaced) {
-            self.overlay.insert((Space::Meta, key), Some(stored.clone()));
+            self.overlay.set(Space::Meta, key, Some(stored.clone()));
         }
     }
 
-    /// Deletes some items with this prefix. Returns the deletions, and whether items are left.
-    fn delete_step(&mut self, partition: u16, prefix: &[u8]) -> Result<(Vec<Change>, bool), Failure> {
+    /// Deletes some items with this prefix.
+    fn delete_step(&mut self, partition: u16, prefix: &[u8]) -> Result<Deleted, Failure> {
         let SweepStep { records, resume_after } = self.next_sweep_step(Space::Data, prefix, DELETIONS_MAX)?;
         let left = resume_after.is_some();
         self.sweeps.advance(prefix, resume_after);
 
-        let mut deletions = Vec::with_capacity(records.len());
-        for (storage_key, stored) in records {
-            let deletion = Change { storage_key, record: None };
-            self.replace(partition, Some(stored), &deletion);
-            deletions.push(deletion);
-        }
-        Ok((deletions, left))
+        let deletion = |(storage_key, stored)| (Change { storage_key, record: None }, Some(stored));
+        let (changes, stored): (Vec<_>, Vec<_>) = records.into_iter().map(deletion).unzip();
+        let replaced = self.replace_as_leader(partition, &changes, stored);
+        Ok(Deleted { changes, replaced, left })
     }
 
     /// Replaces what is stored for an item, even if that is damaged.
-    fn replace(&mut self, partition: u16, stored: Option<Bytes>, Change { storage_key, record }: &Change) {
-        let bytes_before = stored.as_ref().map(|stored| storage_key.len() + stored.len());
-        let old = stored.and_then(|stored| ItemRecord::decode_unverified(storage_key, stored).ok());
-        let new = record.clone().map(|(body, digest)| ItemRecord { body, digest });
-        self.reindex(storage_key, old.as_ref(), new.as_ref());
+    fn replace(&mut self, partition: u16, old: Option<OldRecord>, Change { storage_key, record }: &Change) {
+        let old_keys = old.as_ref().map_or(&[][..], |old| &old.index_keys);
+        self.reindex(storage_key, old_keys, record.as_ref().map(|(body, _)| body));
 
         // Both copy the storage key, which may be a part of a large network buffer.
-        let (own_storage_key, value) = match new.as_ref().map(|record| record.encode_with_key(storage_key)) {
-            Some((key_copy, value)) => (key_copy, Some(value)),
+        let (own_storage_key, value) = match record {
+            Some((body, digest)) => {
+                let (key_copy, value) = ItemRecord::encode_with_key(storage_key, body, *digest);
+                (key_copy, Some(value))
+            }
             None => (Bytes::copy_from_slice(storage_key), None),
         };
+        let bytes_before = old.as_ref().map(|old| old.bytes as usize);
         let bytes = value.as_ref().map(|value| storage_key.len() + value.len());
-        self.replace_record(own_storage_key, value);
+        self.overlay.set(Space::Data, own_storage_key, value);
         if bytes != bytes_before
             && let Some(table) = layout::table_of(storage_key)
         {
@@ -261,38 +301,33 @@ impl Planner<'_> {
         }
 
         let tree = layout::stored_as(partition);
-        let digest = |record: Option<ItemRecord>| record.map(|record| record.digest);
-        let head_was_damaged = bytes_before.is_some() && old.is_none();
+        let old_digest = old.as_ref().and_then(|old| old.digest);
+        let new_digest = record.as_ref().map(|(_, digest)| *digest);
         let PlannedLeaf { leaf, before, after, .. } =
-            self.leaves.entry_changed(&self.live.trees, tree, tree_hash(storage_key), digest(old), digest(new));
+            self.leaves.entry_changed(&self.live.trees, tree, tree_hash(storage_key), old_digest, new_digest);
         // A disk that is being filled or emptied passes through no state of another replica, so it keeps no history.
         let complete = self.live.tables.state(partition).complete;
         if before != after && complete != LogPosition::default() {
             let transition = Transition { storage_key: storage_key.clone(), leaf, before, after };
-            self.live.history.lock().push(partition, complete, &transition);
+            self.tables.on_transition(partition, complete, transition);
         }
         // The digest of a damaged head could not be subtracted from the leaf. A wrong sum only causes needless
         // comparisons, so the write does not fail because of it.
+        let head_was_damaged = old.is_some() && old_digest.is_none();
         if head_was_damaged && let Err(error) = self.rebuild(tree) {
             tracing::warn!(partition, %error, "the hash tree of the partition's items could not be rebuilt");
         }
     }
 
-    /// Updates the entries of local indexes for an item that changes from `old` to `new`.
-    fn reindex(&mut self, storage_key: &[u8], old: Option<&ItemRecord>, new: Option<&ItemRecord>) {
-        let keys = |record: &ItemRecord| IndexKey::in_record(record.body.clone()).collect::<Vec<_>>();
-        let mut old_keys = old.map(keys).unwrap_or_default();
-        let new_keys = new.map(keys).unwrap_or_default();
-        // The keys in a damaged record might be those of other items.
-        if !old_keys.is_empty() && old.is_some_and(|old| !old.is_intact()) {
-            old_keys.clear();
-        }
+    /// Updates the entries of local indexes for an item that had these keys, and gets this record.
+    fn reindex(&mut self, storage_key: &[u8], old_keys: &[IndexKey], new: Option<&Bytes>) {
+        let new_keys: Vec<_> = new.map(|body| IndexKey::in_record(body.clone()).collect()).unwrap_or_default();
         let entry_of = |key: &IndexKey| layout::index_entry(storage_key, key);
         for (entry, _) in old_keys.iter().filter(|key| !new_keys.contains(key)).filter_map(entry_of) {
-            self.overlay.insert((Space::Indexes, entry), None);
+            self.overlay.set(Space::Indexes, entry, None);
         }
         for (entry, sort_key) in new_keys.iter().filter(|key| !old_keys.contains(key)).filter_map(entry_of) {
-            self.overlay.insert((Space::Indexes, entry), Some(sort_key));
+            self.overlay.set(Space::Indexes, entry, Some(sort_key));
         }
     }
 
@@ -304,14 +339,10 @@ impl Planner<'_> {
         let count = tables.counts.entry(table).or_default();
         count.items = (count.items + u64::from(after.is_some())).saturating_sub(before.is_some().into());
         count.bytes = (count.bytes + after.unwrap_or(0) as u64).saturating_sub(before.unwrap_or(0) as u64);
-        let (key, value) = state::count_entry(partition, table, *count);
-        if value.is_none() {
+        if count.items == 0 {
             tables.counts.remove(&table);
-            if table.is_locks() {
-                // Until this batch is committed, readers still have to look for the lock.
-                tables.unlocked_in = Some(self.live.tables.batch());
-            }
+            tables.is_unlocking |= table.is_locks();
         }
-        self.overlay.insert((Space::Meta, key), value);
+        self.tables.on_count(partition, table);
     }
 }

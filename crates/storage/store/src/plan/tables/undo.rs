@@ -32,10 +32,12 @@ impl Planner<'_> {
         for (change, stored) in changes.iter().zip(stored) {
             let key = Bytes::from([&prefix[..], &change.storage_key].concat());
             if self.get(Space::Meta, &key)?.is_none() {
-                saved.push(((Space::Meta, key), Some(stored.clone().unwrap_or_default())));
+                saved.push((key, stored.clone().unwrap_or_default()));
             }
         }
-        self.overlay.extend(saved);
+        for (key, record) in saved {
+            self.overlay.set(Space::Meta, key, Some(record));
+        }
         Ok(())
     }
 
@@ -65,7 +67,7 @@ impl Planner<'_> {
     /// Returns whether there are more with this prefix.
     fn delete_undo(&mut self, prefix: &[u8], step: SweepStep) -> bool {
         for (key, _) in step.records {
-            self.overlay.insert((Space::Meta, key), None);
+            self.overlay.set(Space::Meta, key, None);
         }
         let left = step.resume_after.is_some();
         self.sweeps.advance(prefix, step.resume_after);

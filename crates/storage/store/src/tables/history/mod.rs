@@ -4,8 +4,8 @@
 //! whatever became of the change. So nothing relies on the history being complete or current, and its files are never
 //! synced. Only the checksums matter. The log positions merely tell a reader how far back it has come.
 //!
-//! The newest transitions are in memory, and also in the *tail* file, so that they outlive a killed process. Every few
-//! megabytes they become a *segment*: a file that is sorted by partition.
+//! The newest transitions are in memory. They soon go into the *tail* file too, so that most outlive a killed process.
+//! Every few megabytes they become a *segment*: a file that is sorted by partition.
 
 mod files;
 mod format;
@@ -28,6 +28,8 @@ const USUAL_BYTES: u64 = 8 << 20;
 /// What it may keep for a replica that is behind, however small the store is.
 const SMALL_STORE_BYTES: u64 = 64 << 20;
 const SEGMENT_BYTES_MAX: u64 = 2 << 20;
+/// The tail gets the transitions when they have this size, when they are read, or when the store checks its disk.
+const UNWRITTEN_BYTES_MAX: usize = 64 << 10;
 const PAGES_IN_SEGMENT: usize = 8;
 const FRAMES_IN_PAGE: usize = 8;
 /// A page ends after so many segments, even if it is empty.
@@ -95,7 +97,7 @@ pub(crate) struct History {
     frames_bytes: usize,
     /// Each partition's `complete` at its last change.
     positions: BTreeMap<u16, LogPosition>,
-    /// What the tail file does not have yet.
+    /// What the frames and the tail file do not have yet.
     unwritten: Vec<u8>,
     /// Whether the last write to a file has failed.
     is_failing: bool,
@@ -119,10 +121,8 @@ impl History {
             unwritten: Vec::new(),
             is_failing: false,
         };
-        while let Some(mut batch) = take_block(&mut tail) {
-            while let Some(((partition, since), transition)) = Codec::take(&mut batch) {
-                history.add_to_frame(partition, since, &transition);
-            }
+        while let Some(block) = take_block(&mut tail) {
+            history.add_to_frames(block);
         }
         history.add_empty_frames();
         // Nothing could be read behind a torn end of the tail.
@@ -132,7 +132,7 @@ impl History {
 
     /// The bytes of all transitions.
     pub fn bytes(&self) -> u64 {
-        self.segments_bytes + self.frames_bytes as u64
+        self.segments_bytes + (self.frames_bytes + self.unwritten.len()) as u64
     }
 
     fn segment_bytes(&self) -> usize {
@@ -144,7 +144,13 @@ impl History {
         let since = self.positions.insert(partition, complete).unwrap_or_default();
         (partition, since).put(&mut self.unwritten);
         transition.put(&mut self.unwritten);
-        self.add_to_frame(partition, since, transition);
+    }
+
+    /// Sorts a block of the tail into the frames. In bulk, that misses the processor's cache less often.
+    fn add_to_frames(&mut self, mut block: Bytes) {
+        while let Some(((partition, since), transition)) = Codec::take(&mut block) {
+            self.add_to_frame(partition, since, &transition);
+        }
     }
 
     fn add_to_frame(&mut self, partition: u16, since: LogPosition, transition: &Transition) {
@@ -166,8 +172,16 @@ impl History {
         }
     }
 
-    /// Gives the operating system the transitions of a batch. Call it before the batch's commit.
-    pub fn flush(&mut self) {
+    /// Call this after the transitions of a batch.
+    pub fn end_batch(&mut self) {
+        if self.unwritten.len() >= UNWRITTEN_BYTES_MAX.min(self.segment_bytes()) {
+            self.write_tail();
+        }
+    }
+
+    /// Gives the frames and the operating system all transitions.
+    pub fn write_tail(&mut self) {
+        self.add_to_frames(Bytes::copy_from_slice(&self.unwritten));
         if self.frames_bytes > self.segment_bytes() {
             self.end_segment();
         } else if !self.unwritten.is_empty() {
@@ -223,7 +237,8 @@ impl History {
 
 /// The history has the partition's changes behind this log position, unless it is damaged.
 pub(super) fn beginning(history: &Mutex<History>, partition: u16) -> LogPosition {
-    let history = history.lock();
+    let mut history = history.lock();
+    history.write_tail();
     let Some(&oldest) = history.segments.keys().next() else {
         return history.frames.get(&partition).map(|frames| frames[0].since).unwrap_or_default();
     };
@@ -235,7 +250,8 @@ pub(super) fn beginning(history: &Mutex<History>, partition: u16) -> LogPosition
 
 /// The page before a cursor. `leaves` are in ascending order. The applying thread does not wait for the files.
 pub(super) fn page(history: &Mutex<History>, partition: u16, leaves: &[u32], cursor: HistoryCursor) -> HistoryPage {
-    let history = history.lock();
+    let mut history = history.lock();
+    history.write_tail();
     let files = history.files.clone();
     let segments = history.segments.range(..=cursor.segment).rev().take(PAGE_SEGMENTS + 1);
     let segments = Vec::from_iter(segments.map(|(segment, _)| *segment));

@@ -21,7 +21,7 @@ fn write(history: &Mutex<History>, numbers: Range<u64>) {
     let mut history = history.lock();
     for number in numbers {
         [1, 2].into_iter().for_each(|partition| history.push(partition, BALLOT.at(number), &transition(number)));
-        history.flush();
+        history.write_tail();
     }
 }
 

@@ -1,16 +1,22 @@
 //! Shared by the store's tests: keys, operations, and a completion for which a test can wait.
 
+pub mod counting;
+pub mod tables;
+
 use bytes::Bytes;
-use dynamo_engine::MemoryEngine;
+use dynamo_engine::{Engine, MemoryEngine};
+use dynamo_merkle::Shape;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_store::{
-    Applied, Completion, DataDir, Identity, Op, OpOutcome, Opened, Read, RecordKey, Settings, Store, StoreError,
+    Applied, Completion, Core, CoreSettings, DataDir, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Opened, Read,
+    RecordKey, Settings, Store, StoreError,
 };
 pub use dynamo_test_support::files::copy_folder as copy;
 use dynamo_version::{Causality, Mode, Payload, SiblingSet, Timestamp};
 use rand::prelude::*;
 use smallvec::SmallVec;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
@@ -208,6 +214,13 @@ pub fn open(path: &Path, settings: Settings) -> (Store<Notifier>, Opened) {
 
 pub fn in_memory(engine: &MemoryEngine, settings: Settings) -> (Store<Notifier>, Opened) {
     Store::in_memory(engine.clone(), settings, ME, plenty).unwrap()
+}
+
+pub fn open_core(engine: Arc<dyn Engine>) -> Core {
+    let tree_shape = Shape::default();
+    let settings =
+        CoreSettings { identity: ME, hints_bytes_max: 0, siblings_max: 1, tree_shape, leaf_notes: LEAF_NOTES };
+    Core::open(engine, settings, OpenFacts::NoFile).unwrap().0
 }
 
 /// Runs a test on a store over each engine.

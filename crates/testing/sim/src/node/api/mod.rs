@@ -225,16 +225,16 @@ impl Node {
         let Some(future) = self.api.futures.get_mut(&owner) else { return };
         let mut mailbox = self.api.backend.0.lock();
         mailbox.now_ms = kernel.clock_us() / 1000;
-        mailbox.leaderships = self.tables.machine().leaderships();
+        mailbox.leaderships = self.tables.driver().leaderships();
         let heeds_losses =
             !matches!(kernel.known_bad, Some(KnownBad::Table(BadTable::IndexNotRebuilt | BadTable::StreamNotReplaced)));
         mailbox.losses = if heeds_losses { self.maintenance.machine().extent_of_losses() } else { 0 };
         mailbox.wall_clock = match kernel.known_bad {
             Some(KnownBad::Table(BadTable::ExpiryByOwnClock)) => WallClock::certain(kernel.wall_us(self.me)),
-            _ => self.tables.machine().wall_clock(kernel.clock_us()),
+            _ => self.tables.driver().wall_clock(kernel.clock_us()),
         };
         mailbox.awaits_acceptance = awaits_acceptance;
-        mailbox.full = self.tables.machine().full_partitions();
+        mailbox.full = self.tables.driver().full_partitions();
         mailbox.is_strained = self.slow_disk > 1;
         drop(mailbox);
         let waker = Waker::from(Arc::new(OwnerWaker(owner, self.api.woken.clone())));

@@ -181,7 +181,7 @@ impl Host for MaintenanceHost<'_> {
 
     fn exchange_with_tables(&mut self, maintenance: &mut Maintenance) -> Summary {
         self.node.exchange_with_tables(maintenance, self.kernel);
-        self.node.tables.machine().summary()
+        self.node.tables.driver().summary()
     }
 
     fn respond_to_admin(&mut self, number: u64, response: AdminResponse, _: &Maintenance) {

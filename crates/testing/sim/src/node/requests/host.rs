@@ -154,7 +154,7 @@ impl ServerHost for SimHost<'_> {
     }
 
     fn are_flushes_late(&self) -> bool {
-        self.node.store.buffers().are_flushes_late()
+        self.node.store.disk().are_flushes_late()
     }
 
     /// A simulated node computes in no time. The variant claims a whole core.

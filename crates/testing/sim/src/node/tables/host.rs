@@ -10,7 +10,7 @@ use dynamo_store::{
 use dynamo_table_replication::{
     Attempts, Event,
     driver::Host,
-    message::{ReplicationRequest, ReplicationResponse},
+    message::{OutgoingRequest, ReplicationRequest, ReplicationResponse},
 };
 
 use crate::{
@@ -41,7 +41,7 @@ pub(super) struct TablesHost<'a> {
 }
 
 impl Host<TableCaller, ReplyStream> for TablesHost<'_> {
-    fn now_us(&self) -> u64 {
+    fn now_us(&mut self) -> u64 {
         self.kernel.clock_us()
     }
 
@@ -49,7 +49,8 @@ impl Host<TableCaller, ReplyStream> for TablesHost<'_> {
         self.node.plan_table_tick(0, self.kernel);
     }
 
-    fn send(&mut self, to: NodeId, call: u64, mut request: ReplicationRequest) -> Result<(), Unsent> {
+    fn send(&mut self, to: NodeId, call: u64, outgoing: &OutgoingRequest) -> Result<(), Unsent> {
+        let mut request = outgoing.request().clone();
         let me = self.node.me;
         let peer = index_of(to);
         self.node.tables.tamper.request(call, &mut request);
@@ -66,8 +67,9 @@ impl Host<TableCaller, ReplyStream> for TablesHost<'_> {
                 say!(self.kernel, "node-{me} in p{partition}: asks node-{peer} in call {call}: {request:?}");
             }
         }
-        let message = PeerRequest { about: About::default(), request: request.to_wire(call, self.node.view.epoch()) };
-        self.node.send(peer, request.class(), message, self.kernel)
+        let class = request.class();
+        let request = OutgoingRequest::from(request).to_wire(call, self.node.view.epoch());
+        self.node.send(peer, class, PeerRequest { about: About::default(), request }, self.kernel)
     }
 
     fn respond(&mut self, stream: ReplyStream, call: u64, response: ReplicationResponse) {

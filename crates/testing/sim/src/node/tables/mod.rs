@@ -19,7 +19,7 @@ use dynamo_store::{
     tables::{Detail, TableOutcome, TableRead},
 };
 use dynamo_table_replication::{
-    ClockReading, Fitness, Settings, Tables,
+    ClockReading, Fitness, Settings,
     driver::Driver,
     message::{ReplicationRequest, ReplicationResponse},
 };
@@ -63,31 +63,28 @@ impl TableTask {
             nonce: started.nonce,
             deadline_us: DEADLINE_US,
             clock_jump_us: tamper.clock_jump_us(CLOCK_JUMP_US),
+            shards: store.shards(),
             in_flight: 1024,
             idempotency_record_bytes: 16 << 20,
             evaluate: dynamo_dynamodb_server::evaluate,
             is_deletion: dynamo_dynamodb_server::is_deletion,
         };
-        let mut driver = Driver::new(Tables::new(settings, store.table_states(), kernel.clock_us()));
+        let driver = Driver::new(settings, &store.table_states(), kernel.clock_us());
         driver.set_wall_clock(clock_reading(me, kernel), kernel.clock_us());
         Self { driver: Some(Box::new(driver)), tick_at: None, tamper }
     }
 
-    fn driver(&self) -> &TablesDriver {
+    pub fn driver(&self) -> &TablesDriver {
         self.driver.as_ref().expect("the tables are in no step")
     }
 
     pub fn set_advice(&mut self, mut advice: Advice, me: NodeId) {
         self.tamper.advice(&mut advice, me);
-        self.driver.as_mut().expect("the tables are in no step").set_advice(advice);
+        self.driver().set_advice(&advice);
     }
 
     pub fn open_peer_requests(&self) -> usize {
         self.driver().open_peer_requests()
-    }
-
-    pub fn machine(&self) -> &Tables {
-        self.driver().machine()
     }
 }
 
@@ -141,7 +138,7 @@ impl Node {
         // A tick that an earlier one has replaced finds the next one planned for later.
         if self.tables.tick_at.take_if(|at| *at <= kernel.now).is_some() {
             self.drive_tables(kernel, |driver, host| driver.on_time(host));
-            self.plan_table_tick(self.tables.machine().tick_us(), kernel);
+            self.plan_table_tick(self.tables.driver().tick_us(), kernel);
         }
     }
 
@@ -160,8 +157,9 @@ impl Node {
         stream: ReplyStream,
         kernel: &mut Kernel,
     ) {
-        let request = ReplicationRequest::decode(message.body).expect("a node has encoded it");
-        self.drive_tables(kernel, |driver, host| driver.on_request(from, message.call, Some(request), stream, host));
+        let call = message.call;
+        let request = ReplicationRequest::from_wire(message).expect("a node has encoded it");
+        self.drive_tables(kernel, |driver, host| driver.on_request(from, call, Some(request), stream, host));
     }
 
     pub(super) fn on_table_response(&mut self, peer: u8, message: TableMessage, kernel: &mut Kernel) {
@@ -231,9 +229,9 @@ impl Node {
         }
     }
 
-    fn drive_tables(&mut self, kernel: &mut Kernel, call: impl FnOnce(&mut TablesDriver, &mut TablesHost<'_>)) {
-        let mut driver = self.tables.driver.take().expect("no host calls the driver of tables");
-        call(&mut driver, &mut TablesHost { node: self, kernel });
+    fn drive_tables(&mut self, kernel: &mut Kernel, call: impl FnOnce(&TablesDriver, &mut TablesHost<'_>)) {
+        let driver = self.tables.driver.take().expect("no host calls the driver of tables");
+        call(&driver, &mut TablesHost { node: self, kernel });
         self.tables.driver = Some(driver);
     }
 }

@@ -100,6 +100,7 @@ fn each_rule_is_needed() {
         (KnownBad::TrustsAllReceiptsOfParentBallot, ELECTIONS),
         (KnownBad::ForgetsParent, ELECTIONS),
         (KnownBad::RepeatsUnchosenWrite, ELECTIONS),
+        (KnownBad::TakesOldRecordsWhileBehind, TWO_ITEMS),
     ] {
         assert!(check(Bounds { known_bad: Some(known_bad), ..bounds }).is_err(), "{known_bad:?} does no harm");
     }

@@ -52,6 +52,7 @@ pub enum KnownBad {
     TrustsAllReceiptsOfParentBallot,
     ForgetsParent,
     RepeatsUnchosenWrite,
+    TakesOldRecordsWhileBehind,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]

@@ -300,7 +300,18 @@ impl Place<'_> {
         require(write == next || write > next && self.bounds.has(KnownBad::SkipsGaps))?;
         let bits = self.values(write) ^ self.values(write - 1);
         let bounds = self.bounds;
-        (0..bounds.items).filter(|item| bits & bounds.writes_of(*item) != 0).for_each(|item| self.copy(item, write));
+        // A complete follower takes the leader's word for what the write replaces. Its counts are wrong if it differs.
+        let Disk { complete, applied, values, .. } = *self.disk();
+        let is_unread = match bounds.known_bad {
+            None => complete == applied,
+            // The other known-bad variants have to do their harm without this rule.
+            Some(known_bad) => known_bad == KnownBad::TakesOldRecordsWhileBehind,
+        };
+        let differences = values ^ self.values(write - 1);
+        for item in (0..bounds.items).filter(|item| bits & bounds.writes_of(*item) != 0) {
+            self.state.clients.wrong |= is_unread && differences & bounds.writes_of(item) != 0;
+            self.copy(item, write);
+        }
         let disk = self.disk();
         if disk.complete == disk.applied {
             disk.complete.1 = write;

@@ -6,7 +6,7 @@
 use std::{cell::Cell, rc::Rc};
 
 use dynamo_copy_and_trigger::{
-    copy::{End, Goal, Proof, Role, Run, Settings, TableNames},
+    copy::{End, Goal, Proof, QUIET_MS, Role, Run, Settings, TableNames},
     host::Folder,
 };
 use dynamo_dynamodb_client::{Error, Result, host::Host, json::list, retry::LOST_WRITE_MS};
@@ -58,6 +58,9 @@ pub async fn story(stage: &Rc<Stage>) -> Result<(), Finding> {
         overwrites_late_writes: false.into(),
     };
     join3(application.write_until(OLD, stop_ms), administer(stage, application), outbound.follow_until(stop_ms)).await;
+    if stage.plan.old_is_aws && stage.permille(400) {
+        outbound.give_up_a_cut().await;
+    }
     outbound.finish().await?;
 
     if stage.permille(750) {
@@ -211,6 +214,16 @@ impl Direction<'_> {
             self.folder.crash(stage);
             stage.sleep(100).await;
         }
+    }
+
+    /// A cut is killed in its quiet seconds, which were enough for a comparison. The application writes again.
+    async fn give_up_a_cut(&self) {
+        let stage = self.stage;
+        let settings = Settings { fallback: Proof::Comparison, ..self.settings(Goal::Finish) };
+        let ended = stage.host().within(QUIET_MS - 1000, self.run(settings, None)).await;
+        assert!(!matches!(ended, Some(Ok(_))), "a cut at AWS waits for its quiet seconds");
+        self.folder.crash(stage);
+        self.application.write_until(self.source, stage.now_ms() + 300).await;
     }
 
     /// Runs `--finish` until it succeeds, and checks its promise.

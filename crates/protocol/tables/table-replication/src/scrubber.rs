@@ -1,8 +1,8 @@
 //! The scrubber of tables: it reads all items in small steps, to find damaged ones early.
 //!
 //! It repairs nothing. The replica does that when a page reports damage. With a large store, the first pass begins at a
-//! random item, so that a node which restarts often still reads everything. Each shard has a scrubber, and together they
-//! read at the node's rate.
+//! random item, so that a node which restarts often still reads everything. Each shard has a scrubber, and together
+//! they read at the node's rate.
 
 use std::collections::BTreeMap;
 

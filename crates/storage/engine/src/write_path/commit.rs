@@ -22,7 +22,7 @@ const KEY_BYTES_MAX: usize = u16::MAX as usize - 1;
 type Locked<'a> = SmallVec<(usize, RwLockWriteGuard<'a, Buffers>), 16>;
 
 /// For some deletions of a batch, by their index: the key was created since its lane's freeze with this number. Unless
-/// another freeze comes, it never reaches the sorted files. That is the life of most locks, and of the items of a queue.
+/// another freeze comes, it never reaches the sorted files. That is the life of most locks, and of a queue's items.
 type ShortLived = SmallVec<(usize, u64), 8>;
 
 impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {

@@ -1,8 +1,8 @@
 //! A node's store without threads. It drives `dynamo_store::Core` over a simulated disk, as
 //! `store/src/store/{open,writer,syncer}.rs` do with threads.
 //!
-//! Operations that wait for one shard are applied as one batch and committed. Those that must be durable wait for a sync, which
-//! covers what was committed before it began.
+//! Operations that wait for one shard are applied as one batch and committed. Those that must be durable wait for a
+//! sync, which covers what was committed before it began.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -14,9 +14,9 @@
 //! | maintenance has had a tick, or has adopted a ring | [`Driver::exchange`] |
 //! | the health monitor's advice has changed | [`Driver::set_advice`] |
 //!
-//! The partitions are dealt out to [*shards*](crate::Settings::shards). Each shard is a whole machine with its own lock,
-//! and pings the peers by itself. So threads with events for different shards do not wait for each other. No call holds
-//! two of these locks at once. Peers need not have the same number of shards.
+//! The partitions are dealt out to [*shards*](crate::Settings::shards). Each shard is a whole machine with its own
+//! lock, and pings the peers by itself. So threads with events for different shards do not wait for each other. No call
+//! holds two of these locks at once. Peers need not have the same number of shards.
 
 mod queries;
 mod shard;

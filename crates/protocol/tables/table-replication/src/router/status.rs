@@ -1,4 +1,4 @@
-//! Answers queries about a shard's tables, for the [driver](crate::driver), which joins the answers. It changes nothing.
+//! Answers queries about a shard's tables, and changes nothing. The [driver](crate::driver) joins the answers.
 
 use dynamo_item::{Leadership, WallClock};
 use dynamo_ring::Partition;

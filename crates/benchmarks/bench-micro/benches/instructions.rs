@@ -1,5 +1,5 @@
-//! Counts the instructions of each part with callgrind. `.ci/instructions` runs this, and compares the counts with
-//! those in the repository.
+//! Counts the instructions of each part with callgrind, and its allocations with DHAT. `.ci/instructions` runs this, and
+//! compares the counts with those in the repository.
 
 #![expect(missing_docs, reason = "of modules that a macro makes")]
 
@@ -7,7 +7,7 @@ use std::hint::black_box;
 
 use bytes::Bytes;
 use dynamo_bench_micro::{
-    api::{SignedCall, Table},
+    api::{Extra, SignedCall, Table},
     parts,
     request::Cluster,
 };
@@ -15,7 +15,7 @@ use dynamo_merkle::Tree;
 use dynamo_ring::Ring;
 use dynamo_store::RecordKey;
 use dynamo_version::{ContextCodec, SiblingSet};
-use gungraun::{library_benchmark, library_benchmark_group, main};
+use gungraun::{Callgrind, Dhat, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main};
 
 /// How many requests are counted together. The first request of a kind also creates what the later ones only use.
 const REQUESTS: u64 = 100;
@@ -53,8 +53,8 @@ fn keys_and_contexts() -> (Cluster, Vec<Bytes>) {
     (cluster, contexts)
 }
 
-fn calls(items: u64, call: fn(&Table, u64) -> SignedCall) -> Calls {
-    let table = Table::with_items(items);
+fn calls(items: u64, extra: Extra, call: fn(&Table, u64) -> SignedCall) -> Calls {
+    let table = Table::with_items(items, extra);
     let calls = (0..REQUESTS).map(|number| call(&table, number)).collect();
     (table, calls)
 }
@@ -124,10 +124,17 @@ fn map_update(mut cluster: Cluster) -> Cluster {
 }
 
 #[library_benchmark]
-#[bench::put_item(args = (REQUESTS, |table, number| table.put_item(number, 'b')), setup = calls)]
-#[bench::get_item(args = (REQUESTS, Table::get_item), setup = calls)]
-#[bench::scan_of_ten(args = (10, |table, _| table.scan(false)), setup = calls)]
-#[bench::consistent_scan_of_ten(args = (10, |table, _| table.scan(true)), setup = calls)]
+#[bench::put_item(args = (REQUESTS, Extra::None, |table, number| table.put_item(number, 'b')), setup = calls)]
+#[bench::put_new_item(args = (1, Extra::None, |table, number| table.put_item(1 + number, 'b')), setup = calls)]
+#[bench::logged_put(args = (REQUESTS, Extra::Stream, |table, number| table.put_item(number, 'b')), setup = calls)]
+#[bench::update_item(args = (REQUESTS, Extra::None, Table::update_item), setup = calls)]
+#[bench::delete_item(args = (REQUESTS, Extra::None, Table::delete_item), setup = calls)]
+#[bench::batch_of_ten(args = (10, Extra::None, |table, n| table.batch_write(n..n + 10, 'b')), setup = calls)]
+#[bench::transaction_of_two(args = (10, Extra::None, |table, n| table.transact_write(n..n + 2, 'b')), setup = calls)]
+#[bench::get_item(args = (REQUESTS, Extra::None, Table::get_item), setup = calls)]
+#[bench::query_of_25(args = (25, Extra::SortKey, |table, _| table.query()), setup = calls)]
+#[bench::scan_of_ten(args = (10, Extra::None, |table, _| table.scan(false)), setup = calls)]
+#[bench::consistent_scan_of_ten(args = (10, Extra::None, |table, _| table.scan(true)), setup = calls)]
 fn hundred_calls((table, calls): Calls) -> Calls {
     for call in &calls {
         black_box(table.call(call));
@@ -149,4 +156,10 @@ library_benchmark_group!(
         hundred_calls
     ]
 );
-main!(library_benchmark_groups = protocol);
+main!(
+    // DHAT counts an allocation only if it sees the benchmark's function in the stack.
+    config = LibraryBenchmarkConfig::default()
+        .tool(Callgrind::with_args(["--cache-sim=no"]))
+        .tool(Dhat::with_args(["--num-callers=200"])),
+    library_benchmark_groups = protocol
+);

@@ -1,6 +1,6 @@
 //! Calls of the DynamoDB API, from their signed request to their response, through three [`Replicas`].
 
-use std::{future::ready, time::Duration};
+use std::{future::ready, ops::Range, time::Duration};
 
 use bytes::Bytes;
 use dynamo_dynamodb_server::{
@@ -20,6 +20,8 @@ use crate::{
     replicas::{self, Replicas, START_US},
 };
 
+const TABLE: &str = r#""TableName":"table""#;
+
 /// A request as an SDK sends it.
 pub type SignedCall = (Parts, Bytes);
 
@@ -30,24 +32,44 @@ pub struct Table {
     api: Api,
     secret: Secret,
     rights: Rights,
+    extra: Extra,
 }
 
-fn key(number: u64) -> String {
-    format!(r#""p":{{"S":"session:{number:016x}"}}"#)
+fn list(elements: impl Iterator<Item = String>) -> String {
+    format!("[{}]", Vec::from_iter(elements).join(","))
+}
+
+/// What a table has besides its items.
+#[derive(Clone, Copy)]
+pub enum Extra {
+    /// Nothing.
+    None,
+    /// A sort key. All items then have one partition key.
+    SortKey,
+    /// A stream. Each write is logged, as it is for an index or for recovery. Nothing delivers the log here.
+    Stream,
 }
 
 impl Table {
     /// Creates a table with this many items of 1 KiB.
-    pub fn with_items(items: u64) -> Table {
+    pub fn with_items(items: u64, extra: Extra) -> Table {
         let table = Table {
             replicas: Mutex::default(),
             api: Api::default(),
             secret: Secret::new("secret".into()),
             rights: Rights::all(),
+            extra,
         };
-        let definition = r#""BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"p","KeyType":"HASH"}],
-            "AttributeDefinitions":[{"AttributeName":"p","AttributeType":"S"}]"#;
-        table.call(&table.signed("CreateTable", definition));
+        let keys: &[_] = if let Extra::SortKey = extra { &[("g", "HASH"), ("p", "RANGE")] } else { &[("p", "HASH")] };
+        let schema =
+            list(keys.iter().map(|(name, kind)| format!(r#"{{"AttributeName":"{name}","KeyType":"{kind}"}}"#)));
+        let types = list(keys.iter().map(|(name, _)| format!(r#"{{"AttributeName":"{name}","AttributeType":"S"}}"#)));
+        let mut definition =
+            format!(r#"{TABLE},"BillingMode":"PAY_PER_REQUEST","KeySchema":{schema},"AttributeDefinitions":{types}"#);
+        if let Extra::Stream = extra {
+            definition += r#","StreamSpecification":{"StreamEnabled":true,"StreamViewType":"NEW_AND_OLD_IMAGES"}"#;
+        }
+        table.call(&table.signed("CreateTable", &definition));
         for number in 0..items {
             table.call(&table.put_item(number, 'a'));
         }
@@ -55,25 +77,64 @@ impl Table {
         table
     }
 
+    fn key(&self, number: u64) -> String {
+        let group = if let Extra::SortKey = self.extra { r#""g":{"S":"all"},"# } else { "" };
+        format!(r#"{group}"p":{{"S":"session:{number:016x}"}}"#)
+    }
+
+    /// An item whose value repeats this letter.
+    fn item(&self, number: u64, letter: char) -> String {
+        format!(r#""Item":{{{},"v":{{"S":"{}"}}}}"#, self.key(number), letter.to_string().repeat(VALUE_BYTES))
+    }
+
     /// A `PutItem` whose value repeats this letter.
     pub fn put_item(&self, number: u64, letter: char) -> SignedCall {
-        let value = letter.to_string().repeat(VALUE_BYTES);
-        self.signed("PutItem", &format!(r#""Item":{{{},"v":{{"S":"{value}"}}}}"#, key(number)))
+        self.signed("PutItem", &format!("{TABLE},{}", self.item(number, letter)))
+    }
+
+    /// An `UpdateItem` that adds 1 to the attribute `n`.
+    pub fn update_item(&self, number: u64) -> SignedCall {
+        let update = r#""UpdateExpression":"ADD n :one","ExpressionAttributeValues":{":one":{"N":"1"}}"#;
+        self.signed("UpdateItem", &format!(r#"{TABLE},"Key":{{{}}},{update}"#, self.key(number)))
+    }
+
+    /// A `DeleteItem`.
+    pub fn delete_item(&self, number: u64) -> SignedCall {
+        self.signed("DeleteItem", &format!(r#"{TABLE},"Key":{{{}}}"#, self.key(number)))
+    }
+
+    /// A `BatchWriteItem` that puts these items.
+    pub fn batch_write(&self, numbers: Range<u64>, letter: char) -> SignedCall {
+        let puts = list(numbers.map(|number| format!(r#"{{"PutRequest":{{{}}}}}"#, self.item(number, letter))));
+        self.signed("BatchWriteItem", &format!(r#""RequestItems":{{"table":{puts}}}"#))
+    }
+
+    /// A `TransactWriteItems` that puts these items. It has a token, as the SDKs send it.
+    pub fn transact_write(&self, numbers: Range<u64>, letter: char) -> SignedCall {
+        let token = numbers.start;
+        let puts = list(numbers.map(|number| format!(r#"{{"Put":{{{TABLE},{}}}}}"#, self.item(number, letter))));
+        self.signed("TransactWriteItems", &format!(r#""ClientRequestToken":"t{token}","TransactItems":{puts}"#))
+    }
+
+    /// A consistent `Query` of all items of a table with a sort key.
+    pub fn query(&self) -> SignedCall {
+        let condition = r#""KeyConditionExpression":"g = :g","ExpressionAttributeValues":{":g":{"S":"all"}}"#;
+        self.signed("Query", &format!(r#"{TABLE},"ConsistentRead":true,{condition}"#))
     }
 
     /// A consistent `GetItem`.
     pub fn get_item(&self, number: u64) -> SignedCall {
-        self.signed("GetItem", &format!(r#""ConsistentRead":true,"Key":{{{}}}"#, key(number)))
+        self.signed("GetItem", &format!(r#"{TABLE},"ConsistentRead":true,"Key":{{{}}}"#, self.key(number)))
     }
 
     /// A `Scan` of the whole table.
     pub fn scan(&self, is_consistent: bool) -> SignedCall {
-        self.signed("Scan", &format!(r#""ConsistentRead":{is_consistent}"#))
+        self.signed("Scan", &format!(r#"{TABLE},"ConsistentRead":{is_consistent}"#))
     }
 
     fn signed(&self, operation: &str, fields: &str) -> SignedCall {
         let target = format!("DynamoDB_20120810.{operation}");
-        let body = format!(r#"{{"TableName":"table",{fields}}}"#);
+        let body = format!("{{{fields}}}");
         let headers = self.secret.sign("key", "host", &target, body.as_bytes(), Duration::from_micros(START_US));
         let request = http::Request::post("/").header(&INVOCATION_HEADER, "call").header(&ATTEMPT_HEADER, "attempt=1");
         let request = request.header("user-agent", "aws-sdk-go-v2/1");

@@ -1,7 +1,11 @@
 //! The parts that are measured do what their names say.
 
 use bytes::Bytes;
-use dynamo_bench_micro::{api::Table, parts::*, request::Cluster};
+use dynamo_bench_micro::{
+    api::{Extra, Table},
+    parts::*,
+    request::Cluster,
+};
 
 #[test]
 fn what_is_measured_does_what_it_says() {
@@ -36,7 +40,7 @@ fn what_was_put_is_got_from_any_and_superseded_by_its_context() {
 
 #[test]
 fn a_put_item_is_got_and_a_scan_asks_only_the_partitions_with_items() {
-    let table = Table::with_items(10);
+    let table = Table::with_items(10, Extra::None);
     let response = |call| String::from_utf8(table.call(&call).into()).unwrap();
     for is_consistent in [false, true] {
         let before = table.replicas.lock().requests;
@@ -45,4 +49,29 @@ fn a_put_item_is_got_and_a_scan_asks_only_the_partitions_with_items() {
     }
     response(table.put_item(3, 'b'));
     assert!(response(table.get_item(3)).contains(&"b".repeat(VALUE_BYTES)));
+}
+
+#[test]
+fn each_kind_of_write_changes_the_items() {
+    let table = Table::with_items(4, Extra::SortKey);
+    let response = |call| String::from_utf8(table.call(&call).into()).unwrap();
+    response(table.batch_write(3..5, 'b'));
+    response(table.transact_write(1..3, 'c'));
+    response(table.update_item(1));
+    response(table.delete_item(0));
+    let items = response(table.query());
+    let count = |letter: &str| items.matches(&letter.repeat(VALUE_BYTES)).count();
+    assert_eq!([count("a"), count("b"), count("c")], [0, 2, 2]);
+    assert!(items.contains(r#""n":{"N":"1"}"#));
+}
+
+#[test]
+fn a_put_into_a_table_with_a_stream_is_logged() {
+    let records = [Extra::None, Extra::Stream].map(|extra| {
+        let table = Table::with_items(10, extra);
+        let before = table.replicas.lock().records();
+        table.call(&table.put_item(3, 'b'));
+        table.replicas.lock().records() - before
+    });
+    assert_eq!(records, [0, 1]);
 }

@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_admission::{Claim, Cost, FairQueue, Intent, Kind, QueuePermit, TICK_US};
+use dynamo_admission::{Claim, Cost, Delays, FairQueue, Intent, Kind, QueuePermit, TICK_US};
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 use tokio::{
@@ -244,9 +244,10 @@ async fn run_ticks(node: &Arc<LocalNode>) {
         let probe_delay_us = probe.measure_for_one_tick(node).await;
 
         let now_us = node.clock.now_us();
+        let queues_us = probe_delay_us.max(queue.memory_wait_us.swap(0, Ordering::Relaxed));
+        let delays = Delays { queues_us, disk_us: node.store.disk_us() };
         let mut fair_queue = queue.fair_queue.lock();
-        let delay_us = probe_delay_us.max(queue.memory_wait_us.swap(0, Ordering::Relaxed));
-        let timed_out = fair_queue.tick(now_us, delay_us);
+        let timed_out = fair_queue.tick(now_us, delays);
         node.front.usage.sample(fair_queue.waiting(), fair_queue.delay_us());
         queue.begin_next(fair_queue, now_us);
         for waiter in timed_out {

@@ -7,7 +7,8 @@
 //! The small calls of a flow with little work under way *bypass* a full window, so they wait for no large call. A flow
 //! is *light* if it asks for much less than the busiest one. The window keeps the node's queues short for its sake.
 //!
-//! While the disks can't take more, writes are *held*. They wait in a flow of their own, so reads go on.
+//! While the disks can't take more, writes are *held*. They wait in a flow of their own, so reads go on. So do
+//! the writes of a flow that brings next to nothing of the load.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,7 +16,7 @@ use crate::{
     Claim, Cost, FlowId, Kind, Pressure,
     flow::{Backlog, Flow, QueuedCall},
     scheduler::{Scheduler, Share},
-    window::{Activity, SIZE_MIN, TICK_US, Target, Window},
+    window::{Activity, Delays, SIZE_MIN, TICK_US, Target, Window},
 };
 
 /// A flow may bypass a full window while it has no more than this cost under way.
@@ -27,6 +28,9 @@ const DEMAND_INTERVAL_US: u64 = 1_000_000;
 /// The busiest flow has more than this many times the demand of a light one. Work under way would be a bad measure: a
 /// quiet flow has much under way as soon as its calls are slow.
 const LIGHT_FLOW_RATIO: u64 = 4;
+/// The same for a *tiny* flow. Its writes pass a hold while it has no more than `TINY_FLOW_COST_MAX` under way.
+const TINY_FLOW_RATIO: u64 = 32;
+const TINY_FLOW_COST_MAX: u64 = 128;
 /// The window is adapted for this long after it was last needed.
 const PRESSED_US: u64 = 1_000_000;
 /// A flow that has just had a call refused asks for more than it can get. For `OVERLOAD_US`, its timeout is divided by
@@ -151,7 +155,7 @@ impl<W> FairQueue<W> {
         }
 
         let is_next = self.backlog.calls == 0 || self.scheduler.is_empty();
-        if self.holds_writes && claim.is_write() {
+        if self.holds_writes && claim.is_write() && !self.passes_hold(now_us, claim.flow, estimate) {
             // The call's demand counts for its own flow, so a hold makes no flow light.
             claim.flow.dataset = HELD_WRITES;
             self.flow_of(claim.flow);
@@ -163,6 +167,14 @@ impl<W> FairQueue<W> {
         } else {
             None
         }
+    }
+
+    /// Whether a write may begin although writes are held, because its flow brings next to nothing of the load.
+    fn passes_hold(&self, now_us: u64, id: FlowId, estimate: u64) -> bool {
+        let flow = &self.flows[&id];
+        flow.running + estimate <= TINY_FLOW_COST_MAX
+            && flow.queue.is_empty()
+            && self.cluster_demands(now_us).any(|(_, demand)| demand > flow.demand() * TINY_FLOW_RATIO)
     }
 
     fn flow_of(&mut self, id: FlowId) -> &mut Flow<W> {
@@ -280,14 +292,14 @@ impl<W> FairQueue<W> {
         None
     }
 
-    /// Adapts the window to the delay that the node has just measured in its queues. Returns the calls that have waited
-    /// for too long. Call [`FairQueue::admit_next`] afterwards.
-    pub fn tick(&mut self, now_us: u64, delay_us: u64) -> Vec<W> {
+    /// Adapts the window to what the node has just measured. Returns the calls that have waited for too long.
+    /// Call [`FairQueue::admit_next`] afterwards.
+    pub fn tick(&mut self, now_us: u64, delays: Delays) -> Vec<W> {
         self.advance_clock(now_us);
         let mut activity = std::mem::replace(&mut self.activity, Activity { peak: self.in_window.total, completed: 0 });
         // Work that never ends leaves the window too, when it expires.
         activity.completed = activity.completed.max(activity.peak / EXPIRY_TICKS as u64);
-        self.window.adapt(now_us, delay_us, activity, self.target(now_us));
+        self.window.adapt(now_us, delays, activity, self.target(now_us));
         self.refuse_timed_out(now_us)
     }
 
@@ -353,14 +365,7 @@ impl<W> FairQueue<W> {
             let demand_here = self.flows.get(&id).map_or(0, Flow::demand);
             demand.max(demand_here) < busiest.demand() / LIGHT_FLOW_RATIO
         };
-
-        if self.cluster_demands(now_us).any(is_light) {
-            if busiest.is_writing() { Target::BesideWrites } else { Target::BesideReads }
-        } else if busiest.reads_large_pages() {
-            Target::LargeReads
-        } else {
-            Target::Alone
-        }
+        busiest.target(self.cluster_demands(now_us).any(is_light))
     }
 
     fn refuse_timed_out(&mut self, now_us: u64) -> Vec<W> {

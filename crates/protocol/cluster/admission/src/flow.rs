@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::{Caller, Cost, Intent, Kind, scheduler::Share};
+use crate::{Caller, Cost, Intent, Kind, scheduler::Share, window::Target};
 
-/// What a flow's first read of a range is expected to cost.
-const FIRST_RANGE_COST: u32 = 16;
+/// Calls above this cost are large. A flow's first read of a range is expected to cost this much.
+const LARGE_COST: u32 = 16;
 /// Average costs are fixed-point numbers with this denominator.
 const COST_SCALE: u32 = 16;
 
@@ -103,7 +103,7 @@ impl<W> Flow<W> {
             queued_bytes: 0,
             running: 0,
             overloaded_until_us: 0,
-            average_cost: [0, 0, FIRST_RANGE_COST * COST_SCALE],
+            average_cost: [0, 0, LARGE_COST * COST_SCALE],
             demand_now: 0,
             demand_before: 0,
             last_class: CostClass::Read,
@@ -141,13 +141,16 @@ impl<W> Flow<W> {
         self.demand_now = 0;
     }
 
-    pub fn is_writing(&self) -> bool {
-        self.last_class == CostClass::Write
-    }
-
-    pub fn reads_large_pages(&self) -> bool {
-        self.last_class == CostClass::Range
-            && self.average_cost[CostClass::Range as usize] > FIRST_RANGE_COST * COST_SCALE
+    /// The window's target while this is the busiest flow.
+    pub fn target(&self, is_beside_light_flow: bool) -> Target {
+        let is_large = self.average_cost[self.last_class as usize] > LARGE_COST * COST_SCALE;
+        match (self.last_class, is_beside_light_flow) {
+            (CostClass::Write, true) if is_large => Target::BesideLargeWrites,
+            (CostClass::Write, true) => Target::BesideSmallWrites,
+            (_, true) => Target::BesideReads,
+            (CostClass::Range, false) if is_large => Target::LargeReads,
+            (_, false) => Target::Alone,
+        }
     }
 
     pub fn push(&mut self, call: QueuedCall<W>, backlog: &mut Backlog) {

@@ -41,4 +41,4 @@ pub use limits::{Demand, Limit, LimitId, Limits, Reservation, Spending};
 pub use repeats::Repeats;
 pub use rights::{Access, Right, Rights};
 pub use units::{Direction, Usage};
-pub use window::{Pressure, TICK_US};
+pub use window::{Delays, Pressure, TICK_US};

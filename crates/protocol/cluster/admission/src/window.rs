@@ -19,31 +19,50 @@ const ALONE_SIZE_INITIAL: u64 = 2048;
 const ALONE_SIZE_MIN: u64 = 512;
 /// After it has shrunk, the window waits for the effect for this long at most.
 const SHRINK_PAUSE_MAX_US: u64 = 10 * TICK_US;
+/// The time of a disk without a queue is the shortest one seen. It rises by this fraction in each tick, and so doubles
+/// in seven seconds if the disk has become slower.
+const DISK_FLOOR_RISE: u64 = 1024;
 /// A peer's report counts for this long.
 const REPORT_US: u64 = 2_000_000;
 
-/// The delay that the window aims for, in microseconds. The values were found with `dynamo-bench neighbours`.
+/// The delay that the window aims for. The values were found with `dynamo-bench neighbours`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
     /// A light flow shares the cluster with a busy one that reads.
-    BesideReads = 1_500,
-    /// The same with one that writes. Writes share their syncs, so they need some queue.
-    BesideWrites = 5_000,
+    BesideReads,
+    /// The same with one that makes small writes. These share their syncs, so they need some queue.
+    BesideSmallWrites,
+    /// The same with batches or large items. Their bytes queue in front of the disk, so that queue counts too.
+    BesideLargeWrites,
     /// The busiest flow reads large pages. They need little queue, and a light flow may begin at any time.
-    LargeReads = 8_000,
+    LargeReads,
     /// No flow would gain by short queues, and longer ones would add no throughput.
-    Alone = 80_000,
+    Alone,
 }
 
 impl Target {
     fn delay_us(self) -> u64 {
-        self as u64
+        match self {
+            Target::BesideReads | Target::BesideLargeWrites => 1_500,
+            Target::BesideSmallWrites => 5_000,
+            Target::LargeReads => 8_000,
+            Target::Alone => 80_000,
+        }
     }
 
     /// With a short target the window shrinks fast and grows slowly. Otherwise it does the opposite.
     fn is_short(self) -> bool {
         self != Target::Alone
     }
+}
+
+/// What a node measures in each tick.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Delays {
+    /// The time that a probe has taken through the queues of its store and its runtime.
+    pub queues_us: u64,
+    /// The time that its disk takes for a sync at present, or 0 if it is idle.
+    pub disk_us: u64,
 }
 
 /// What a node tells its peers about its load.
@@ -76,6 +95,8 @@ pub(crate) struct Window {
     pub delay_us: u64,
     /// How many peers were asked for a report.
     pub reports_expected: usize,
+    /// See [`DISK_FLOOR_RISE`].
+    disk_floor_us: u64,
     /// The window does not shrink again before the last step can have had an effect.
     next_shrink_us: u64,
     peers: BTreeMap<u128, PeerReport>,
@@ -83,7 +104,14 @@ pub(crate) struct Window {
 
 impl Window {
     pub fn new() -> Self {
-        Self { size: ALONE_SIZE_INITIAL, delay_us: 0, reports_expected: 0, next_shrink_us: 0, peers: BTreeMap::new() }
+        Self {
+            size: ALONE_SIZE_INITIAL,
+            delay_us: 0,
+            reports_expected: 0,
+            disk_floor_us: u64::MAX,
+            next_shrink_us: 0,
+            peers: BTreeMap::new(),
+        }
     }
 
     /// A load begins. Beside other flows it has to earn its window.
@@ -118,7 +146,14 @@ impl Window {
     }
 
     /// Takes a measurement of this node's delay, and moves the size towards the one that gives the target.
-    pub fn adapt(&mut self, now_us: u64, measured_us: u64, activity: Activity, target: Target) {
+    pub fn adapt(&mut self, now_us: u64, measured: Delays, activity: Activity, target: Target) {
+        if measured.disk_us > 0 {
+            let risen_us = self.disk_floor_us.saturating_add(self.disk_floor_us.div_ceil(DISK_FLOOR_RISE));
+            self.disk_floor_us = risen_us.min(measured.disk_us);
+        }
+        // A disk's time varies by itself, and the more the slower it is.
+        let disk_queue_us = measured.disk_us.saturating_sub(self.disk_floor_us.saturating_mul(2));
+        let measured_us = measured.queues_us + if target == Target::BesideLargeWrites { disk_queue_us } else { 0 };
         self.delay_us = (3 * self.delay_us + measured_us) / 4;
         let delay_us = self.cluster_delay_us(now_us);
 

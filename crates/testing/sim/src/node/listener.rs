@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_admission::{Caller, Claim, Cost, FairQueue, Intent, Kind, Pressure, QueuePermit, Rights, TICK_US};
+use dynamo_admission::{Caller, Claim, Cost, Delays, FairQueue, Intent, Kind, Pressure, QueuePermit, Rights, TICK_US};
 use dynamo_bucket_requests::Refused;
 use dynamo_dynamodb_server::{ApiError, Operation};
 use dynamo_wire::v1::ErrorCode;
@@ -270,7 +270,8 @@ impl Node {
             self.listener.pause_counts_until_us = now_us + TIMEOUT_US;
         }
         let was_paused = now_us < self.listener.pause_counts_until_us;
-        for Waiting { call, may_be_refused } in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {
+        let delays = Delays { queues_us: kernel.backlog_us(self.me), disk_us: self.syncs.present_us(now_us) };
+        for Waiting { call, may_be_refused } in self.listener.queue.tick(now_us, delays) {
             if was_paused && !may_be_refused {
                 cover!("door.refused_after_pause");
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_admission::{Claim, Cost, FairQueue, Intent, Kind, Pressure, QueuePermit, TICK_US};
+use dynamo_admission::{Claim, Cost, Delays, FairQueue, Intent, Kind, Pressure, QueuePermit, TICK_US};
 use proptest::prelude::*;
 
 use crate::caller;
@@ -49,6 +49,8 @@ impl Got {
 struct World {
     /// The time that each call takes outside of any queue.
     trip_us: u64,
+    /// The calls are writes, and their queue is that of a disk. The trip is the time of its sync.
+    is_disk: bool,
     /// Each tenth call waits for a silent node.
     has_stalls: bool,
     /// What peers report.
@@ -82,6 +84,7 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
         match event {
             Event::Arrives(app) => {
                 let kind = if apps[app].cost > 1 { Kind::Range } else { Kind::Read };
+                let kind = if world.is_disk { Kind::Write } else { kind };
                 let mut claim = claim_of(apps[app].caller, apps[app].table, kind, 0);
                 match queue.try_begin(now_us, &mut claim) {
                     Some(queue_permit) => begun.push(((app, now_us), queue_permit)),
@@ -101,7 +104,12 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 for (peer, report) in (0..).zip(&world.peers) {
                     queue.on_report(now_us, peer, report.clone());
                 }
-                for (app, arrived_us) in queue.tick(now_us, u64::saturating_sub(busy_until_us, now_us)) {
+                let queued_us = u64::saturating_sub(busy_until_us, now_us);
+                let delays = match world.is_disk {
+                    true => Delays { queues_us: 0, disk_us: world.trip_us + queued_us },
+                    false => Delays { queues_us: queued_us, disk_us: 0 },
+                };
+                for (app, arrived_us) in queue.tick(now_us, delays) {
                     assert!((TIMEOUT_US / 4..=TIMEOUT_US + TICK_US).contains(&(now_us - arrived_us)));
                     got[app].refused += u64::from(arrived_us >= 1_000_000);
                     later.push((now_us, Event::Arrives(app)));
@@ -136,6 +144,24 @@ fn a_quiet_table_waits_for_one_large_call_at_most() {
         let mut got = run(&[BUSY, quiet], &World::default());
         assert!(got[1].p99_us() <= 41 * UNIT_US && got[0].percent() >= 95, "{} µs", got[1].p99_us());
     }
+}
+
+#[test]
+fn a_quiet_table_finds_few_large_writes_in_front_of_a_sync() {
+    let busy = App { clients: 20, cost: 150, begins_us: 500_000, ..BUSY };
+    let mut got = run(&[busy, QUIET], &World { is_disk: true, trip_us: 500, ..World::default() });
+    assert!(
+        got[1].p99_us() <= 160 * UNIT_US && got[0].percent() >= 90,
+        "{} µs, {} %",
+        got[1].p99_us(),
+        got[0].percent()
+    );
+}
+
+#[test]
+fn large_writes_fill_a_disk_with_slow_syncs_also_beside_a_quiet_table() {
+    let got = run(&[BUSY, QUIET], &World { is_disk: true, trip_us: 30_000, ..World::default() });
+    assert!(got[0].percent() >= 90 && got[0].refused == 0, "{} %", got[0].percent());
 }
 
 #[test]
@@ -231,7 +257,7 @@ let mut arrived = 0;
             let mut claim = claim_of(["a", "b", "c"][who], ["x", "y", "z"][table], Kind::Read, cost as usize);
             match step {
                 0 if !held.is_empty() => queue.finish(now_us, held.swap_remove(who % held.len()), Cost(cost)),
-                1 => ended.extend(queue.tick(now_us, u64::from(cost) * 1000)),
+                1 => ended.extend(queue.tick(now_us, Delays { queues_us: u64::from(cost) * 1000, disk_us: 0 })),
                 _ => {
                     arrived += 1;
                     match queue.try_begin(now_us, &mut claim) {
@@ -266,11 +292,24 @@ fn held_writes_wait_or_are_refused_while_reads_of_their_table_go_on() {
         assert!(queue.try_begin(0, &mut claim_of("shop", "a", Kind::Read, 0)).is_some());
     }
     for seconds in 1..4 {
-        assert!(queue.tick(seconds * TIMEOUT_US, 0).is_empty() && queue.admit_next().is_none());
+        assert!(queue.tick(seconds * TIMEOUT_US, Delays::default()).is_empty() && queue.admit_next().is_none());
     }
     write(&mut queue, 3_900_000, "late");
-    assert_eq!(queue.tick(4 * TIMEOUT_US, 0), ["early"]);
+    assert_eq!(queue.tick(4 * TIMEOUT_US, Delays::default()), ["early"]);
     queue.hold_writes(false);
     assert_eq!(queue.admit_next().map(|(name, _)| name), Some("late"));
     assert!(queue.try_begin(4 * TIMEOUT_US, &mut claim_of("shop", "a", Kind::Write, 10)).is_some());
+}
+
+#[test]
+fn only_the_small_writes_of_a_tiny_flow_pass_a_hold() {
+    let mut queue = FairQueue::<()>::new(TIMEOUT_US, 1000);
+    queue.hold_writes(true);
+    let mut passing = |table, bytes, calls| {
+        (0..calls).filter_map(|_| queue.try_begin(0, &mut claim_of("shop", table, Kind::Write, bytes))).count()
+    };
+    assert_eq!(passing("quiet", 10, 1), 0);
+    assert_eq!(passing("busy", 300 << 10, 100), 0);
+    assert_eq!(passing("quiet", 10, 12), 12);
+    assert_eq!(passing("quiet", 300 << 10, 1), 0);
 }

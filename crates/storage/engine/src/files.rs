@@ -62,8 +62,7 @@ impl SortedFiles for Files {
     }
 
     fn range<'a>(&'a self, keys: &'a Range<Bytes>, backward: bool) -> Entries<'a> {
-        let entries = self.records.range(keys).map(|stored| Ok(self.entry_of(stored?)));
-        if backward { Box::new(entries.rev()) } else { Box::new(entries) }
+        Box::new(self.records.range(keys, backward).map(|stored| Ok(self.entry_of(stored?))))
     }
 }
 

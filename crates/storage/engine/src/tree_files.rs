@@ -4,7 +4,10 @@
 //! wait for that lock. So readers get a copy of the list, and go to the files themselves. A file that a merge has
 //! replaced stays on disk until no copy has it.
 
-use std::ops::Range;
+use std::ops::{
+    Bound::{Excluded, Included, Unbounded},
+    Range,
+};
 
 use bytes::Bytes;
 use fjall::{AbstractTree, Keyspace};
@@ -90,17 +93,25 @@ impl TreeFiles {
     pub(super) fn range(
         &self,
         keys: &Range<Bytes>,
-    ) -> impl DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> {
-        let keys = UserKey::from(keys.start.clone())..UserKey::from(keys.end.clone());
+        backward: bool,
+    ) -> impl Iterator<Item = lsm_tree::Result<InternalValue>> {
+        // The files get only the bound at which the read begins. They would search for the other one at once.
+        let bounds = match backward {
+            true => (Unbounded, Excluded(UserKey::from(keys.end.clone()))),
+            false => (Included(UserKey::from(keys.start.clone())), Unbounded),
+        };
         let mut runs = Vec::new();
         for run in self.runs() {
             let run = &run[run.partition_point(|table| *table.metadata.key_range.max() < keys.start)..];
             let run = &run[..run.partition_point(|table| *table.metadata.key_range.min() < keys.end)];
             if !run.is_empty() {
-                let keys = keys.clone();
-                runs.push(Box::new(run.iter().flat_map(move |table| table.range(keys.clone()))));
+                let bounds = bounds.clone();
+                runs.push(Box::new(run.iter().flat_map(move |table| table.range(bounds.clone()))));
             }
         }
-        MvccStream::new(Merger::new(runs))
+        let mut entries = MvccStream::new(Merger::new(runs));
+        let is_within = |key: &[u8]| (&keys.start[..]..&keys.end[..]).contains(&key);
+        std::iter::from_fn(move || if backward { entries.next_back() } else { entries.next() })
+            .take_while(move |entry| entry.as_ref().map_or(true, |entry| is_within(&entry.key.user_key)))
     }
 }

@@ -217,6 +217,11 @@ impl<'a> Page<'a> {
 
     /// Takes items until the page is full.
     pub async fn extend(&mut self, items: Vec<(Key, Item)>, backend: &dyn Backend) -> Result<()> {
+        let Selection { filter, projection, columns, only_counts, .. } = self.selection;
+        if filter.0.is_empty() && projection.is_none() && columns.is_none() && !only_counts {
+            // Base64 and the names of types add about half.
+            self.json.reserve(items.iter().map(|(_, item)| item.value.len()).sum::<usize>() * 3 / 2);
+        }
         let mut before_ms = backend.now_ms();
         for (_, item) in items {
             let item = Document::open(item.value)?;

@@ -50,6 +50,11 @@ impl JsonWriter {
         self.0.into()
     }
 
+    /// Makes room for so many further bytes, which saves copies while the text grows.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.0.reserve(bytes);
+    }
+
     pub fn written_bytes(&self) -> usize {
         self.0.len()
     }

@@ -53,6 +53,9 @@ pub struct Launch {
         value_parser = clap::value_parser!(u16).range(1..=63_000)
     )]
     pub port: u16,
+    /// The build of `dynamo` to measure [default: this program as the nodes, and the commands of the one beside it]
+    #[arg(long, value_name = "PROGRAM")]
+    pub dynamo: Option<PathBuf>,
     /// Configuration of our nodes, as `dynamo-node --set` takes it
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
     pub sets: Vec<String>,
@@ -84,7 +87,7 @@ pub struct Comparison {
     #[arg(long, value_enum, value_delimiter = ',', num_args = 0..=1, value_name = "WHEN,...",
           default_missing_value = "fsync,one-fsync,interval")]
     pub tls: Vec<Durability>,
-    /// Another build of this program, whose nodes stand beside ours as `dynamo-before`
+    /// Another build of `dynamo`, whose nodes stand beside ours as `dynamo-before`
     #[arg(long, value_name = "PROGRAM")]
     pub before: Option<PathBuf>,
     /// Seconds of load after a JVM was started; as root, it ends once the JIT compilers are done [default: 440]
@@ -119,7 +122,8 @@ impl Launch {
             sets: self.sets.clone(),
             nodes: REPLICATION,
             routing: Routing::Coordinator,
-            program: None,
+            dynamo: self.dynamo.clone(),
+            before: None,
             memory: None,
             machines: None,
             interface: Interface::default(),

@@ -79,7 +79,7 @@ impl Store {
     pub fn ours(settings: ours::Settings) -> Self {
         let tls = if settings.tls { "-tls" } else { "" };
         let routing = if settings.routing == Routing::Server { "-server-driven" } else { "" };
-        let build = if settings.program.is_some() { "-before" } else { "" };
+        let build = if settings.before.is_some() { "-before" } else { "" };
         let store = format!("{}{tls}{routing}{build}", settings.interface.store());
         let label = Label { store, durability: settings.durability.name().to_owned() };
         Self::new(label, Kind::Ours { settings, cluster: None })
@@ -309,7 +309,7 @@ pub fn all(
             variants.push(ours::Settings { tls: true, ..plain.clone() });
         }
         if let Some(program) = before {
-            variants.push(ours::Settings { program: Some(program.to_owned()), ..plain });
+            variants.push(ours::Settings { before: Some(program.to_owned()), ..plain });
         }
         for variant in variants {
             // Our clusters run at the same time, so each needs its own port.

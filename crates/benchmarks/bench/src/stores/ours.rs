@@ -85,8 +85,10 @@ pub struct Settings {
     pub nodes: usize,
     /// Which nodes the clients send requests to.
     pub routing: Routing,
-    /// Another build of this program to run as the nodes. None means this one.
-    pub program: Option<PathBuf>,
+    /// The program of the nodes. None means this one.
+    pub dynamo: Option<PathBuf>,
+    /// An earlier build, which runs in its place.
+    pub before: Option<PathBuf>,
     /// The limit of each node's memory. A node sizes its caches by it.
     pub memory: Option<Arc<MemoryLimit>>,
     /// The machines that the nodes run on. None means loopback and the folder's disk.
@@ -358,7 +360,8 @@ impl Cluster {
             }
         }
 
-        let program = self.settings.program.clone().map_or_else(std::env::current_exe, Ok)?;
+        let Settings { before, dynamo, .. } = &self.settings;
+        let program = before.clone().or_else(|| dynamo.clone()).map_or_else(std::env::current_exe, Ok)?;
         let command = match (&self.settings.machines, &self.settings.memory) {
             (Some(machines), _) => machines.command(node, &program),
             (None, Some(limit)) => limit.groups.command(node, &program),
@@ -387,7 +390,8 @@ mod tests {
             sets: Vec::new(),
             nodes: REPLICATION,
             routing: Routing::Coordinator,
-            program: None,
+            dynamo: None,
+            before: None,
             memory: None,
             machines: None,
             interface: Interface::default(),
@@ -412,7 +416,8 @@ mod tests {
             sets: Vec::new(),
             nodes: REPLICATION,
             routing: Routing::Coordinator,
-            program: None,
+            dynamo: None,
+            before: None,
             memory: None,
             machines: None,
             interface: Interface::default(),

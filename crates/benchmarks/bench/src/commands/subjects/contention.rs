@@ -36,8 +36,8 @@ pub struct Flags {
 }
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
-    for (store, program) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
-        let bed = lab.start_build(program).await?;
+    for (store, before) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
+        let bed = lab.start_build(before).await?;
         bed.api.create("counters", false, json!({})).await?;
         bed.api.create("scanned", false, json!({})).await?;
         bed.api

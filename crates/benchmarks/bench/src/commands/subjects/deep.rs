@@ -79,12 +79,12 @@ struct Run<'a> {
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     for &items in &flags.items {
-        for (store, program) in flags.builds.each() {
+        for (store, before) in flags.builds.each() {
             let memory = match flags.memory_mib {
                 0 => None,
                 mib => Some(Arc::new(MemoryLimit::make(NODES_AFTER_JOIN, mib)?)),
             };
-            let settings = Settings { program, memory, ..lab.settings() };
+            let settings = Settings { before, memory, ..lab.settings() };
             let folder = settings.dir.join(format!("deep-{store}-{items}"));
             let cluster = if flags.keep { Cluster::kept_in(settings, &folder) } else { Cluster::make(settings) };
             let bed = lab.start_cluster(cluster?).await?;

@@ -11,7 +11,7 @@ mod testbed;
 mod witness;
 mod writes;
 
-use std::{cell::RefCell, path::PathBuf};
+use std::cell::RefCell;
 
 use anyhow::Result;
 use clap::{Args, builder::RangedU64ValueParser};
@@ -56,9 +56,6 @@ struct Lab {
     /// Longest wait for the nodes' background work, each time
     #[arg(long, default_value_t = 240, value_name = "S")]
     settle: u32,
-    /// The program `dynamo`, for subjects that call it [default: beside this program]
-    #[arg(long, value_name = "PROGRAM")]
-    dynamo: Option<PathBuf>,
     #[command(flatten)]
     launch: Launch,
     #[command(flatten)]

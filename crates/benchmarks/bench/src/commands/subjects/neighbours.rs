@@ -79,8 +79,8 @@ pub(super) trait Tables {
 }
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
-    for (store, program) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
-        let bed = lab.start_build(program).await?;
+    for (store, before) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
+        let bed = lab.start_build(before).await?;
         for table in ["quiet", "busy", "scanned"] {
             bed.api.create(table, false, json!({})).await?;
         }

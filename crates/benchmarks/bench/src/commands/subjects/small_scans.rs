@@ -26,8 +26,8 @@ pub struct Flags {
 }
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
-    for (store, program) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
-        let bed = lab.start_build(program).await?;
+    for (store, before) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
+        let bed = lab.start_build(before).await?;
         bed.api.create("small", false, json!({})).await?;
         bed.api.write_all("small", (0..ITEMS).map(|number| put(numbered_key(number), &base64_text(100)))).await?;
         bed.settle().await?;

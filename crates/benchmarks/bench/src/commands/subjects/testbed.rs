@@ -34,7 +34,7 @@ pub struct Testbed {
 /// The builds that take turns in a subject.
 #[derive(Debug, clap::Args)]
 pub struct Builds {
-    /// Another build of `dynamo` or of this program, whose nodes take turns with ours as `dynamo-before`
+    /// Another build of `dynamo`, whose nodes take turns with ours as `dynamo-before`
     #[arg(long, value_name = "PROGRAM")]
     before: Option<PathBuf>,
 }
@@ -57,12 +57,12 @@ impl Lab {
     }
 
     /// Starts three empty nodes of one of the [`Builds`].
-    pub async fn start_build(&self, program: Option<PathBuf>) -> Result<Testbed> {
-        self.start_cluster(Cluster::make(Settings { program, ..self.settings() })?).await
+    pub async fn start_build(&self, before: Option<PathBuf>) -> Result<Testbed> {
+        self.start_cluster(Cluster::make(Settings { before, ..self.settings() })?).await
     }
 
     pub async fn start_cluster(&self, mut cluster: Cluster) -> Result<Testbed> {
-        let dynamo = self.dynamo.clone().unwrap_or(env::current_exe()?.with_file_name("dynamo"));
+        let dynamo = self.launch.dynamo.clone().unwrap_or(env::current_exe()?.with_file_name("dynamo"));
         cluster.start().await?;
         Ok(Testbed { api: cluster.api(), cluster, dynamo: std::path::absolute(dynamo)?, settle_s: self.settle })
     }

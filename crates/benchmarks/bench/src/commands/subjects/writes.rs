@@ -51,8 +51,8 @@ enum Write {
 }
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
-    for (store, program) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
-        let mut settings = Settings { program, ..lab.settings() };
+    for (store, before) in (0..flags.rounds).flat_map(|_| flags.builds.each()) {
+        let mut settings = Settings { before, ..lab.settings() };
         if let Some(threads) = flags.threads {
             settings.sets.push(format!("runtime.threads={threads}"));
         }

@@ -132,9 +132,7 @@ impl Contender {
             settings.sets.extend(["dynamodb", "limits"].map(|section| format!("{section}.connections={limit}")));
         }
         let cluster = if let Some(interface) = kind.interface() {
-            let program = flags.node.clone();
-            let mut cluster =
-                ours::Cluster::make(Settings { interface, program, machines: Some(machines), ..settings })?;
+            let mut cluster = ours::Cluster::make(Settings { interface, machines: Some(machines), ..settings })?;
             cluster.start().await?;
             Cluster::Ours(Box::new(cluster))
         } else {

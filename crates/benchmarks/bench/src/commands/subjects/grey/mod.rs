@@ -16,7 +16,7 @@ mod faults;
 mod lag;
 mod row;
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, ensure};
 use clap::value_parser;
@@ -50,9 +50,6 @@ pub struct Flags {
     /// The stores. The script in DYNAMO_PEERS (docs/bench/peers) starts etcd
     #[arg(long, value_enum, value_delimiter = ',', default_value = "table", value_name = "STORE,...")]
     stores: Vec<Kind>,
-    /// The program of our nodes: a build of `dynamo-node`, of `dynamo` or of this program [default: this one]
-    #[arg(long, value_name = "PROGRAM")]
-    node: Option<PathBuf>,
     /// How often `dead` and the faults that are compared with it run. The machine's speed may change between two runs
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = at_least(1))]
     rounds: u64,

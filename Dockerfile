@@ -6,22 +6,22 @@
 # BASE is what they stand on: glibc, libgcc and certificates are all that is needed of it. Where no registry can be
 # reached, e2e/images/build makes the same images from binaries of this machine's cargo.
 #
-# `e2e/images/try TAG` starts both images. `--build-arg TRAIN=yes` builds the nodes twice, the second time with a
-# profile of a running cluster (e2e/images/train). Releases do not use that, because no test has run such a build.
+# `e2e/images/try TAG` starts both images. The nodes are built twice, the second time with a profile of running
+# clusters (e2e/images/train). `--build-arg TRAIN=no` takes half the time, and gives slower nodes.
 ARG RUST=rust:1.100-bookworm
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot
 
 # A release takes the programs of its archive and its wheel from /out, too.
 FROM ${RUST} AS build
-ARG TRAIN=no
-RUN [ "$TRAIN" != yes ] || { rustup component add llvm-tools && cargo install --locked cargo-pgo@0.3.0; }
+ARG TRAIN=yes
+RUN [ "$TRAIN" != yes ] || rustup component add llvm-tools
 WORKDIR /src
 COPY . .
 RUN mkdir -p /out /notices/node /notices/operator \
  && .ci/notices dynamo-node dynamo-cli >/notices/node/THIRD-PARTY-NOTICES \
  && .ci/notices dynamo-operator dynamo-kubectl >/notices/operator/THIRD-PARTY-NOTICES \
  && cp LICENSE /notices/node && cp LICENSE /notices/operator
-RUN if [ "$TRAIN" = yes ]; then built=$(e2e/images/train); \
+RUN if [ "$TRAIN" = yes ]; then e2e/images/train && built=target/trained; \
     else cargo build --profile dist --locked -p dynamo-node -p dynamo-cli && built=target/dist; fi \
  && cargo build --profile dist --locked -p dynamo-operator -p dynamo-kubectl \
  && for program in "$built/dynamo-node" "$built/dynamo" target/dist/dynamo-operator \

@@ -173,16 +173,23 @@ instructions() {
 
 # In kind
 
+trained() { e2e/images/train; }
+
 scenarios() { # [NAME...]
   local folder plain=(dynamo dynamo-operator dynamo-e2e-client kubectl-dynamo kubectl_complete-dynamo)
   echo "in the $DYNAMO_KUBERNETES supported Kubernetes"
   e2e/kind/docker-up
   e2e/kind/build
   programs "${plain[@]/#/--bin=}"
-  # Six unoptimised nodes on two slow cores keep a moving partition sealed for longer than a write waits.
-  programs "${optimised[@]}" --bin=dynamo-node
   folder=$(mktemp -d -p "$scratch")
-  ln -sr "${plain[@]/#/$CARGO_TARGET_DIR/debug/}" "$CARGO_TARGET_DIR/checked/dynamo-node" "$folder"
+  ln -sr "${plain[@]/#/$CARGO_TARGET_DIR/debug/}" "$folder"
+  if [ -n "${DYNAMO_TRAINED:-}" ]; then
+    ln -sfr "$DYNAMO_TRAINED"/{dynamo,dynamo-node} "$folder"
+  else
+    # Six unoptimised nodes on two slow cores keep a moving partition sealed for longer than a write waits.
+    programs "${optimised[@]}" --bin=dynamo-node
+    ln -sr "$CARGO_TARGET_DIR/checked/dynamo-node" "$folder"
+  fi
   DYNAMO_BINARIES=$folder e2e/run "$@"
 }
 

@@ -14,10 +14,12 @@ jobs:
       - if: github.ref_type == 'tag'
         run: .ci/release --tag "$GITHUB_REF_NAME"
   full:
-    needs: version
+    needs: build
     uses: ./.github/workflows/full.yaml
+    with:
+      has_programs: true
   build:
-    needs: full
+    needs: version
     strategy:
       matrix:
         include:
@@ -42,6 +44,10 @@ jobs:
         run: |
           DYNAMO_BINARIES=$RUNNER_TEMP/programs .ci/release "$RUNNER_TEMP/release" ${ONLY:+"$ONLY"}
           .ci/install unpack "$RUNNER_TEMP/release" "$RUNNER_TEMP/installed"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: programs-${{ matrix.arch }}
+          path: ${{ runner.temp }}/programs
       - uses: actions/upload-artifact@v4
         with:
           name: files-${{ matrix.arch }}

@@ -1,5 +1,5 @@
-//! Counts the instructions of each part with callgrind, and its allocations with DHAT. `.ci/instructions` runs this, and
-//! compares the counts with those in the repository.
+//! Counts the instructions of each part with callgrind, and its allocations with DHAT. `.ci/instructions` runs this,
+//! and compares the counts with those in the repository.
 
 #![expect(missing_docs, reason = "of modules that a macro makes")]
 

@@ -1,5 +1,5 @@
 scenario: copy
-seed: 35
+seed: 14
 cluster:
   nodes: 2
   spares: 0

@@ -143,7 +143,8 @@ fn a_node_that_always_restarts_early_in_a_pass_still_scrubs_the_end_of_a_large_p
     let finds_it = |_| {
         cluster.restart(2);
         cluster.nodes[2].maintenance.on_stored_bytes(1 << 30, 0, cluster.now);
-        cluster.run(3_000);
+        // Each shard's scrubber has a part of the node's rate.
+        cluster.run(6_000);
         cluster.nodes[2].maintenance.scrubbing().0 > 0
     };
     assert!((0..100).any(finds_it));

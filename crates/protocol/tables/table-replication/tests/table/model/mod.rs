@@ -34,6 +34,7 @@ const ELECTIONS: Bounds = Bounds {
     known_bad: None,
 };
 const TWO_ITEMS: Bounds = Bounds { items: 2, elections: 1, writes: 2, ..ELECTIONS };
+const OVERWRITE: Bounds = Bounds { items: 1, ..TWO_ITEMS };
 const PAIRS: Bounds = Bounds { pairs: true, ..TWO_ITEMS };
 const READS: Bounds = Bounds { reads: 1, ..ELECTIONS };
 const WIPE: Bounds = Bounds { elections: 1, wipes: 1, ..ELECTIONS };
@@ -70,7 +71,7 @@ fn check(bounds: Bounds) -> Result<usize, Vec<Step>> {
 #[long]
 #[test]
 fn no_order_of_events_gives_a_client_a_wrong_answer() {
-    let single = [ELECTIONS, TWO_ITEMS, READS, WIPE, TWO_REPLICAS, RING_CHANGE, TWO_NEW_REPLICAS];
+    let single = [ELECTIONS, TWO_ITEMS, OVERWRITE, READS, WIPE, TWO_REPLICAS, RING_CHANGE, TWO_NEW_REPLICAS];
     for bounds in single.into_iter().chain([PAIRS, PAIRS_AND_WIPE, PAIRS_AND_RING_CHANGE]) {
         let states = check(bounds).unwrap_or_else(|way| panic!("{bounds:?}: {way:#?}"));
         assert!(states > 10_000, "{bounds:?} gets stuck after {states} states");
@@ -100,7 +101,7 @@ fn each_rule_is_needed() {
         (KnownBad::TrustsAllReceiptsOfParentBallot, ELECTIONS),
         (KnownBad::ForgetsParent, ELECTIONS),
         (KnownBad::RepeatsUnchosenWrite, ELECTIONS),
-        (KnownBad::TakesOldRecordsWhileBehind, TWO_ITEMS),
+        (KnownBad::TakesOldRecordsWhileBehind, OVERWRITE),
     ] {
         assert!(check(Bounds { known_bad: Some(known_bad), ..bounds }).is_err(), "{known_bad:?} does no harm");
     }

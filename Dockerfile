@@ -7,7 +7,7 @@
 # reached, e2e/images/build makes the same images from binaries of this machine's cargo.
 #
 # `e2e/images/try TAG` starts both images. The nodes are built twice, the second time with a profile of running
-# clusters (e2e/images/train). `--build-arg TRAIN=no` takes half the time, and gives slower nodes.
+# clusters (e2e/images/train). `--build-arg TRAIN=no` builds them once, and gives slower nodes.
 ARG RUST=rust:1.100-bookworm
 ARG BASE=gcr.io/distroless/cc-debian12:nonroot
 

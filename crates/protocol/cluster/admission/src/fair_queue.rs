@@ -7,8 +7,8 @@
 //! The small calls of a flow with little work under way *bypass* a full window, so they wait for no large call. A flow
 //! is *light* if it asks for much less than the busiest one. The window keeps the node's queues short for its sake.
 //!
-//! While the disks can't take more, writes are *held*. They wait in a flow of their own, so reads go on. So do
-//! the writes of a flow that brings next to nothing of the load.
+//! While the disks can't take more, writes are *held*. They wait in a flow of their own, so reads go on. The writes
+//! of a tiny flow are not held, because they can't fill the buffers.
 
 use std::collections::{BTreeMap, VecDeque};
 

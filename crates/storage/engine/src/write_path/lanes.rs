@@ -1,7 +1,7 @@
 //! Divides the keys of the write buffers into *lanes*. Each lane has its own lock and its own small maps. So a search
 //! is short, and threads that commit to different partitions fill the buffers side by side.
 //!
-//! Lanes are only in memory. Whoever locks several does so in ascending order.
+//! Lanes are only in memory. A thread that needs several lanes locks them in ascending order.
 
 use std::ops::Range;
 

@@ -256,7 +256,8 @@ impl<Caller, ReplyPermit> Driver<Caller, ReplyPermit> {
         self.step(number, host, |shard, _| shard.machine.on_views(found.reply_to, views));
     }
 
-    /// Ends a search. The client hears of the partitions of which this node has shown no later state.
+    /// Tells the client which partitions a search has found empty. It leaves a partition out if this node has already
+    /// shown a later state of it.
     fn reply_to_search(
         &self,
         caller: Caller,

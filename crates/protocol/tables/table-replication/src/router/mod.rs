@@ -192,7 +192,8 @@ impl Tables {
         }
     }
 
-    /// Drops this shard's partitions of which the node has shown a later state. The others count as shown.
+    /// Removes a partition of this shard from `empty` if the node has already shown a later state of it. For the
+    /// shard's other partitions in `empty`, it notes their positions as shown.
     pub(crate) fn retain_fresh(&mut self, empty: &mut Vec<(u16, LogPosition)>) {
         empty.retain(|&(partition, chosen)| !self.node.has(partition) || self.coordinator.may_show(partition, chosen));
     }

@@ -77,7 +77,7 @@ impl Compaction {
         while let Some(first) = stale.pop() {
             // The merges write all keys again, and the live values of the chosen files.
             let mut bytes = level_sizes(&keyspace.tree).iter().sum::<u64>() + first.live_bytes;
-            if !self.has_room(bytes)? {
+            if !self.has_room_below(bytes)? {
                 return Ok(Some(bytes));
             }
 

@@ -28,7 +28,7 @@ use super::{
     file_stats::{level_bytes, level_sizes, tables_in},
     large_tree,
     large_values::DEAD_SHARE,
-    space_needs::TABLE_BYTES,
+    space_needs::{SpaceNeeds, TABLE_BYTES},
 };
 
 pub(super) const LAST_LEVEL: u8 = 6;
@@ -296,7 +296,7 @@ impl Compaction {
         // checkpoints stop the merge if the guess was wrong.
         let (upper, lower) = sizes();
         let bytes = ((upper + lower) as f64 * self.allowance.live_share) as u64;
-        if self.has_room(bytes)? {
+        if self.has_room_below(bytes)? {
             self.pull_down(keyspace, level, level + 1)?;
             return Ok(None);
         }
@@ -312,7 +312,8 @@ impl Compaction {
     ) -> Result<Shortfall, EngineError> {
         let upper_bytes = level_bytes(keyspace, upper);
         let bytes = upper_bytes + level_bytes(keyspace, lower);
-        if upper_bytes > 0 && !self.has_room(bytes)? {
+        let has_room = if upper == 0 { Self::has_room } else { Self::has_room_below };
+        if upper_bytes > 0 && !has_room(self, bytes)? {
             return Ok(Some(bytes));
         }
         self.pull_down(keyspace, upper, lower)?;
@@ -398,8 +399,19 @@ impl Compaction {
         Ok(has_begun)
     }
 
-    /// Whether a merge may write this much. It waits while space is still coming back.
+    /// Whether a merge may write this much, and still leaves room for a flush.
     pub(super) fn has_room(&self, bytes: u64) -> Result<bool, EngineError> {
+        self.wait_for_room(bytes + self.open.write_path.buffered_bytes())
+    }
+
+    /// The same for a merge below level 0. It also leaves room for the automatic merges that may begin meanwhile.
+    pub(super) fn has_room_below(&self, bytes: u64) -> Result<bool, EngineError> {
+        let needs = SpaceNeeds::of(&self.open);
+        self.has_room(bytes + if needs.is_merge_near { needs.merge_bytes } else { 0 })
+    }
+
+    /// Returns false if the room is too small, and no more space is coming back.
+    fn wait_for_room(&self, bytes: u64) -> Result<bool, EngineError> {
         let mut room = self.allowance.room();
         while room < bytes {
             self.wait(FREEING_TIME)?;

@@ -160,7 +160,7 @@ impl Compaction {
                 let _top = self.lock(1..=1)?;
                 shortfalls.extend(self.renew_barrier()?);
             }
-            shortfalls.extend(self.drain(level, &mut locked, WIDENINGS, |bytes| self.has_room(bytes))?);
+            shortfalls.extend(self.drain(level, &mut locked, WIDENINGS, |bytes| self.has_room_below(bytes))?);
         }
         self.delete_replaced()?;
         Ok(shortfalls.into_iter().min())

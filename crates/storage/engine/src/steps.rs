@@ -135,7 +135,7 @@ impl Compaction {
                 self.delete_replaced()?;
                 replaced_bytes = 0;
             }
-            if !self.has_room(bytes)? {
+            if !self.has_room_below(bytes)? {
                 shortfall = Some(bytes);
                 break;
             }

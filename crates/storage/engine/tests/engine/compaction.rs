@@ -37,8 +37,8 @@ fn a_compaction_gives_back_the_space_of_small_and_of_large_values() {
         let engine = busy_engine(dir.path());
         let kept = mostly_deleted(&engine, length);
         engine.compact(SpaceBudget::default(), |_| Pace::Rest(0)).unwrap();
-        let bytes = bytes_in(dir.path());
-        assert!((5 * MIB..most).contains(&bytes), "{bytes} bytes for 5 MiB in values of {length}");
+        // An automatic merge may have done the work, and may not have deleted its old files yet.
+        until("only the 5 MiB that were kept are left", || (5 * MIB..most).contains(&bytes_in(dir.path())));
         assert_holds(&engine, &kept);
         engine.reopen().unwrap();
         assert_holds(&engine, &kept);

@@ -4,6 +4,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::Range,
     path::Path,
     sync::{
         Arc,
@@ -114,6 +115,33 @@ fn a_barrier_keeps_the_merges_of_fjall_away_from_the_data_below_it() {
         until("it is flushed", || engine.files().flushes > flushes && engine.stats().flushes_waiting == 0);
     }
     assert!(large.len() >= 3 && large.iter().all(|file| file.exists()), "{large:?}");
+}
+
+#[test]
+fn a_merge_leaves_room_for_a_flush_and_for_the_automatic_merge_that_is_near() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    let write = |numbers: Range<u32>, length| change(&engine, numbers.map(|n| (n, Some(noise(n.into(), length)))));
+    // Half of a blob file is dead, but the compaction leaves it.
+    write(0..10, 50_000);
+    engine.empty_log().unwrap();
+    change(&engine, (0..5).map(|number| (number, None)));
+    engine.compact(SpaceBudget { dead_share: 1.0, ..SpaceBudget::default() }, |_| Pace::Rest(0)).unwrap();
+    let is_rewritten_within = |room: u64| {
+        let allowance = SpaceBudget { free: Box::new(move || room), ..SpaceBudget::default() };
+        engine.rewrite_blob_files(allowance, |_| Pace::Rest(0)).unwrap();
+        engine.files().dead_blob_bytes == 0
+    };
+
+    write(100..350, 2_000);
+    assert!(!is_rewritten_within(MIB / 2), "250 KB would be moved, and 500 KB wait for a flush");
+    for _ in 0..10 {
+        write(100..350, 2_000);
+        engine.empty_log().unwrap();
+    }
+    assert!(engine.space_needs().is_merge_near);
+    assert!(!is_rewritten_within(4 * MIB), "level 0 has 5 MB");
+    assert!(is_rewritten_within(6 * MIB));
 }
 
 fn share_of_blob_files_that_fjall_rewrites(folder: &Path) -> f32 {

@@ -26,7 +26,7 @@ use lsm_tree::{SeqNo, compaction::CompactionStrategy};
 use parking_lot::Mutex;
 
 use super::{
-    Batch, EngineError, FjallSettings, InOrder, Recovery, SEGMENTS, WritePath, barrier,
+    Batch, EngineError, FjallSettings, InOrder, LastRecord, Recovery, SEGMENTS, WritePath, barrier,
     checkpoint::FilterFactory,
     compaction::MergeState,
     disk::free_bytes,
@@ -35,7 +35,7 @@ use super::{
     gradual_sync::GradualSync,
     large_tree::LevelLocks,
     large_values::{self, LargeFiles},
-    log::DiskLog,
+    log::{self, DiskLog},
     old_journal, presence, space_needs, stored_settings,
     tree_files::TreeFiles,
     workers::Workers,
@@ -292,7 +292,9 @@ fn open_write_path(
     files: Files,
     buffer_bytes: u64,
 ) -> Result<WritePath<DiskLog, Files>, EngineError> {
-    let flushed = files.records.number(&FLUSHED_KEY)?;
+    let senseless = || EngineError::Damaged("the files name no record of the log".into());
+    let flushed = files.records.get(&FLUSHED_KEY)?.map(|stored| LastRecord::decode(&stored).ok_or_else(senseless));
+    let flushed = flushed.transpose()?.unwrap_or_default();
     let unfinished_flush =
         files.large.as_ref().map(|large| large.unfinished_flush(&files.records)).transpose()?.flatten();
     let recovery = Recovery {
@@ -301,7 +303,10 @@ fn open_write_path(
         accepts_loss: settings.accepts_loss,
         rewrites: settings.sync_failed_before,
     };
-    let log = DiskLog::open(&settings.path, flushed > 0)?;
+    if settings.was_log_emptied {
+        log::create_unless_whole(&settings.path)?;
+    }
+    let log = DiskLog::open(&settings.path, flushed.number > 0)?;
     let write_path = WritePath::open(log, Arc::new(files), recovery, buffer_bytes)?;
     // The large values have this buffer already. If it were active, a key that is deleted now would leave it without a
     // tombstone, and its large value would stay.

@@ -43,6 +43,8 @@ pub struct FjallSettings {
     pub must_exist: bool,
     /// A sync had failed when the database was last open. Its log is then rewritten before anything is appended to it.
     pub sync_failed_before: bool,
+    /// Nothing was committed since [`FjallEngine::empty_log`], so the files of the log may be missing.
+    pub was_log_emptied: bool,
     /// The caller has noted durably that writes are lost. The opening then cuts a damaged log.
     pub accepts_loss: bool,
     /// Compresses files, and keeps large values apart. An existing database is converted if the disk has room. A store
@@ -65,6 +67,7 @@ impl FjallSettings {
             files_open_max: 512,
             must_exist: false,
             sync_failed_before: false,
+            was_log_emptied: false,
             accepts_loss: false,
             compressed: false,
             floor_bytes: 0,
@@ -100,7 +103,13 @@ impl FjallEngine {
     pub fn open(settings: FjallSettings) -> Result<FjallEngine, EngineError> {
         let running = Running::start(OpenDatabase::new(&settings)?)?;
         // At a later opening the caller knows its last commit, and so notices any loss.
-        let settings = FjallSettings { must_exist: true, sync_failed_before: false, accepts_loss: true, ..settings };
+        let settings = FjallSettings {
+            must_exist: true,
+            sync_failed_before: false,
+            was_log_emptied: false,
+            accepts_loss: true,
+            ..settings
+        };
         Ok(FjallEngine(Arc::new(Shared {
             open: RwLock::new(Some(running)),
             settings: Mutex::new(settings),

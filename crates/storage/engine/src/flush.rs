@@ -22,7 +22,7 @@ use super::{
 const LOWEST_KEY: [u8; 1] = [0];
 /// The same above all spaces.
 const HIGHEST_KEY: [u8; 1] = [0xff];
-/// Its value is the number of the newest batch in a tree. It belongs to no space either.
+/// Its value names the log's record of the newest batch in a tree. It belongs to no space either.
 pub(super) const FLUSHED_KEY: [u8; 1] = [0xfe];
 
 /// Entries whose keys belong to no space.
@@ -118,7 +118,7 @@ impl OpenDatabase {
         let changes = large.changes_for(flush.changes())?;
         if let Some(last) = flush.last().filter(|_| !changes.is_empty()) {
             count = count_of_records + 1;
-            own_keys.extend([(&COUNT_KEY[..], number(count)), (&FLUSHED_KEY[..], number(last))]);
+            own_keys.extend([(&COUNT_KEY[..], number(count)), (&FLUSHED_KEY[..], last.encode())]);
         }
         drop(files);
         if !own_keys.is_empty() {
@@ -128,7 +128,7 @@ impl OpenDatabase {
     }
 
     fn write_records(&self, flush: &Flush, mut own_keys: OwnKeys) -> Result<(), EngineError> {
-        own_keys.extend(flush.last().map(|last| (&FLUSHED_KEY[..], number(last))));
+        own_keys.extend(flush.last().map(|last| (&FLUSHED_KEY[..], last.encode())));
         if own_keys.is_empty() {
             return Ok(());
         }

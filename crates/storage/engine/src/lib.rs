@@ -61,7 +61,7 @@ pub use compaction::{Compacted, Pace, SpaceBudget};
 pub use disk::free_bytes;
 pub use file_stats::FileStats;
 pub use fjall::{FjallEngine, FjallSettings};
-pub use log::{LogFiles, MemoryLog, PendingSync, Recovery, SEGMENTS, Urgency};
+pub use log::{LastRecord, LogFiles, MemoryLog, PendingSync, Recovery, SEGMENTS, Urgency};
 pub use memory::MemoryEngine;
 pub use old_store::copy_to_old_store;
 pub use presence::clear_unfinished;

@@ -54,6 +54,13 @@ pub(crate) fn has_records(engine_folder: &Path) -> bool {
     (0..SEGMENTS).any(|segment| folder.join(segment.to_string()).metadata().is_ok_and(|file| file.len() > 0))
 }
 
+/// Makes a new log if a file of the old one is missing. The sorted files must have all its records.
+pub(crate) fn create_unless_whole(engine_folder: &Path) -> io::Result<()> {
+    let folder = engine_folder.join(FOLDER);
+    let mut names = (0..SEGMENTS).map(|segment| segment.to_string()).chain([MARKER.to_owned()]);
+    if names.all(|name| folder.join(name).exists()) { Ok(()) } else { create(&folder) }
+}
+
 impl DiskLog {
     /// Opens the log of the engine in this folder. It is created, unless it `must_exist` or has records.
     pub(crate) fn open(engine_folder: &Path, must_exist: bool) -> Result<DiskLog, EngineError> {

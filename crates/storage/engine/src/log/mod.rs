@@ -22,9 +22,10 @@ use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-pub(crate) use disk::{DiskLog, has_records};
+pub(crate) use disk::{DiskLog, create_unless_whole, has_records};
 pub use memory::MemoryLog;
 use parking_lot::Mutex;
+pub use record::LastRecord;
 use record::{Place, Stamp};
 pub use recovery::Recovery;
 pub(crate) use recovery::Replayed;
@@ -83,8 +84,7 @@ pub(crate) struct Log<F> {
 struct Appender {
     /// The place of the next record.
     end: Place,
-    /// The number of the newest record.
-    last: u64,
+    last: LastRecord,
     /// The newest records, which the operating system does not have yet.
     unwritten: Vec<u8>,
     /// The earlier segments that are still needed, oldest first.
@@ -111,8 +111,7 @@ pub struct PendingSync {
 }
 
 impl<F: LogFiles> Log<F> {
-    /// The number of the newest record.
-    pub(crate) fn last(&self) -> u64 {
+    pub(crate) fn last(&self) -> LastRecord {
         self.appender.lock().last
     }
 
@@ -135,19 +134,18 @@ impl<F: LogFiles> Log<F> {
             return Err(EngineError::Broken);
         }
         let mut appender = self.appender.lock();
-        let number = appender.last + 1;
         let durable = self.durable.load(Ordering::Acquire);
-        let stamp = Stamp { marker: self.files.marker(), number, durable, place: appender.end };
+        let stamp = Stamp { marker: self.files.marker(), before: appender.last, durable, place: appender.end };
         let length_before = appender.unwritten.len();
-        record::put(&mut appender.unwritten, &stamp, batch);
+        let last = record::put(&mut appender.unwritten, &stamp, batch);
         appender.end.offset += (appender.unwritten.len() - length_before) as u64;
-        appender.last = number;
+        appender.last = last;
         drop(appender);
 
         if !batch.needs_sync {
             self.write()?;
         }
-        Ok(number)
+        Ok(last.number)
     }
 
     /// Gives all records to the operating system.
@@ -162,7 +160,7 @@ impl<F: LogFiles> Log<F> {
             return Err(EngineError::Broken);
         }
         let mut appender = self.appender.lock();
-        let last = appender.last;
+        let last = appender.last.number;
         if appender.unwritten.is_empty() {
             return Ok(last);
         }

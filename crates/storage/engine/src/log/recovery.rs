@@ -1,7 +1,7 @@
 //! Opens a log: finds its end, and tells a torn end from damage.
 //!
-//! It searches all segments for records that the sorted files do not have, wherever they lie. The log is those whose
-//! numbers follow each other without a gap. Any others are *strays*:
+//! It searches all segments for records that the sorted files do not have, wherever they lie. The log is those that
+//! follow each other without a gap, by their numbers and their links. Any others are *strays*:
 //!
 //! - A power cut leaves strays, because the disk stores unsynced writes in any order. No sync had covered the missing
 //!   record then, so no stray says that it was durable. The strays are erased, or else they could later join the log.
@@ -17,15 +17,15 @@ use tracing::warn;
 
 use super::{
     Appender, BLOCK_BYTES, Log, LogFiles, SEGMENTS, Urgency, Writer,
-    record::{self, HEADER_BYTES, Header, Place},
+    record::{self, HEADER_BYTES, Header, LastRecord, Place},
 };
 use crate::{Batch, EngineError};
 
 /// What the owner of a log knows when it opens it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recovery {
-    /// The sorted files have all records up to this number.
-    pub flushed: u64,
+    /// The sorted files have all records up to this one.
+    pub flushed: LastRecord,
     /// The records up to this number must be there, even if a loss is accepted.
     pub required: u64,
     /// The owner has noted durably that writes are lost. A damaged log is then cut, and not refused.
@@ -38,8 +38,8 @@ pub struct Recovery {
 pub(crate) enum Replayed {
     /// A batch, with the number of its record.
     Batch(u64, Batch),
-    /// The following batches are in another segment.
-    NextSegment,
+    /// The batches behind this record are in another segment.
+    SegmentEnd(LastRecord),
 }
 
 /// A record with a valid header.
@@ -64,27 +64,33 @@ impl<F: LogFiles> Log<F> {
     pub(crate) fn open(files: F, recovery: Recovery, mut replay: impl FnMut(Replayed)) -> Result<Log<F>, EngineError> {
         let mut found = Vec::new();
         for segment in 0..SEGMENTS {
-            find_records(&files.read(segment)?, files.marker(), segment, recovery.flushed, &mut found);
+            find_records(&files.read(segment)?, files.marker(), segment, recovery.flushed.number, &mut found);
         }
         found.sort_by_key(|record| record.header.number);
-        let numbered = found.iter().zip(recovery.flushed + 1..);
-        let count = numbered.take_while(|(record, number)| record.is_whole && record.header.number == *number).count();
-        let (records, strays) = found.split_at(count);
-        let last = recovery.flushed + count as u64;
-        check_end(last, strays, recovery)?;
-        erase(&files, strays)?;
+        let mut last = recovery.flushed;
+        let (records, strays): (Vec<_>, Vec<_>) = found.into_iter().partition(|record| {
+            let is_next = record.is_whole && record.header.follows(last);
+            if is_next {
+                last = record.header.as_last();
+            }
+            is_next
+        });
+        check_end(last.number, &strays, recovery)?;
+        erase(&files, &strays)?;
 
+        let mut replayed = recovery.flushed;
         let mut sealed = VecDeque::new();
         let mut end = Place { segment: 0, offset: 0 };
         let mut partial = Vec::new();
         for records in records.chunk_by(|one, next| one.place.segment == next.place.segment) {
             if end.offset > 0 {
                 sealed.push_back(end.segment);
-                replay(Replayed::NextSegment);
+                replay(Replayed::SegmentEnd(replayed));
             }
             let mut bytes = files.read(records[0].place.segment)?;
             for record in records {
                 replay(Replayed::Batch(record.header.number, read_batch(&bytes, record)?));
+                replayed = record.header.as_last();
             }
 
             let length = records[records.len() - 1].end();
@@ -105,7 +111,7 @@ impl<F: LogFiles> Log<F> {
             appender: Mutex::new(Appender { end, last, unwritten: Vec::new(), sealed }),
             writer: Mutex::new(Writer { block, partial, is_cached: [false; SEGMENTS] }),
             syncing: Mutex::default(),
-            durable: AtomicU64::new(last),
+            durable: AtomicU64::new(last.number),
             has_failed: false.into(),
         })
     }
@@ -136,7 +142,7 @@ fn check_end(last: u64, strays: &[Found], recovery: Recovery) -> Result<(), Engi
         return Err(EngineError::LogDamaged { first_lost: last + 1, durable });
     }
     if !strays.is_empty() {
-        warn!(last, records = strays.len(), were_durable = last < durable, "cutting an unfinished end off the log");
+        warn!(last, records = strays.len(), "the log is cut behind its last whole record");
     }
     Ok(())
 }

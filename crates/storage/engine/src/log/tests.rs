@@ -15,8 +15,8 @@ struct Model {
     log: Log<MemoryLog>,
     batches: Vec<Vec<Change>>,
     /// The newest batch in each sealed segment.
-    sealed: VecDeque<u64>,
-    flushed: u64,
+    sealed: VecDeque<LastRecord>,
+    flushed: LastRecord,
     /// The newest batch that is durable, and the newest one that the operating system must have.
     synced: u64,
     written: u64,
@@ -26,14 +26,14 @@ struct Model {
 #[derive(Default)]
 struct Replay {
     batches: Vec<Vec<Change>>,
-    sealed: VecDeque<u64>,
+    sealed: VecDeque<LastRecord>,
 }
 
 fn open(files: &MemoryLog, recovery: Recovery) -> Result<(Log<MemoryLog>, Replay), EngineError> {
     let mut replay = Replay::default();
     let log = Log::open(files.clone(), recovery, |replayed| match replayed {
         Replayed::Batch(_, batch) => replay.batches.push(batch.into_changes()),
-        Replayed::NextSegment => replay.sealed.push_back(recovery.flushed + replay.batches.len() as u64),
+        Replayed::SegmentEnd(last) => replay.sealed.push_back(last),
     })?;
     Ok((log, replay))
 }
@@ -42,7 +42,15 @@ impl Model {
     fn new() -> Model {
         let files = MemoryLog::default();
         let log = open(&files, Recovery::default()).unwrap().0;
-        Model { files, log, batches: Vec::new(), sealed: VecDeque::new(), flushed: 0, synced: 0, written: 0 }
+        Model {
+            files,
+            log,
+            batches: Vec::new(),
+            sealed: VecDeque::new(),
+            flushed: LastRecord::default(),
+            synced: 0,
+            written: 0,
+        }
     }
 
     fn recovery(&self) -> Recovery {
@@ -67,7 +75,7 @@ impl Model {
 
     fn sync(&mut self) {
         self.log.sync().unwrap();
-        self.synced = self.log.last();
+        self.synced = self.log.last().number;
     }
 
     fn step(&mut self, rng: &mut SeededRng) {
@@ -77,7 +85,7 @@ impl Model {
                 self.sealed.push_back(self.log.last());
             }
             3 if let Some(last) = self.sealed.pop_front() => {
-                self.log.sync_up_to(last).unwrap();
+                self.log.sync_up_to(last.number).unwrap();
                 self.log.free_oldest_segment();
                 self.flushed = last;
             }
@@ -88,10 +96,10 @@ impl Model {
     /// Opens the log again. It must have the first batches in their order, at least up to `promised`.
     fn reopen(&mut self, promised: u64) {
         let (log, replay) = open(&self.files, self.recovery()).unwrap();
-        let last = log.last();
+        let last = log.last().number;
         assert!(last >= promised, "the log ends at {last}, and {promised} was promised");
         self.batches.truncate(last as usize);
-        assert!(replay.batches == self.batches[self.flushed as usize..], "the log has other batches");
+        assert!(replay.batches == self.batches[self.flushed.number as usize..], "the log has other batches");
         self.log = log;
         self.sealed = replay.sealed;
         self.synced = last;
@@ -106,7 +114,7 @@ fn a_power_cut_or_a_kill_leaves_the_first_batches_and_is_never_taken_for_damage(
     let mut lost = 0;
     for _ in 0..400 {
         (0..rng.below(30)).for_each(|_| model.step(&mut rng));
-        let appended = model.log.last();
+        let appended = model.log.last().number;
         if rng.below(3) == 0 {
             model.reopen(model.written.max(model.synced));
             continue;
@@ -114,9 +122,9 @@ fn a_power_cut_or_a_kill_leaves_the_first_batches_and_is_never_taken_for_damage(
         let lost_sectors = [2, 10, 100][rng.index(3)];
         model.files.lose_power(|| rng.below(lost_sectors) > 0);
         model.reopen(model.synced);
-        lost += appended - model.log.last();
+        lost += appended - model.log.last().number;
     }
-    assert!(lost > 100 && model.flushed > 1_000, "{lost} batches were lost, and {} flushed", model.flushed);
+    assert!(lost > 100 && model.flushed.number > 1_000, "{lost} batches were lost, and {:?} flushed", model.flushed);
 }
 
 /// The places of the records that the sorted files lack, by their numbers.
@@ -129,7 +137,7 @@ fn live_records(model: &Model) -> Vec<(Header, Place)> {
             found.extend(Header::read(&bytes[at..], place).map(|header| (header, place)));
         }
     }
-    found.retain(|(header, _)| header.number > model.flushed);
+    found.retain(|(header, _)| header.number > model.flushed.number);
     found.sort_by_key(|(header, _)| header.number);
     found
 }
@@ -172,7 +180,7 @@ fn damage_before_the_last_sync_is_found_and_never_taken_for_the_end() {
 
         let accepting = Recovery { accepts_loss: true, ..model.recovery() };
         for recovery in [accepting, model.recovery()] {
-            assert_eq!(open(&files, recovery).unwrap().0.last(), header.number - 1);
+            assert_eq!(open(&files, recovery).unwrap().0.last().number, header.number - 1);
         }
     }
     assert!(refused > 200, "{refused}");
@@ -192,6 +200,24 @@ fn a_missing_segment_is_damage_and_so_is_a_log_behind_the_large_values() {
     model.files.clear(0).unwrap();
     let error = open(&model.files, model.recovery()).err();
     assert!(matches!(error, Some(EngineError::LogDamaged { first_lost: 1, durable: 1 })));
+}
+
+#[test]
+fn records_that_were_given_up_do_not_join_the_log_when_their_file_comes_back() {
+    let mut rng = SeededRng(seed());
+    let mut model = Model::new();
+    (0..20).for_each(|_| model.append(&mut rng));
+    model.sync();
+    let saved = model.files.read(0).unwrap();
+    model.files.clear(0).unwrap();
+    model.reopen(0);
+
+    (0..5).for_each(|_| model.append(&mut rng));
+    model.sync();
+    model.flushed = model.log.last();
+    model.files.damage(0, |bytes| bytes.clone_from(&saved));
+    model.reopen(5);
+    assert_eq!(model.log.last(), model.flushed);
 }
 
 #[test]
@@ -215,7 +241,7 @@ fn random_bytes_are_no_record_and_cause_no_panic() {
         let _ = record::batch_in(input);
         let files = MemoryLog::default();
         files.damage(0, |bytes| *bytes = [&0x9e37_79b9_7f4a_7c15_u64.to_le_bytes(), input].concat());
-        assert_eq!(open(&files, Recovery::default()).unwrap().0.last(), 0);
+        assert_eq!(open(&files, Recovery::default()).unwrap().0.last().number, 0);
     });
 }
 
@@ -226,11 +252,8 @@ fn a_record_has_the_documented_bytes() {
     batch.put(Space::Data, "k".into(), "value".into());
     batch.delete(Space::Meta, "gone".into());
     let mut bytes = Vec::new();
-    record::put(
-        &mut bytes,
-        &Stamp { marker: 7, number: 2, durable: 1, place: Place { segment: 1, offset: 99 } },
-        &batch,
-    );
-    let header = b"\x07\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x10\0\0\0%Vb\x8bP\x0b\xcb\x8dr\x80s\xbc";
+    let before = LastRecord::decode(b"\x01\0\0\0\0\0\0\0link").unwrap();
+    record::put(&mut bytes, &Stamp { marker: 7, before, durable: 1, place: Place { segment: 1, offset: 99 } }, &batch);
+    let header = b"\x07\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x01\0\0\0link\x10\0\0\0%Vb\x8bP\x0b\xcb\x8d\xd3\x6e\x7f\xa3";
     assert_eq!(bytes, [&header[..], b"d\x01k\x06valuem\x04gone\0"].concat());
 }

@@ -33,7 +33,7 @@ use smallvec::SmallVec;
 use view::View;
 
 use crate::{
-    EngineError, LogFiles, Page, PendingSync, ReadEffort, Recovery, Scan, Space,
+    EngineError, LastRecord, LogFiles, Page, PendingSync, ReadEffort, Recovery, Scan, Space,
     log::{Log, Replayed},
 };
 
@@ -78,8 +78,7 @@ struct Memory<S> {
 
 struct FrozenBuffer {
     bytes: u64,
-    /// The number of its newest batch.
-    last: u64,
+    last: LastRecord,
 }
 
 /// The frozen buffers that one flush writes.
@@ -87,7 +86,7 @@ pub struct Flush {
     /// Their active buffers are empty.
     lanes: Vec<Buffers>,
     buffers: usize,
-    last: Option<u64>,
+    last: Option<LastRecord>,
 }
 
 /// The data of some lanes at one commit. It keeps no sorted files alive, but their owner can see that it wants them.
@@ -106,12 +105,12 @@ impl<S> Memory<S> {
     }
 
     /// No batch may enter the log meanwhile. It waits for those that are still filling their lanes.
-    fn freeze(&self) {
+    fn freeze(&self, last: LastRecord) {
         for lane in &self.lanes {
             lane.write().freeze();
         }
         let bytes = self.active_bytes.swap(0, Ordering::Relaxed) as u64;
-        self.frozen.lock().push_back(FrozenBuffer { bytes, last: self.last.load(Ordering::Relaxed) });
+        self.frozen.lock().push_back(FrozenBuffer { bytes, last });
     }
 
     fn snapshot(&self, lanes: Range<usize>) -> (Snapshot<S>, Arc<S>) {
@@ -135,7 +134,7 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
     pub fn open(log: L, files: Arc<S>, recovery: Recovery, buffer_bytes: u64) -> Result<Self, EngineError> {
         let memory = Memory {
             lanes: (0..LANES).map(|_| RwLock::default()).collect(),
-            last: AtomicU64::new(recovery.flushed),
+            last: AtomicU64::new(recovery.flushed.number),
             active_bytes: AtomicI64::new(0),
             frozen: Mutex::default(),
             files: RwLock::new(files),
@@ -143,7 +142,7 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
         };
         let log = Log::open(log, recovery, |replayed| match replayed {
             Replayed::Batch(number, batch) => memory.replay(number, batch),
-            Replayed::NextSegment => memory.freeze(),
+            Replayed::SegmentEnd(last) => memory.freeze(last),
         })?;
         Ok(WritePath { log, memory, committing: Mutex::default(), buffer_bytes })
     }
@@ -175,7 +174,7 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
 
     /// The number of the newest batch.
     pub fn last(&self) -> u64 {
-        self.log.last()
+        self.log.last().number
     }
 
     /// Whether the active buffer should be frozen.
@@ -211,7 +210,7 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
         }
         let has_begun = self.log.begin_segment()?;
         if has_begun {
-            self.memory.freeze();
+            self.memory.freeze(self.log.last());
         }
         Ok(has_begun)
     }
@@ -236,7 +235,7 @@ impl<L: LogFiles, S: SortedFiles> WritePath<L, S> {
         let buffers = frozen.len();
         let last = frozen.back().map(|buffer| buffer.last);
         drop(frozen);
-        self.log.sync_up_to(last.unwrap_or(0))?;
+        self.log.sync_up_to(last.unwrap_or_default().number)?;
 
         let frozen_of = |lane: &RwLock<Buffers>| Buffers {
             frozen: lane.read().frozen[..buffers].iter().cloned().collect(),
@@ -341,8 +340,8 @@ impl<S: SortedFiles> Snapshot<S> {
 }
 
 impl Flush {
-    /// The number of its newest batch. `None` if no buffer was frozen.
-    pub fn last(&self) -> Option<u64> {
+    /// The record of its newest batch. `None` if no buffer was frozen.
+    pub fn last(&self) -> Option<LastRecord> {
         self.last
     }
 

@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use bytes::Bytes;
-use dynamo_engine::{EngineError, Entries, Entry, Flush, SortedFiles, Value};
+use dynamo_engine::{EngineError, Entries, Entry, Flush, LastRecord, SortedFiles, Value};
 
 #[derive(Default)]
 pub struct Files {
     values: BTreeMap<Bytes, Bytes>,
-    /// The number of the newest batch in them.
-    pub flushed: u64,
+    /// The record of the newest batch in them.
+    pub flushed: LastRecord,
 }
 
 impl Files {

@@ -75,7 +75,7 @@ fn an_image_has_what_was_durable_and_comes_back_whole() {
     }
     put(&disk, "a", "2").unwrap();
     let image = disk.image();
-    assert!(image.files.flushed > 100);
+    assert!(image.files.flushed.number > 100);
     put(&disk, "b", "1").unwrap();
     disk.restore(image);
     assert_eq!((value(&disk, "a"), value(&disk, "b")), (Some(Bytes::from("1")), None));

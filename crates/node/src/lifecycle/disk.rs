@@ -115,8 +115,6 @@ pub fn begins_incarnation(
     } else if found.lost_tail {
         tracing::error!(
             target: "dynamo_node::server",
-            found = found.commit,
-            expected = found.high_water,
             life = directory.identity.incarnation,
             "this disk has lost writes that were durable: it goes on as a new disk in place of the old one; what it \
              lacks is fetched from the replicas, and strict reads are refused here until then; check the disk"

@@ -209,8 +209,11 @@ impl Core {
         core.reserve_block(1, Batch::new())?;
         opened.trees_rebuilt = core.install_trees(loaded)?;
         core.live.sync()?;
-        if opened.lost_tail {
-            warn!(?opened, "the store lost commits that had been durable");
+        if opened.lost_tail && facts == OpenFacts::Missing {
+            warn!("the file HIGHWATER is missing, so the store can't prove that it has all durable commits");
+        } else if opened.lost_tail {
+            let Opened { commit: last, high_water: durable, .. } = opened;
+            warn!(last, durable, "the store has lost durable commits: its folder engine/log is damaged or out of date");
         } else {
             info!(?opened, "store opened");
         }

@@ -84,6 +84,11 @@ impl DataDir {
         Ok(())
     }
 
+    /// Whether the sorted files have all that was committed.
+    pub(crate) fn is_log_empty(&self) -> bool {
+        self.format <= FORMAT_WITHOUT_LOG
+    }
+
     /// Notes that the log is empty. Nothing may be committed afterwards.
     pub(crate) fn lower_format(&self) -> Result<(), StoreError> {
         write_format(&self.path, FORMAT_WITHOUT_LOG)

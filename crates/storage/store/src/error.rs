@@ -126,8 +126,8 @@ pub enum StoreError {
         known: u32,
     },
     /// The stored files are damaged.
-    #[error("the data directory {} is damaged: {what}; nothing was opened. Restore the file, or remove the directory \
-        and let the node be rebuilt from its replicas", path.display())]
+    #[error("the data directory {} is damaged: {what}; nothing was opened. Restore the file. Or, if other \
+        nodes have replicas, move that data directory away, and they fill this node again", path.display())]
     Damaged {
         /// The data directory.
         path: PathBuf,
@@ -154,7 +154,7 @@ impl StoreError {
             EngineError::InUse => StoreError::InUse(path),
             EngineError::Damaged(what) => StoreError::Damaged { path, what },
             EngineError::LogDamaged { .. } => StoreError::Damaged { path, what: error.to_string() },
-            EngineError::NoSpace => StoreError::Unusable { path, what: "no space left on the disk".into() },
+            EngineError::NoSpace => StoreError::unusable(path, &io::ErrorKind::StorageFull.into()),
             EngineError::Broken => StoreError::Unusable { path, what: "the engine is closed".into() },
             EngineError::Io(error) => StoreError::unusable(path, &error),
             EngineError::NoHandle | EngineError::GaveUp => StoreError::Unusable { path, what: error.to_string() },
@@ -162,7 +162,13 @@ impl StoreError {
     }
 
     pub(crate) fn unusable(path: impl Into<PathBuf>, error: &io::Error) -> StoreError {
-        StoreError::Unusable { path: path.into(), what: error.to_string() }
+        let what = match error.kind() {
+            io::ErrorKind::StorageFull => {
+                "no space left on the disk. Nothing is lost: make room, and start again".into()
+            }
+            _ => error.to_string(),
+        };
+        StoreError::Unusable { path: path.into(), what }
     }
 
     /// The error for operations that the engine was already given. They may be stored.

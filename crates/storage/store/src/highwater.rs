@@ -2,7 +2,7 @@
 //!
 //! An engine may open without an error although its log has lost its end. So each batch has a commit number, and
 //! after every sync the store writes the number that was reached to this file. The write goes to the page cache: it
-//! survives a kill -9, and reaches the disk within seconds. If an opening finds a lower number in the engine,
+//! survives a kill -9, and is synced about once a second. If an opening finds a lower number in the engine,
 //! something is lost that was promised. The file also says whether the store was closed in order, and whether a sync
 //! had failed.
 //!
@@ -83,6 +83,11 @@ impl HighWaterFile {
         self.file.write_all_at(&encode(self.sequence, state), slot)?;
         self.last = state;
         Ok(())
+    }
+
+    /// Another handle, for a thread that syncs while this one is written.
+    pub fn handle(&self) -> io::Result<File> {
+        self.file.try_clone()
     }
 
     /// Makes the file durable.

@@ -7,6 +7,7 @@
 //! - One syncs the disk. Meanwhile more batches are applied, and the next sync covers them all. If the disk is fast
 //!   and every operation waits for it, the applying threads take turns to sync for all.
 //! - A few read, and more while reads wait for the disk. One more takes the reads that meet many deleted keys.
+//! - One makes the high-water file durable.
 //! - One compacts the files after many deletions, and when the disk is nearly full.
 //!
 //! What happens when a queue is full:
@@ -30,6 +31,7 @@ mod read;
 mod reader;
 mod sync_turn;
 mod syncer;
+mod threads;
 mod writer;
 
 use std::{
@@ -180,8 +182,8 @@ struct Threads {
     syncer: JoinHandle<()>,
     readers: Vec<JoinHandle<()>>,
     long_reader: JoinHandle<()>,
-    /// The compacting thread, and those that drain levels.
-    merging: Vec<JoinHandle<()>>,
+    /// Those that rest between their jobs, and end when the store is closing.
+    background: Vec<JoinHandle<()>>,
     // Dropped last, when no thread uses the directory any more.
     directory: Option<Arc<DataDir>>,
 }
@@ -394,10 +396,10 @@ impl<C: Completion> Store<C> {
             std::thread::yield_now();
         }
 
-        // A thread's join fails only if it has panicked. The others still have to end.
-        for merging in threads.merging {
-            merging.thread().unpark();
-            let _ = merging.join();
+        // No join fails, because a panic ends the process.
+        for background in threads.background {
+            background.thread().unpark();
+            let _ = background.join();
         }
         for _ in &threads.readers {
             let _ = self.reads.send(ReadRequest::Close);
@@ -406,13 +408,10 @@ impl<C: Completion> Store<C> {
             let _ = queue.send(Command::Close);
             self.shared.wake(shard);
         }
-        for reader in threads.readers.into_iter().chain([threads.long_reader]) {
-            let _ = reader.join();
+        for thread in threads.readers.into_iter().chain(threads.writers).chain([threads.long_reader, threads.syncer]) {
+            let _ = thread.join();
         }
-        let panicked = threads.writers.into_iter().filter_map(|writer| writer.join().err()).count();
-        let healthy = panicked == 0 && !self.shared.core.is_broken();
-        let _ = threads.syncer.join();
-        open::finish(&self.shared, threads.directory.as_deref(), healthy);
+        open::finish(&self.shared, threads.directory.as_deref());
     }
 
     /// Queues a message that takes so many bytes, or returns it.

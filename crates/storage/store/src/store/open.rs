@@ -1,4 +1,4 @@
-//! Opens a store's files, starts its threads, and closes it in order.
+//! Opens a store's files, and closes it in order.
 
 use std::{
     io,
@@ -12,20 +12,11 @@ use std::{
 
 use dynamo_engine::{Engine, EngineError, FjallEngine, FjallSettings, MemoryEngine, RecordCache, clear_unfinished};
 use dynamo_merkle::Shape;
-use flume::bounded;
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{
-    Completion, Durability, Identity, Shared, Store, Threads,
-    compactor::Compactor,
-    headroom::book_keeping_bytes,
-    merges::{DRAINING_THREADS, drain_levels},
-    reader::{self, Reader},
-    syncer,
-    writer::{HeldOps, Writer},
-};
+use super::{Completion, Durability, Identity, Shared, Store, headroom::book_keeping_bytes, threads::spawn};
 use crate::{
     core::{Core, CoreSettings, LEAF_NOTES, OpenFacts, Opened, SHARDS_MAX, check_shape},
     directory::{DIRECTORY_FORMAT, DataDir, FORMAT_WITHOUT_LOG},
@@ -192,6 +183,7 @@ fn open_engine(
         files_open_max: settings.files_open_max,
         must_exist: high_water.is_some(),
         sync_failed_before: high_water.is_some_and(|state| state.sync_failed),
+        was_log_emptied: dir.is_log_empty(),
         accepts_loss: high_water.is_some_and(|state| state.lost),
         compressed: true,
         floor_bytes: book_keeping_bytes(settings.reserve_bytes) / 4,
@@ -291,60 +283,11 @@ fn start<C: Completion>(
     Ok((store, opened))
 }
 
-/// Starts all threads. `directory` is `None` for a store in memory.
-fn spawn<C: Completion>(shared: Arc<Shared>, directory: Option<Arc<DataDir>>) -> io::Result<Store<C>> {
-    let (ops, queues): (Vec<_>, Vec<_>) =
-        (0..shared.settings.shards).map(|_| bounded(shared.settings.queue_ops)).unzip();
-    let (reads, reads_rx) = bounded(shared.settings.queue_ops);
-    let (unsynced, unsynced_rx) = flume::unbounded();
-    let named = |name: &str| std::thread::Builder::new().name(name.into());
-    // It reads the engine's state, so it is made before any other thread can change that.
-    let on_disk = shared.on_disk.clone().zip(directory.clone());
-    let compactor = on_disk.map(|(engine, directory)| Compactor::new(shared.clone(), engine, directory));
-
-    let mut writers = Vec::new();
-    for (shard, queue) in queues.into_iter().enumerate() {
-        let writer =
-            Writer { shared: shared.clone(), shard, ops: queue, unsynced: unsynced.clone(), held: HeldOps::default() };
-        writers.push(named("store-apply").spawn(move || writer.run())?);
-    }
-    let applying = writers.iter().map(|writer| writer.thread().clone()).collect();
-    shared.applying.set(applying).expect("the threads are started once");
-    let syncer = named("store-sync").spawn({
-        let shared = shared.clone();
-        move || syncer::run(shared, unsynced_rx)
-    })?;
-
-    let (long, long_rx) = bounded(shared.settings.queue_ops);
-    let mut readers = Vec::new();
-    for _ in 0..shared.settings.read_threads {
-        let reader =
-            Reader { shared: shared.clone(), requests: reads_rx.clone(), requeue: reads.clone(), long: long.clone() };
-        readers.push(named("store-read").spawn(|| reader.run())?);
-    }
-    let long_reader = named("store-read-long").spawn({
-        let shared = shared.clone();
-        move || reader::run_long(shared, long_rx)
-    })?;
-
-    let mut merging = Vec::new();
-    if let (Some(compactor), Some(engine)) = (compactor, &shared.on_disk) {
-        merging.push(named("store-compact").spawn(|| compactor.run())?);
-        for _ in 0..DRAINING_THREADS {
-            let shared = shared.clone();
-            let engine = engine.clone();
-            merging.push(named("store-drain").spawn(move || drain_levels(&shared, &engine))?);
-        }
-    }
-    let threads = Threads { writers, syncer, readers, long_reader, merging, directory };
-    Ok(Store { shared, ops, reads, threads: Mutex::new(Some(threads)) })
-}
-
 /// Called when all threads have ended. Marks the end as clean if nothing has failed.
-pub(super) fn finish(shared: &Shared, directory: Option<&DataDir>, healthy: bool) {
+pub(super) fn finish(shared: &Shared, directory: Option<&DataDir>) {
     shared.live.history.lock().write_tail();
     let commit = shared.live.counters.commits();
-    let clean = healthy && shared.live.engine.sync().is_ok();
+    let clean = !shared.core.is_broken() && shared.live.engine.sync().is_ok();
     if clean {
         shared.update_high_water(|state| {
             state.commit = commit;
@@ -366,8 +309,12 @@ pub(super) fn finish(shared: &Shared, directory: Option<&DataDir>, healthy: bool
 
 /// Lets the next opening do without the log. That is faster, and the release before this one can open the store.
 fn empty_log(engine: &FjallEngine, directory: &DataDir) {
-    let emptied = engine.empty_log().map_err(|error| StoreError::running(&error));
-    if let Err(error) = emptied.and_then(|()| directory.lower_format()) {
-        warn!(%error, "the log could not be emptied. Nothing is lost, but release 0.5 can't open this store");
+    let emptied = engine.empty_log().map_err(|error| error.to_string());
+    if let Err(error) = emptied.and_then(|()| directory.lower_format().map_err(|error| error.to_string())) {
+        warn!(
+            error,
+            "the log could not be emptied. Nothing is lost, but release 0.5 can't open this store. To go back, make \
+             room on the disk, start this release and stop it again"
+        );
     }
 }

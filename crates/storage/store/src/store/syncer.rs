@@ -5,6 +5,7 @@
 //! number of syncs depends on the disk's speed, not on the number of writes.
 
 use std::{
+    fs::File,
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -40,6 +41,9 @@ impl<C: Completion> Unsynced<C> {
 
 /// What an operation that waits for a sync counts for, besides the bytes of its batch.
 const OPERATION_BYTES: usize = 1 << 10;
+/// The rest between two syncs of the high-water file. On a slow disk it is as long as so many of them.
+const HIGH_WATER_REST: Duration = Duration::from_secs(1);
+const HIGH_WATER_REST_SYNCS: u32 = 20;
 
 pub(super) fn run<C: Completion>(shared: Arc<Shared>, batches: Receiver<Unsynced<C>>) {
     let interval = shared.settings.durability.background();
@@ -61,6 +65,26 @@ pub(super) fn run<C: Completion>(shared: Arc<Shared>, batches: Receiver<Unsynced
         if ended {
             return;
         }
+    }
+}
+
+/// Syncs the high-water file, so that it also vouches for the log after a power cut. Runs until the store is closed.
+pub(super) fn keep_high_water_durable(shared: &Shared, file: &File) {
+    let written = || shared.high_water.as_ref().map(|file| file.lock().last());
+    let mut durable = written();
+    let mut rest = HIGH_WATER_REST;
+    loop {
+        std::thread::park_timeout(rest);
+        if shared.closing.load(Ordering::SeqCst) {
+            return;
+        }
+        let state = written();
+        let began = Instant::now();
+        // A failing disk is reported by the syncs of the log.
+        if state != durable && file.sync_data().is_ok() {
+            durable = state;
+        }
+        rest = HIGH_WATER_REST.max(began.elapsed() * HIGH_WATER_REST_SYNCS);
     }
 }
 

@@ -16,7 +16,8 @@ use dynamo_store::{
 };
 use dynamo_test_long::long;
 use dynamo_test_support::{
-    processes::{child_argument, this_test},
+    file_operations,
+    processes::{child_argument, run_to_end, this_test},
     random::{SeededRng, seed},
 };
 use proptest::prelude::*;
@@ -131,6 +132,57 @@ fn kill_9_loses_nothing_acknowledged_with_one_fsync() {
 #[test]
 fn kill_9_loses_nothing_acknowledged_with_interval() {
     kill_at_random_moments("interval");
+}
+
+#[test]
+fn the_high_water_file_becomes_durable_soon_after_a_write() {
+    if let Some(dir) = child_argument() {
+        let (store, _) = open(dir.as_ref(), small());
+        applied(&store, put(key("k"), "v"));
+        let steps = || fs::read_to_string(std::env::var("FILES_LOG").unwrap()).unwrap();
+        let last_step = || steps().lines().rfind(|step| step.ends_with("/HIGHWATER")).map(str::to_owned);
+        return until("it is synced", || last_step().is_some_and(|step| step.starts_with("sync ")));
+    }
+    let work = tempfile::tempdir().unwrap();
+    let dir = work.path().join("data");
+    let mut child = this_test(&dir);
+    child.env("LD_PRELOAD", file_operations::library(work.path()));
+    let output = run_to_end(child.env("FILES_IN", &dir).env("FILES_LOG", work.path().join("steps")));
+    assert!(output.status.success(), "{output:?}");
+}
+
+struct Panicking;
+
+impl Completion for Panicking {
+    fn done(self, _: Result<OpOutcome, StoreError>) {
+        panic!("an invariant is broken");
+    }
+}
+
+#[test]
+fn a_panic_in_a_thread_of_the_store_ends_the_process() {
+    if let Some(dir) = child_argument() {
+        let (store, _) = Store::<Panicking>::open(DataDir::take(dir).unwrap(), small(), ME).unwrap();
+        assert!(store.submit(put(key("k"), "v"), Panicking).is_ok());
+        return until("the process has ended", || false);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(run_to_end(&mut this_test(dir.path())).status.code(), Some(70));
+    assert_eq!(stored(&open(dir.path(), small()).0, "k"), ["v"]);
+}
+
+#[test]
+fn a_store_that_was_closed_in_order_needs_no_file_of_its_log() {
+    let dir = tempfile::tempdir().unwrap();
+    for (count, name) in (0..).zip(["engine/log", "engine/log/marker", "engine/log/3"]) {
+        let (store, _) = open(dir.path(), small());
+        applied(&store, put(key(&count.to_string()), &value(count)));
+        store.close();
+        drop(store);
+        let path = dir.path().join(name);
+        fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).unwrap();
+        assert_eq!(examine(dir.path(), count + 1), Found::All, "without {name}");
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ pub mod ours;
 
 use anyhow::Result;
 use bytes::Bytes;
-use dynamo_load_generator::RequestError;
+use dynamo_load_generator::{RequestError, Tally};
 
 use self::{
     dynamodb::{Calls, http::Refusal},
@@ -130,7 +130,8 @@ pub fn request_error(error: anyhow::Error) -> RequestError {
     RequestError { code, message: format!("{error:#}") }
 }
 
-/// Whether a code of [`request_error`] means that the store was too busy, and has done nothing.
-pub fn is_throttling(code: &str) -> bool {
-    matches!(code, "400 ThrottlingException" | "ERROR_CODE_OVERLOADED" | "ResourceExhausted")
+/// The requests whose code of [`request_error`] means that the store was too busy, and has done nothing.
+pub fn throttled(tally: &Tally) -> u64 {
+    let codes = ["400 ThrottlingException", "ERROR_CODE_OVERLOADED", "ResourceExhausted"];
+    codes.into_iter().filter_map(|code| tally.failed_by_code.get(code)).sum()
 }

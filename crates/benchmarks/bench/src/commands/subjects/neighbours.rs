@@ -19,6 +19,7 @@ use crate::drivers::{
         api::{Api, BATCH, put},
         http::Call,
     },
+    throttled,
 };
 use crate::stores::peers;
 use crate::workload::draw::{base64_text, fresh};
@@ -134,8 +135,10 @@ async fn measure_round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tabl
         let (_, first) = tokio::join!(closed_loop(&busy, FORGET_S + FIRST_S), quiet_after_pause);
 
         let rate = beside.rate().round();
+        let throttled = throttled(&alone.tally) + throttled(&beside.tally);
         let failed = alone.tally.errors() + beside.tally.errors();
-        let busy = json!({ "per_s": rate, "alone_per_s": alone.rate().round(), "failed": failed });
+        let busy =
+            json!({ "per_s": rate, "alone_per_s": alone.rate().round(), "failed": failed, "throttled": throttled });
         report(format!("{load:?}").to_lowercase(), &quiet?, &first?, busy)?;
     }
     Ok(())

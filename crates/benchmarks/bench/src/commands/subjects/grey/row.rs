@@ -12,7 +12,7 @@ use super::{
     lag::{LAG_MAX, Lags},
 };
 use crate::{
-    drivers::is_throttling,
+    drivers::throttled,
     rows::{rounded, thousandths},
     stores::check::Checked,
 };
@@ -141,8 +141,7 @@ impl Others {
 
 impl Calls {
     fn of(tally: &Tally, seconds: u64) -> Self {
-        let throttled =
-            tally.failed_by_code.iter().filter(|(code, _)| is_throttling(code)).map(|(_, calls)| calls).sum();
+        let throttled = throttled(tally);
         let latencies = tally.all();
         Self {
             reads: tally.reads.len(),

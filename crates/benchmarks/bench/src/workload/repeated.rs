@@ -8,6 +8,8 @@ use std::sync::{
 use anyhow::Result;
 use dynamo_load_generator::{Completion, Random, RequestError, Requests};
 
+use crate::drivers::request_error;
+
 /// A load that counts its requests.
 pub trait Counted: Requests {
     /// The requests that have succeeded so far, also those that ended after the measured time.
@@ -38,7 +40,7 @@ impl<F: Fn(usize) -> R + Send + Sync + 'static, R: Future<Output = Result<Comple
     }
 
     async fn send(&self, client: usize, _: &mut Random) -> Result<Completion, RequestError> {
-        let response = (self.request)(client).await.map_err(RequestError::other)?;
+        let response = (self.request)(client).await.map_err(request_error)?;
         self.done.fetch_add(1, Ordering::Relaxed);
         Ok(response)
     }

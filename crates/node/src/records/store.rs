@@ -20,8 +20,8 @@ use dynamo_wire::v1::{
 };
 use futures_util::future::join_all;
 use tokio::{
-    sync::Semaphore,
-    time::{Instant, timeout},
+    sync::{Semaphore, SemaphorePermit},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -57,11 +57,26 @@ impl Window {
     const PERMITS_MAX: usize = 1024;
     /// A larger record takes several permits.
     const PERMIT_BYTES: usize = 4 << 10;
+    /// While a node is strained, one window of records passes in this time. At full speed a restore would fill that
+    /// node's write buffers, and the writes of clients would wait for a merge.
+    const STRAINED_PAUSE: Duration = Duration::from_secs(2);
+    /// A pause ends this soon after the strain.
+    const STRAINED_POLL: Duration = Duration::from_millis(50);
 
     /// Leaves most of the node's requests to its other clients.
     pub fn new(limits: &LimitsConfig) -> Self {
         let size = (limits.inflight / 4).clamp(1, Self::PERMITS_MAX);
         Self { permits: Semaphore::new(size), size }
+    }
+
+    /// Waits for a group's turn.
+    async fn enter(&self, permits: usize, must_slow_down: impl Fn() -> bool) -> SemaphorePermit<'_> {
+        let permits = self.permits.acquire_many(permits as u32).await.expect("nothing closes the semaphore");
+        let until = Instant::now() + Self::STRAINED_PAUSE;
+        while must_slow_down() && Instant::now() < until {
+            sleep(Self::STRAINED_POLL).await;
+        }
+        permits
     }
 
     fn permits_for(&self, record: &Record) -> usize {
@@ -166,7 +181,9 @@ impl NodeRecords {
 
     /// Returns the result of each record, with its index in the call.
     async fn store_group(&self, call: &StoreCall<'_>, group: Group) -> Vec<(usize, StoreResult)> {
-        let _permits = self.window.permits.acquire_many(group.permits as u32).await;
+        // A group that is too late is refused at once.
+        let must_slow_down = || self.membership.strained().is_some() && Instant::now() < call.deadline;
+        let _permits = self.window.enter(group.permits, must_slow_down).await;
         let indexes: Vec<_> = group.records.iter().map(|located| located.index).collect();
 
         // Each group is admitted, as a batch of the same caller would be. It keeps its permit until all its records are
@@ -356,4 +373,20 @@ fn result_to_wire(result: StoreResult) -> store_response::Result {
         _ => refused,
     };
     store_response::Result { kept: result == Ok(Stored::Kept), failure: result.err().map(as_retryable).map(failure) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn records_wait_for_the_end_of_a_strain_but_a_window_passes_every_two_seconds() {
+        let window = Window::new(&LimitsConfig::default());
+        for (strained_ms, two_windows_ms) in [(0, 0), (300, 300), (60_000, 4000)] {
+            let began = Instant::now();
+            let is_strained = || began.elapsed().as_millis() < strained_ms;
+            join_all((0..8).map(async |_| drop(window.enter(window.size / 4, is_strained).await))).await;
+            assert_eq!(began.elapsed().as_millis(), two_windows_ms);
+        }
+    }
 }

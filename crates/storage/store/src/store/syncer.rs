@@ -71,7 +71,8 @@ pub(super) fn run<C: Completion>(shared: Arc<Shared>, batches: Receiver<Unsynced
 /// Syncs the high-water file, so that it also vouches for the log after a power cut. Runs until the store is closed.
 pub(super) fn keep_high_water_durable(shared: &Shared, file: &File) {
     let written = || shared.high_water.as_ref().map(|file| file.lock().last());
-    let mut durable = written();
+    // The first writes can come before this thread runs.
+    let mut durable = None;
     let mut rest = HIGH_WATER_REST;
     loop {
         std::thread::park_timeout(rest);

@@ -47,12 +47,19 @@ spec:
         description: An access key for the DynamoDB API, in a Secret for envFrom. Deleting this resource revokes the key.
         properties:
           spec:
-            description: The key's rights, and its Secret. No right includes another, and each lets the key describe the table.
+            description: The key's rights, and its Secret.
             properties:
               cluster:
-                description: The name of a DynamoCluster in this namespace. It cannot change.
+                description: The name of a DynamoCluster. It cannot change.
                 maxLength: 28
                 pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              clusterNamespace:
+                description: |-
+                  The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+                  change.
+                maxLength: 63
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               exportTo:
                 description: |-
@@ -94,8 +101,15 @@ spec:
                 maximum: 7776000.0
                 minimum: 0.0
                 type: integer
+              policy:
+                description: Its policy, as IAM's JSON. It adds to the lists, and a denial wins over them. It needs release 0.6.
+                maxLength: 20480
+                minLength: 1
+                type: string
               read:
-                description: The tables whose items and streams the key may read. A trailing `*` matches any rest of a name.
+                description: |-
+                  The tables whose items and streams it may read. A trailing `*` matches any rest of a name. None of the
+                  three lists includes another, and each lets it describe the table.
                 items:
                   maxLength: 256
                   pattern: ^([A-Za-z0-9_.-]+\*?|\*)$
@@ -104,7 +118,7 @@ spec:
                 type: array
               readUnits:
                 description: |-
-                  The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of
+                  The most read units that it may use in a second, in the whole cluster. A unit is a consistent read of
                   4 KiB. Default: no limit.
                 maximum: 1000000000.0
                 minimum: 1.0
@@ -112,6 +126,7 @@ spec:
               rotationRequestedAt:
                 description: The time of the last request for a new key, such as 2026-01-31T12:00:00Z. Set another time to rotate the key.
                 format: date-time
+                pattern: ^[0-8]
                 type: string
               secretName:
                 description: 'The Secret that the operator writes. Default: the name of this resource. It cannot change.'
@@ -139,7 +154,7 @@ spec:
             - fieldPath: .cluster
               message: 'the cluster cannot change: create another resource'
               reason: FieldValueForbidden
-              rule: self.cluster == oldSelf.cluster
+              rule: 'self.cluster == oldSelf.cluster && (has(self.clusterNamespace) ? self.clusterNamespace : '''') == (has(oldSelf.clusterNamespace) ? oldSelf.clusterNamespace : '''')'
           status:
             default:
               observedGeneration: -1

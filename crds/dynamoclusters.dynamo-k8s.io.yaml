@@ -663,8 +663,9 @@ spec:
                     type: string
                   allowFrom:
                     description: |-
-                      Who may reach the port of this API, as a NetworkPolicy's `from`. The cluster's triggers always may. Default:
-                      the pods of this namespace, or all if a Service of type `NodePort` or `LoadBalancer` has this port.
+                      Who may reach the port of this API, as a NetworkPolicy's `from`. The cluster's triggers and the granted
+                      namespaces always may. Default: the pods of this namespace, or all if a Service of type `NodePort` or
+                      `LoadBalancer` has this port.
                     items:
                       properties:
                         ipBlock:
@@ -759,6 +760,65 @@ spec:
                       type: string
                     maxItems: 2
                     type: array
+                  grants:
+                    description: |-
+                      The other namespaces that may declare tables, roles, keys and triggers for this cluster. Removing a grant ends
+                      their access, and deletes no table. Changing the list restarts no node. It needs release 0.6.
+                    items:
+                      description: What the resources of another namespace may reach.
+                      properties:
+                        exportTo:
+                          description: 'The folders in S3 within which its keys and roles may have their `exportTo`. Default: none.'
+                          items:
+                            maxLength: 512
+                            pattern: ^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$
+                            type: string
+                          maxItems: 16
+                          type: array
+                        importFrom:
+                          description: The same for `importFrom`.
+                          items:
+                            maxLength: 512
+                            pattern: ^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$
+                            type: string
+                          maxItems: 16
+                          type: array
+                        namespace:
+                          description: The namespace. The operator has to manage it too.
+                          maxLength: 63
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        prefix:
+                          description: |-
+                            How the names of its tables and buckets begin. It ends with `-` or `_`. The namespace gets all tables with such
+                            a name, also those that exist already.
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9_.-]*[_-]$
+                          type: string
+                        readUnits:
+                          description: 'The most read units that all its keys and roles together may use in a second. Default: no limit.'
+                          maximum: 1000000000.0
+                          minimum: 1.0
+                          type: integer
+                        tables:
+                          description: 'The most tables with the prefix. A table with triggers counts twice. Default: no limit.'
+                          maximum: 1000000.0
+                          minimum: 0.0
+                          type: integer
+                        writeUnits:
+                          description: The same for write units.
+                          maximum: 1000000000.0
+                          minimum: 1.0
+                          type: integer
+                      required:
+                      - namespace
+                      - prefix
+                      type: object
+                    maxItems: 128
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - namespace
+                    x-kubernetes-list-type: map
                   keysSecretName:
                     description: |-
                       A Secret in this namespace with your own access keys, and the tables that each may use. Each entry is a key file
@@ -820,6 +880,10 @@ spec:
                       nodes themselves encrypt nothing. Default: false. Changing it restarts them.
                     type: boolean
                 type: object
+                x-kubernetes-validations:
+                - fieldPath: .grants
+                  message: 'one grant''s prefix begins with another''s, so both namespaces would get the same tables: choose another prefix'
+                  rule: '!has(self.grants) || self.grants.all(a, self.grants.exists_one(b, a.prefix.startsWith(b.prefix)))'
               identity:
                 description: |-
                   Only for volumes that have outlived their namespace: the last part of the name that their cluster had in
@@ -945,6 +1009,12 @@ spec:
                     description: |-
                       The time of the last request to restart all nodes, such as 2026-01-31T12:00:00Z. Set a later time to start a
                       rolling restart of the nodes that have not restarted since.
+                    format: date-time
+                    type: string
+                  sealingKeyRequestedAt:
+                    description: |-
+                      The time of the last request for a new key that seals the sessions of roles. Set another time to rotate it. No
+                      session ends early, and no node restarts.
                     format: date-time
                     type: string
                 type: object

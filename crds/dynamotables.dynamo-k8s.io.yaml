@@ -93,9 +93,16 @@ spec:
                 - attributeName
                 x-kubernetes-list-type: map
               cluster:
-                description: The name of a DynamoCluster in this namespace. It cannot change.
+                description: The name of a DynamoCluster. It cannot change.
                 maxLength: 28
                 pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              clusterNamespace:
+                description: |-
+                  The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+                  change.
+                maxLength: 63
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               deletionPolicy:
                 default: Retain
@@ -336,6 +343,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - regionName
                 x-kubernetes-list-type: map
+              resourcePolicy:
+                description: The table's policy, as IAM's JSON. It needs release 0.6.
+                maxLength: 20480
+                minLength: 1
+                type: string
               streamSpecification:
                 description: The table's stream of changes.
                 properties:
@@ -412,7 +424,7 @@ spec:
             - fieldPath: .cluster
               message: 'the cluster cannot change: create another resource'
               reason: FieldValueForbidden
-              rule: self.cluster == oldSelf.cluster
+              rule: 'self.cluster == oldSelf.cluster && (has(self.clusterNamespace) ? self.clusterNamespace : '''') == (has(oldSelf.clusterNamespace) ? oldSelf.clusterNamespace : '''')'
             - fieldPath: .keySchema
               message: 'a table has one partition key and at most one sort key: list the HASH key first, and then another attribute as the RANGE key'
               rule: self.keySchema[0].keyType == 'HASH' && (size(self.keySchema) == 1 || (self.keySchema[1].keyType == 'RANGE' && self.keySchema[1].attributeName != self.keySchema[0].attributeName))

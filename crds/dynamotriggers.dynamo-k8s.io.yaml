@@ -64,9 +64,16 @@ spec:
                 pattern: ^[a-z0-9][-a-z0-9.]*$
                 type: string
               cluster:
-                description: The name of a DynamoCluster in this namespace. It cannot change.
+                description: The name of a DynamoCluster. It cannot change.
                 maxLength: 28
                 pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              clusterNamespace:
+                description: |-
+                  The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+                  change.
+                maxLength: 63
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               concurrency:
                 description: 'How many calls the handler gets at once for all shards together. Default: `parallelizationFactor`.'
@@ -231,7 +238,7 @@ spec:
             - fieldPath: .cluster
               message: 'the cluster cannot change: create another resource'
               reason: FieldValueForbidden
-              rule: self.cluster == oldSelf.cluster
+              rule: 'self.cluster == oldSelf.cluster && (has(self.clusterNamespace) ? self.clusterNamespace : '''') == (has(oldSelf.clusterNamespace) ? oldSelf.clusterNamespace : '''')'
           status:
             default:
               observedGeneration: -1

@@ -7,4 +7,5 @@ resources:
 - dynamobackupschedules.dynamo-k8s.io.yaml
 - dynamotables.dynamo-k8s.io.yaml
 - dynamoaccesskeys.dynamo-k8s.io.yaml
+- dynamoroles.dynamo-k8s.io.yaml
 - dynamotriggers.dynamo-k8s.io.yaml

@@ -2,7 +2,7 @@
 # Two applications use boto3 while nodes are killed, the cluster grows and an access key is added.
 # One writes with conditions and counters. The other is the Twitter example, with transactions, an index and a stream.
 # Then a rolling restart fails no write of clients that keep their connections, and these spread over all nodes again.
-# subject: crates/kubernetes/operator/src/authority/access_keys.rs crates/node/src/front/dynamodb/access_keys.rs e2e/lib/table_client.py
+# subject: crates/kubernetes/operator/src/authority/access_keys.rs crates/node/src/front/dynamodb/credentials.rs e2e/lib/table_client.py
 # subject: e2e/images/boto3 e2e/lib/boto3.sh crates/node/src/front/dynamodb/port.rs
 # subject: docs/examples/twitter/twitter.py e2e/lib/twitter_client.py
 # subject: crates/protocol/tables/table-layer/src/transactions/coordinator.rs crates/protocol/tables/table-layer/src/delivery/sender.rs

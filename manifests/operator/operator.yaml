@@ -42,7 +42,7 @@ metadata:
     app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: kustomize
 ---
-# To verify the tokens of nodes. This right exists only cluster-wide.
+# To verify the tokens of nodes, and to give nodes the keys for those of applications. These rights are cluster-wide.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -56,6 +56,8 @@ rules:
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
+  - nonResourceURLs: [/.well-known/openid-configuration, /openid/v1/jwks]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -86,10 +88,10 @@ rules:
     resources: [dynamoaccesskeys]
     verbs: [get, list, watch, create, delete]
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotriggers]
+    resources: [dynamoroles, dynamotriggers]
     verbs: [get, list, watch]
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables/status, dynamoaccesskeys/status, dynamotriggers/status]
+    resources: [dynamotables/status, dynamoaccesskeys/status, dynamoroles/status, dynamotriggers/status]
     verbs: [patch]
   # A schedule creates backup objects, and deletes old ones.
   - apiGroups: [dynamo-k8s.io]
@@ -148,7 +150,7 @@ rules:
     resources: [storageclasses]
     verbs: [get, list, watch]
 ---
-# Users who may edit or view a namespace may do the same with its DynamoClusters, backups, tables, keys and triggers.
+# Users who may edit or view a namespace may do the same with all our resources in it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -164,9 +166,10 @@ rules:
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamoclusters, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [create, delete, deletecollection, patch, update]
-  # This gives no more than these users have: they can read the Secret with the key for all tables.
+  # This gives no more than these users have: they can read the Secret with the key for all tables. A cluster of
+  # another namespace gives them only its grant.
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables, dynamoaccesskeys, dynamotriggers]
+    resources: [dynamotables, dynamoaccesskeys, dynamoroles, dynamotriggers]
     verbs: [create, delete, deletecollection, patch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -186,7 +189,7 @@ rules:
     resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [get, list, watch]
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables, dynamoaccesskeys, dynamotriggers]
+    resources: [dynamotables, dynamoaccesskeys, dynamoroles, dynamotriggers]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -403,6 +406,7 @@ spec:
           tolerationSeconds: 10
 ---
 # A trigger sends a table to any URL. So its author has to be able to read the Secret with the key for all tables.
+# A granted namespace has no such Secret. There the check finds those who may read the Secrets of its keys.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -1,7 +1,8 @@
-//! The suite `clients`: the Kinesis Client Library, OpenTofu, Vault and Airflow, against real local clusters.
+//! The suite `clients`: the Kinesis Client Library, OpenTofu, Vault, Airflow and the SDKs' chains of credentials,
+//! against real local clusters.
 //!
-//! The first run installs them under `~/.cache`, which needs Java 25, Maven and micromamba. Airflow has no release
-//! for Python 3.15, so `.python-version` in this folder names 3.14.
+//! The first run installs them under `~/.cache`, which needs Java 25, Maven, Go, Node.js and micromamba. Airflow has no
+//! release for Python 3.15, so `.python-version` in this folder names 3.14.
 
 use std::{
     fs,
@@ -49,6 +50,20 @@ fn kcl_workers_see_each_change_in_order_while_shards_roll_over_and_nodes_are_kil
 #[test]
 fn kcl_3_goes_on_from_its_checkpoint_after_kills_of_nodes_and_of_a_worker() {
     check("recipes.kcl", 3, &[], |dir| compile("docs/examples/kcl", dir));
+}
+
+#[test]
+fn the_default_chains_of_four_sdks_renew_their_sessions_while_the_sealing_key_is_rotated() {
+    let source = repository("tests/clients/roles");
+    let mut texts =
+        Vec::from_iter(fs::read_dir(&source).unwrap().map(|file| fs::read_to_string(file.unwrap().path()).unwrap()));
+    texts.sort();
+    let apps =
+        installed("roles", &texts.concat(), |folder| run(Command::new(source.join("build")).arg(folder)).map(drop));
+    check("roles.sdks", 1, &["--tls", "--keys=$FILES/keys", "--set=tls.reload_ms=50"], |dir| {
+        fs::create_dir(dir.join("keys")).unwrap();
+        symlink(apps, dir.join("apps")).unwrap();
+    });
 }
 
 #[test]

@@ -11,10 +11,13 @@ const FILES: [&str; 3] = [
     include_str!("../../charts/dynamo-operator/dashboards/node.json"),
 ];
 
-/// The sources of the metrics that exist only with TLS or with a sick peer. With TLS, /metrics can't be read over plain
-/// HTTP.
-const NOT_SHOWN: [&str; 2] =
-    [include_str!("../../crates/node/src/tls/watch.rs"), include_str!("../../crates/node/src/health/observe.rs")];
+/// The sources of the metrics that exist only with TLS, with a sick peer, or after a call for a session. With TLS,
+/// /metrics can't be read over plain HTTP.
+const NOT_SHOWN: [&str; 3] = [
+    include_str!("../../crates/node/src/tls/watch.rs"),
+    include_str!("../../crates/node/src/health/observe.rs"),
+    include_str!("../../crates/node/src/front/dynamodb/sts.rs"),
+];
 
 /// All metrics of nodes that these files name. `dynamo_k8s_io_*` are labels.
 fn named() -> BTreeSet<&'static str> {

@@ -122,7 +122,11 @@ fn one_connection_serves_many_requests_also_after_errors() {
     for (request, status, says) in [
         (HEALTH.to_owned(), 200, "healthy"),
         (HEALTH.replace("/ ", "/other "), 404, "UnknownOperationException"),
-        (request("PutResourcePolicy", &json!({ "long": "x".repeat(1 << 20) })), 400, "UnknownOperationException"),
+        (
+            request("UpdateContributorInsights", &json!({ "long": "x".repeat(1 << 20) })),
+            400,
+            "UnknownOperationException",
+        ),
         (request("ListTables", &json!({})).replace("POST / ", "POST /behind/ingress "), 200, "TableNames"),
         (head("ListTables", "Content-Encoding: amz-1.0\r\nContent-Length: 2") + "{}", 200, "TableNames"),
         (head("ListTables", "Content-Encoding: gzip\r\nContent-Length: 2") + "{}", 200, "TableNames"),

@@ -34,7 +34,8 @@ def signatures():
     expect(UNKNOWN, user("admin").list_tables)
     save("admin", section("admin"))
     becomes("ok", user("admin"))
-    expect("ok", user("admin", region_name="eu-central-1", aws_session_token="any").list_tables)
+    expect("ok", user("admin", region_name="eu-central-1").list_tables)
+    expect(UNKNOWN, user("admin", aws_session_token="any").list_tables)
     expect(INVALID, user("admin", SECRET + "x").list_tables)
     # The refusal reaches a client that is still sending.
     expect(UNKNOWN, user("other").put_item, TableName="things", Item={"v": {"S": "x" * 8_000_000}})

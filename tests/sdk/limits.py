@@ -22,13 +22,17 @@ def flood(clients, table):
         if len(refusals) == 100:
             break
     # Each node may allow a burst before it has heard of the others.
-    assert UNITS <= written <= UNITS * (time.monotonic() - began + len(clients)) + len(clients), written
+    nodes = len({db.meta.endpoint_url for db in clients})
+    assert UNITS <= written <= UNITS * (time.monotonic() - began + nodes) + nodes, written
     assert user("admin").scan(TableName=table, ConsistentRead=True)["Count"] == written
     return refusals[-1]
 
 
 def keys_and_tables():
-    save("keys", section("admin") + section("job", f"write = *\nwrite_units = {UNITS}"))
+    grant = f"write = *\ngrant_prefix = team-\ngrant_write_units = {UNITS}"
+    team = [f"member{number}" for number in range(6)]
+    members = "".join(section(name, grant) for name in team)
+    save("keys", section("admin") + section("job", f"write = *\nwrite_units = {UNITS}") + members)
     for node in range(3):
         becomes("ok", user("job", node=node))
     admin = user("admin")
@@ -44,3 +48,7 @@ def keys_and_tables():
         assert refusal["ThrottlingReasons"][0]["resource"].endswith(f"table/{free}"), refusal
         expect("ok", user("admin", attempts=1).put_item, TableName=free, Item=key())
         expect("ok", user("job").put_item, TableName=free, Item=key())
+
+    create(admin, "team-things")
+    refusal = flood([user(name, attempts=1) for name in team], "team-things")
+    assert refusal["Error"]["Code"] == "RequestLimitExceeded", refusal

@@ -35,6 +35,27 @@ fn keys_are_rotated_and_revoked_without_a_restart_and_no_secret_is_logged() {
     check("access.rotation", 1, &[KEYS, &["--set=log.level=debug"]].concat(), no_files);
 }
 
+/// The nodes load the folder `keys`, which the commands fill.
+fn check_with_roles(function: &str, nodes: usize, more: &[&str]) {
+    let flags = [&["--keys=$FILES/keys", RELOAD], more].concat();
+    check(function, nodes, &flags, |dir| fs::create_dir(dir.join("keys")).unwrap());
+}
+
+#[test]
+fn a_tenants_session_works_at_each_node_for_its_own_items_and_ends_with_its_role() {
+    check_with_roles("roles.tenants", 3, &[]);
+}
+
+#[test]
+fn a_tables_policy_reaches_each_node_and_the_tools_keep_it() {
+    check_with_roles("roles.tables", 3, &["--set=dynamodb.open_client_port=true"]);
+}
+
+#[test]
+fn a_token_gives_a_profile_its_sessions_and_opens_single_buckets() {
+    check_with_roles("roles.web_identity", 1, &["--tls"]);
+}
+
 #[test]
 fn limits_of_keys_and_tables_hold_over_all_nodes_and_are_refused_as_aws_does() {
     check("limits.keys_and_tables", 3, KEYS, no_files);

@@ -219,6 +219,15 @@ groups:
           runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoretriesforgotten
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} remembers its answers for less than 15 seconds"
           description: A write that an SDK repeats later than that may count twice.
+      # An SDK renews its session some minutes early, so this can fire before any call fails.
+      - alert: DynamoSessionsRefused
+        expr: sum without (operation) (rate(dynamo_sts_calls_total{operation=~"AssumeRole.*", result!="ok"}[5m])) > 0
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamosessionsrefused
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses sessions: {{ $labels.result }}"
+          description: An application can't sign in, or can't renew its session. The audit log names it.
       # Other errors are the client's own, such as a wrong key or a missing table.
       - alert: DynamoApiCallsFail
         expr: >-

@@ -242,6 +242,24 @@ tests:
               runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoretriesforgotten
               summary: prod/shop-a-0 remembers its answers for less than 15 seconds
               description: A write that an SDK repeats later than that may count twice.
+  - name: DynamoSessionsRefused
+    interval: 1m
+    input_series:
+      - series: 'dynamo_sts_calls_total{namespace="prod", pod="shop-a-0", operation="AssumeRole", result="AccessDenied"}'
+        values: '0+1x30'
+      - series: 'dynamo_sts_calls_total{namespace="prod", pod="shop-a-0", operation="AssumeRole", result="ok"}'
+        values: '0+1x30'
+      - series: 'dynamo_sts_calls_total{namespace="prod", pod="shop-b-0", operation="AssumeRole", result="AccessDenied"}'
+        values: '0x5 1x25'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: DynamoSessionsRefused
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, result: AccessDenied, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamosessionsrefused
+              summary: "prod/shop-a-0 refuses sessions: AccessDenied"
+              description: An application can't sign in, or can't renew its session. The audit log names it.
   - name: DynamoPartitionsWithoutLeader
     interval: 1m
     input_series:

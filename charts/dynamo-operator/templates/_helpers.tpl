@@ -105,10 +105,10 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing
   resources: [dynamoaccesskeys]
   verbs: [get, list, watch, create, delete]
 - apiGroups: [dynamo-k8s.io]
-  resources: [dynamotriggers]
+  resources: [dynamoroles, dynamotriggers]
   verbs: [get, list, watch]
 - apiGroups: [dynamo-k8s.io]
-  resources: [dynamotables/status, dynamoaccesskeys/status, dynamotriggers/status]
+  resources: [dynamotables/status, dynamoaccesskeys/status, dynamoroles/status, dynamotriggers/status]
   verbs: [patch]
 # A schedule creates backup objects, and deletes old ones.
 - apiGroups: [dynamo-k8s.io]

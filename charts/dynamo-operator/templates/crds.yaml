@@ -665,8 +665,9 @@ spec:
                     type: string
                   allowFrom:
                     description: |-
-                      Who may reach the port of this API, as a NetworkPolicy's `from`. The cluster's triggers always may. Default:
-                      the pods of this namespace, or all if a Service of type `NodePort` or `LoadBalancer` has this port.
+                      Who may reach the port of this API, as a NetworkPolicy's `from`. The cluster's triggers and the granted
+                      namespaces always may. Default: the pods of this namespace, or all if a Service of type `NodePort` or
+                      `LoadBalancer` has this port.
                     items:
                       properties:
                         ipBlock:
@@ -761,6 +762,65 @@ spec:
                       type: string
                     maxItems: 2
                     type: array
+                  grants:
+                    description: |-
+                      The other namespaces that may declare tables, roles, keys and triggers for this cluster. Removing a grant ends
+                      their access, and deletes no table. Changing the list restarts no node. It needs release 0.6.
+                    items:
+                      description: What the resources of another namespace may reach.
+                      properties:
+                        exportTo:
+                          description: 'The folders in S3 within which its keys and roles may have their `exportTo`. Default: none.'
+                          items:
+                            maxLength: 512
+                            pattern: ^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$
+                            type: string
+                          maxItems: 16
+                          type: array
+                        importFrom:
+                          description: The same for `importFrom`.
+                          items:
+                            maxLength: 512
+                            pattern: ^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$
+                            type: string
+                          maxItems: 16
+                          type: array
+                        namespace:
+                          description: The namespace. The operator has to manage it too.
+                          maxLength: 63
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        prefix:
+                          description: |-
+                            How the names of its tables and buckets begin. It ends with `-` or `_`. The namespace gets all tables with such
+                            a name, also those that exist already.
+                          maxLength: 64
+                          pattern: ^[A-Za-z0-9][A-Za-z0-9_.-]*[_-]$
+                          type: string
+                        readUnits:
+                          description: 'The most read units that all its keys and roles together may use in a second. Default: no limit.'
+                          maximum: 1000000000.0
+                          minimum: 1.0
+                          type: integer
+                        tables:
+                          description: 'The most tables with the prefix. A table with triggers counts twice. Default: no limit.'
+                          maximum: 1000000.0
+                          minimum: 0.0
+                          type: integer
+                        writeUnits:
+                          description: The same for write units.
+                          maximum: 1000000000.0
+                          minimum: 1.0
+                          type: integer
+                      required:
+                      - namespace
+                      - prefix
+                      type: object
+                    maxItems: 128
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - namespace
+                    x-kubernetes-list-type: map
                   keysSecretName:
                     description: |-
                       A Secret in this namespace with your own access keys, and the tables that each may use. Each entry is a key file
@@ -822,6 +882,10 @@ spec:
                       nodes themselves encrypt nothing. Default: false. Changing it restarts them.
                     type: boolean
                 type: object
+                x-kubernetes-validations:
+                - fieldPath: .grants
+                  message: 'one grant''s prefix begins with another''s, so both namespaces would get the same tables: choose another prefix'
+                  rule: '!has(self.grants) || self.grants.all(a, self.grants.exists_one(b, a.prefix.startsWith(b.prefix)))'
               identity:
                 description: |-
                   Only for volumes that have outlived their namespace: the last part of the name that their cluster had in
@@ -947,6 +1011,12 @@ spec:
                     description: |-
                       The time of the last request to restart all nodes, such as 2026-01-31T12:00:00Z. Set a later time to start a
                       rolling restart of the nodes that have not restarted since.
+                    format: date-time
+                    type: string
+                  sealingKeyRequestedAt:
+                    description: |-
+                      The time of the last request for a new key that seals the sessions of roles. Set another time to rotate it. No
+                      session ends early, and no node restarts.
                     format: date-time
                     type: string
                 type: object
@@ -6008,9 +6078,16 @@ spec:
                 - attributeName
                 x-kubernetes-list-type: map
               cluster:
-                description: The name of a DynamoCluster in this namespace. It cannot change.
+                description: The name of a DynamoCluster. It cannot change.
                 maxLength: 28
                 pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              clusterNamespace:
+                description: |-
+                  The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+                  change.
+                maxLength: 63
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               deletionPolicy:
                 default: Retain
@@ -6251,6 +6328,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - regionName
                 x-kubernetes-list-type: map
+              resourcePolicy:
+                description: The table's policy, as IAM's JSON. It needs release 0.6.
+                maxLength: 20480
+                minLength: 1
+                type: string
               streamSpecification:
                 description: The table's stream of changes.
                 properties:
@@ -6327,7 +6409,7 @@ spec:
             - fieldPath: .cluster
               message: 'the cluster cannot change: create another resource'
               reason: FieldValueForbidden
-              rule: self.cluster == oldSelf.cluster
+              rule: 'self.cluster == oldSelf.cluster && (has(self.clusterNamespace) ? self.clusterNamespace : '''') == (has(oldSelf.clusterNamespace) ? oldSelf.clusterNamespace : '''')'
             - fieldPath: .keySchema
               message: 'a table has one partition key and at most one sort key: list the HASH key first, and then another attribute as the RANGE key'
               rule: self.keySchema[0].keyType == 'HASH' && (size(self.keySchema) == 1 || (self.keySchema[1].keyType == 'RANGE' && self.keySchema[1].attributeName != self.keySchema[0].attributeName))
@@ -6505,12 +6587,19 @@ spec:
         description: An access key for the DynamoDB API, in a Secret for envFrom. Deleting this resource revokes the key.
         properties:
           spec:
-            description: The key's rights, and its Secret. No right includes another, and each lets the key describe the table.
+            description: The key's rights, and its Secret.
             properties:
               cluster:
-                description: The name of a DynamoCluster in this namespace. It cannot change.
+                description: The name of a DynamoCluster. It cannot change.
                 maxLength: 28
                 pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              clusterNamespace:
+                description: |-
+                  The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+                  change.
+                maxLength: 63
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               exportTo:
                 description: |-
@@ -6552,8 +6641,15 @@ spec:
                 maximum: 7776000.0
                 minimum: 0.0
                 type: integer
+              policy:
+                description: Its policy, as IAM's JSON. It adds to the lists, and a denial wins over them. It needs release 0.6.
+                maxLength: 20480
+                minLength: 1
+                type: string
               read:
-                description: The tables whose items and streams the key may read. A trailing `*` matches any rest of a name.
+                description: |-
+                  The tables whose items and streams it may read. A trailing `*` matches any rest of a name. None of the
+                  three lists includes another, and each lets it describe the table.
                 items:
                   maxLength: 256
                   pattern: ^([A-Za-z0-9_.-]+\*?|\*)$
@@ -6562,7 +6658,7 @@ spec:
                 type: array
               readUnits:
                 description: |-
-                  The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of
+                  The most read units that it may use in a second, in the whole cluster. A unit is a consistent read of
                   4 KiB. Default: no limit.
                 maximum: 1000000000.0
                 minimum: 1.0
@@ -6570,6 +6666,7 @@ spec:
               rotationRequestedAt:
                 description: The time of the last request for a new key, such as 2026-01-31T12:00:00Z. Set another time to rotate the key.
                 format: date-time
+                pattern: ^[0-8]
                 type: string
               secretName:
                 description: 'The Secret that the operator writes. Default: the name of this resource. It cannot change.'
@@ -6597,7 +6694,7 @@ spec:
             - fieldPath: .cluster
               message: 'the cluster cannot change: create another resource'
               reason: FieldValueForbidden
-              rule: self.cluster == oldSelf.cluster
+              rule: 'self.cluster == oldSelf.cluster && (has(self.clusterNamespace) ? self.clusterNamespace : '''') == (has(oldSelf.clusterNamespace) ? oldSelf.clusterNamespace : '''')'
           status:
             default:
               observedGeneration: -1
@@ -6677,6 +6774,253 @@ metadata:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
     helm.sh/resource-policy: keep
+  name: dynamoroles.dynamo-k8s.io
+spec:
+  group: dynamo-k8s.io
+  names:
+    categories:
+    - dynamo
+    kind: DynamoRole
+    plural: dynamoroles
+    shortNames:
+    - dr
+    singular: dynamorole
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster
+      name: Cluster
+      type: string
+    - jsonPath: .status.configMapName
+      name: ConfigMap
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.arn
+      name: ARN
+      priority: 1
+      type: string
+    - jsonPath: .status.audience
+      name: Audience
+      priority: 1
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Rights that pods get by their ServiceAccount, without a Secret. Deleting this resource ends its sessions.
+        properties:
+          spec:
+            description: The role's rights, and who may take them on.
+            properties:
+              cluster:
+                description: The name of a DynamoCluster. It cannot change.
+                maxLength: 28
+                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              clusterNamespace:
+                description: |-
+                  The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+                  change.
+                maxLength: 63
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              exportTo:
+                description: |-
+                  The folders to which it may export the tables that it reads, each as `s3://BUCKET/FOLDER`. The archiver writes
+                  there with its own S3 keys.
+                items:
+                  maxLength: 512
+                  pattern: ^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$
+                  type: string
+                maxItems: 16
+                type: array
+              importFrom:
+                description: The folders from which it may import the tables that it manages and writes.
+                items:
+                  maxLength: 512
+                  pattern: ^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$
+                  type: string
+                maxItems: 16
+                type: array
+              manage:
+                description: The tables that it may create, change and delete. An application needs no such right for a DynamoTable.
+                items:
+                  maxLength: 256
+                  pattern: ^([A-Za-z0-9_.-]+\*?|\*)$
+                  type: string
+                maxItems: 64
+                type: array
+              maxSessionSeconds:
+                default: 3600
+                description: 'How long a session may last. Default: an hour. Under 20 minutes, some SDKs renew it before each call.'
+                maximum: 43200.0
+                minimum: 60.0
+                type: integer
+              mountPath:
+                default: /etc/dynamo
+                description: The folder at which pods mount the role's ConfigMap, and their token under the name `token`.
+                maxLength: 255
+                pattern: ^(/[A-Za-z0-9_.-]+)+$
+                type: string
+              policy:
+                description: Its policy, as IAM's JSON. It adds to the lists, and a denial wins over them. It needs release 0.6.
+                maxLength: 20480
+                minLength: 1
+                type: string
+              read:
+                description: |-
+                  The tables whose items and streams it may read. A trailing `*` matches any rest of a name. None of the
+                  three lists includes another, and each lets it describe the table.
+                items:
+                  maxLength: 256
+                  pattern: ^([A-Za-z0-9_.-]+\*?|\*)$
+                  type: string
+                maxItems: 64
+                type: array
+              readUnits:
+                description: |-
+                  The most read units that it may use in a second, in the whole cluster. A unit is a consistent read of
+                  4 KiB. Default: no limit.
+                maximum: 1000000000.0
+                minimum: 1.0
+                type: integer
+              serviceAccounts:
+                description: The ServiceAccounts of this namespace whose pods may assume the role.
+                items:
+                  maxLength: 253
+                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                  type: string
+                maxItems: 32
+                type: array
+              sessionTags:
+                description: The keys of the tags that a session may get. A policy reads them as `${aws:PrincipalTag/KEY}`.
+                items:
+                  maxLength: 128
+                  pattern: ^[A-Za-z0-9_.:/=+@-]+$
+                  type: string
+                maxItems: 50
+                type: array
+              trustedKeys:
+                description: The same for DynamoAccessKeys.
+                items:
+                  maxLength: 253
+                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                  type: string
+                maxItems: 32
+                type: array
+              trustedRoles:
+                description: The DynamoRoles of this namespace whose sessions may call `AssumeRole` for this one.
+                items:
+                  maxLength: 253
+                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                  type: string
+                maxItems: 32
+                type: array
+              write:
+                description: The tables whose items it may write and delete.
+                items:
+                  maxLength: 256
+                  pattern: ^([A-Za-z0-9_.-]+\*?|\*)$
+                  type: string
+                maxItems: 64
+                type: array
+              writeUnits:
+                description: The same for write units. A unit is a write of 1 KiB, to a table or to an index.
+                maximum: 1000000000.0
+                minimum: 1.0
+                type: integer
+            required:
+            - cluster
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .cluster
+              message: 'the cluster cannot change: create another resource'
+              reason: FieldValueForbidden
+              rule: 'self.cluster == oldSelf.cluster && (has(self.clusterNamespace) ? self.clusterNamespace : '''') == (has(oldSelf.clusterNamespace) ? oldSelf.clusterNamespace : '''')'
+          status:
+            default:
+              observedGeneration: -1
+            description: The state of the role.
+            properties:
+              arn:
+                description: The role's ARN, for `AssumeRole` and for the policies of tables.
+                type: string
+              audience:
+                description: The audience that a pod's token needs.
+                type: string
+              conditions:
+                description: |-
+                  `Ready`: all ready nodes give the role's sessions the rights and limits of the spec. `Rotated`: only the newest
+                  sealing key of the cluster is valid. Until it is ready, the resource is `Reconciling`, or `Stalled` if it has
+                  needed a person for some minutes.
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              configMapName:
+                description: The ConfigMap for `envFrom`. It also has the cluster's authority.
+                type: string
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: 'a role''s name has at most 64 characters: choose a shorter metadata.name'
+          rule: size(self.metadata.name) <= 64
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    helm.sh/resource-policy: keep
   name: dynamotriggers.dynamo-k8s.io
 spec:
   group: dynamo-k8s.io
@@ -6736,9 +7080,16 @@ spec:
                 pattern: ^[a-z0-9][-a-z0-9.]*$
                 type: string
               cluster:
-                description: The name of a DynamoCluster in this namespace. It cannot change.
+                description: The name of a DynamoCluster. It cannot change.
                 maxLength: 28
                 pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              clusterNamespace:
+                description: |-
+                  The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+                  change.
+                maxLength: 63
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               concurrency:
                 description: 'How many calls the handler gets at once for all shards together. Default: `parallelizationFactor`.'
@@ -6903,7 +7254,7 @@ spec:
             - fieldPath: .cluster
               message: 'the cluster cannot change: create another resource'
               reason: FieldValueForbidden
-              rule: self.cluster == oldSelf.cluster
+              rule: 'self.cluster == oldSelf.cluster && (has(self.clusterNamespace) ? self.clusterNamespace : '''') == (has(oldSelf.clusterNamespace) ? oldSelf.clusterNamespace : '''')'
           status:
             default:
               observedGeneration: -1

@@ -35,7 +35,7 @@ subjects:
     namespace: {{ .Release.Namespace }}
 {{- if .Values.rbac.tokenReviews }}
 ---
-# To verify the tokens of nodes. This right exists only cluster-wide.
+# To verify the tokens of nodes, and to give nodes the keys for those of applications. These rights are cluster-wide.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -46,6 +46,8 @@ rules:
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
     verbs: [create]
+  - nonResourceURLs: [/.well-known/openid-configuration, /openid/v1/jwks]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -159,7 +161,7 @@ subjects:
     namespace: {{ $top.Release.Namespace }}
 {{- end }}
 ---
-# Users who may edit or view a namespace may do the same with its DynamoClusters, backups, tables, keys and triggers.
+# Users who may edit or view a namespace may do the same with all our resources in it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -172,9 +174,10 @@ rules:
   - apiGroups: [dynamo-k8s.io]
     resources: [dynamoclusters, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [create, delete, deletecollection, patch, update]
-  # This gives no more than these users have: they can read the Secret with the key for all tables.
+  # This gives no more than these users have: they can read the Secret with the key for all tables. A cluster of
+  # another namespace gives them only its grant.
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables, dynamoaccesskeys, dynamotriggers]
+    resources: [dynamotables, dynamoaccesskeys, dynamoroles, dynamotriggers]
     verbs: [create, delete, deletecollection, patch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -191,10 +194,11 @@ rules:
     resources: [dynamoclusters, dynamoclusters/status, dynamoclusters/scale, dynamobackups, dynamobackupschedules]
     verbs: [get, list, watch]
   - apiGroups: [dynamo-k8s.io]
-    resources: [dynamotables, dynamoaccesskeys, dynamotriggers]
+    resources: [dynamotables, dynamoaccesskeys, dynamoroles, dynamotriggers]
     verbs: [get, list, watch]
 ---
 # A trigger sends a table to any URL. So its author has to be able to read the Secret with the key for all tables.
+# A granted namespace has no such Secret. There the check finds those who may read the Secrets of its keys.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

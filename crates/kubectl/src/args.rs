@@ -27,7 +27,8 @@ Exit codes:
 /// The commands, by what people come for.
 const GROUPS: &help::Groups = &[
     ("See what a cluster does", &["status", "why", "plan", "nodes", "ring", "tasks", "hot", "console", "bench"]),
-    ("Use DynamoDB tables", &["table", "sql", "watch", "region", "tables", "keys", "triggers"]),
+    ("Use DynamoDB tables", &["table", "sql", "watch", "region", "tables", "triggers"]),
+    ("Give access", &["roles", "keys", "policy"]),
     ("Read and write one item or key", &["get", "put", "delete"]),
     ("Use buckets", &["bucket", "list"]),
     ("Move and protect data", &["backup", "backups", "import", "export"]),
@@ -181,6 +182,9 @@ pub enum Command {
         /// Replace the certificate authority (rotate also does so without this flag)
         #[arg(long)]
         authority: bool,
+        /// Replace the key that seals the sessions of roles, and no certificate
+        #[arg(long, conflicts_with = "authority")]
+        sealing_key: bool,
         #[command(flatten)]
         sure: Sure,
     },
@@ -200,6 +204,8 @@ pub enum Command {
     Tables(Output),
     /// Shows the cluster's DynamoAccessKeys
     Keys(Output),
+    /// Shows the cluster's DynamoRoles
+    Roles(Output),
     /// Shows the cluster's DynamoTriggers
     Triggers(Output),
     /// Backs up the cluster now, in a Job, and waits for the result
@@ -253,6 +259,12 @@ pub enum Command {
     /// Runs PartiQL, or opens a prompt (`dynamo sql`)
     #[command(disable_help_flag = true)]
     Sql {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Says whether a key or a role may make a call, and why (`dynamo policy`)
+    #[command(disable_help_flag = true)]
+    Policy {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
@@ -336,9 +348,10 @@ pub enum Command {
 const WITH_VALUE: [&str; 6] = ["-n", "--namespace", "-c", "--cluster", "--context", "--kubeconfig"];
 /// Commands that are passed on to `dynamo`. All words after them belong to `dynamo`, even if this program has a flag
 /// of the same name.
-const PASSED: [&str; 18] = [
+const PASSED: [&str; 19] = [
     "table",
     "region",
+    "policy",
     "sql",
     "watch",
     "ring",
@@ -378,6 +391,7 @@ impl Cli {
             | Command::Table { arguments }
             | Command::Sql { arguments }
             | Command::Region { arguments }
+            | Command::Policy { arguments }
             | Command::Watch { arguments }
             | Command::Nodes { arguments }
             | Command::Tasks { arguments }

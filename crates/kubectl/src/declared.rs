@@ -1,14 +1,15 @@
-//! Shows the DynamoTables, DynamoAccessKeys and DynamoTriggers of a cluster.
+//! Shows the DynamoTables, DynamoAccessKeys, DynamoRoles and DynamoTriggers of a cluster, also those in the namespaces
+//! that it has granted.
 
 use std::fmt::Debug;
 
 use dynamo_crd::{
-    DynamoAccessKey, DynamoTable, DynamoTrigger,
-    declared::{IndexStatus, needs_a_person},
+    DynamoAccessKey, DynamoRole, DynamoTable, DynamoTrigger,
+    declared::{Declared, IndexStatus, Rights, needs_a_person},
     status::ConditionExt,
 };
 use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::Condition};
-use kube::{Api, Resource, ResourceExt};
+use kube::{Api, Resource};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 
@@ -22,16 +23,13 @@ use crate::{
 
 /// A kind that names a cluster, and how it is listed.
 pub trait Listed:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
+    Declared + Resource<Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
 {
     /// The key of the list in JSON.
     const LIST: &str;
     /// The columns between the name and the status.
     const COLUMNS: &[&str];
 
-    /// The name of its cluster.
-    fn cluster(&self) -> &str;
-    fn conditions(&self) -> &[Condition];
     /// One text for each of [`Self::COLUMNS`].
     fn cells(&self) -> Vec<String>;
 }
@@ -39,14 +37,6 @@ pub trait Listed:
 impl Listed for DynamoTable {
     const LIST: &str = "tables";
     const COLUMNS: &[&str] = &["TABLE", "ITEMS", "BYTES", "GLOBAL INDEXES", "ON DELETE"];
-
-    fn cluster(&self) -> &str {
-        &self.spec.cluster
-    }
-
-    fn conditions(&self) -> &[Condition] {
-        DynamoTable::conditions(self)
-    }
 
     fn cells(&self) -> Vec<String> {
         let status = self.status.clone().unwrap_or_default();
@@ -63,34 +53,32 @@ impl Listed for DynamoTable {
 
 impl Listed for DynamoAccessKey {
     const LIST: &str = "keys";
-    const COLUMNS: &[&str] = &["SECRET", "KEY ID", "READ", "WRITE", "MANAGE"];
-
-    fn cluster(&self) -> &str {
-        &self.spec.cluster
-    }
-
-    fn conditions(&self) -> &[Condition] {
-        DynamoAccessKey::conditions(self)
-    }
+    const COLUMNS: &[&str] = &["SECRET", "KEY ID", "READ", "WRITE", "MANAGE", "POLICY"];
 
     fn cells(&self) -> Vec<String> {
         let id = cell(self.status.iter().filter_map(|status| status.access_key_id.clone()));
-        let rights = [&self.spec.read, &self.spec.write, &self.spec.manage].map(|tables| cell(tables.iter().cloned()));
-        [self.secret_name(), id].into_iter().chain(rights).collect()
+        [vec![self.secret_name(), id], cells_of(&self.spec.rights)].concat()
     }
+}
+
+impl Listed for DynamoRole {
+    const LIST: &str = "roles";
+    const COLUMNS: &[&str] = &["CONFIGMAP", "SERVICE ACCOUNTS", "READ", "WRITE", "MANAGE", "POLICY"];
+
+    fn cells(&self) -> Vec<String> {
+        let accounts = cell(self.spec.service_accounts.iter().cloned());
+        [vec![self.config_map_name(), accounts], cells_of(&self.spec.rights)].concat()
+    }
+}
+
+fn cells_of(rights: &Rights) -> Vec<String> {
+    let lists = [&rights.read, &rights.write, &rights.manage].map(|tables| cell(tables.iter().cloned()));
+    lists.into_iter().chain([cell(rights.policy.iter().map(|_| "yes".to_owned()))]).collect()
 }
 
 impl Listed for DynamoTrigger {
     const LIST: &str = "triggers";
     const COLUMNS: &[&str] = &["TABLE", "OLDEST WAITING", "DEAD LETTERS"];
-
-    fn cluster(&self) -> &str {
-        &self.spec.cluster
-    }
-
-    fn conditions(&self) -> &[Condition] {
-        DynamoTrigger::conditions(self)
-    }
 
     fn cells(&self) -> Vec<String> {
         let status = self.status.clone().unwrap_or_default();
@@ -115,20 +103,16 @@ pub async fn list<K: Listed>(target: &Target, as_json: bool) -> Result<(), Failu
 
     let row = |resource: &K| {
         let status = unmet(resource).or(resource.conditions().first()).map(|condition| condition.reason.clone());
-        [vec![resource.name_any()], resource.cells(), vec![cell(status.into_iter())]].concat()
+        [vec![resource.qualified_name()], resource.cells(), vec![cell(status.into_iter())]].concat()
     };
     let mut text = if all.is_empty() {
-        format!(
-            "{} has no {}: docs/using/CONNECT.md#declare-tables-and-access-keys shows one\n",
-            target.name,
-            K::kind(&())
-        )
+        format!("{} has no {}: docs/reference/DYNAMOTABLE.md has the fields of one\n", target.name, K::kind(&()))
     } else {
         table(&[&["NAME"], K::COLUMNS, &["STATUS"]].concat(), all.iter().map(row).collect())
     };
     let waits: String = all
         .iter()
-        .filter_map(|resource| Some(format!("{}: {}\n", resource.name_any(), unmet(resource)?.message)))
+        .filter_map(|resource| Some(format!("{}: {}\n", resource.qualified_name(), unmet(resource)?.message)))
         .collect();
     if !waits.is_empty() {
         text += &format!("\n{waits}");
@@ -136,21 +120,22 @@ pub async fn list<K: Listed>(target: &Target, as_json: bool) -> Result<(), Failu
     print(&(stale_warning(target, stale.as_deref()) + &text))
 }
 
-/// The tables, keys and triggers that need a person, a sentence each. Kinds that can't be listed are left out.
+/// The tables, keys, roles and triggers that need a person, a sentence each. Kinds that can't be listed are left out.
 pub async fn problems(target: &Target) -> Vec<String> {
     async fn of_kind<K: Listed>(target: &Target) -> Vec<String> {
         let problem = |resource: &K| {
             let condition = resource.conditions().iter().find(|condition| needs_a_person(condition))?;
-            Some(format!("{} {}: {}", K::kind(&()), resource.name_any(), condition.message))
+            Some(format!("{} {}: {}", K::kind(&()), resource.qualified_name(), condition.message))
         };
         of_cluster::<K>(target).await.unwrap_or_default().iter().filter_map(problem).collect()
     }
-    let (tables, keys, triggers) = tokio::join!(
+    let (tables, keys, roles, triggers) = tokio::join!(
         of_kind::<DynamoTable>(target),
         of_kind::<DynamoAccessKey>(target),
+        of_kind::<DynamoRole>(target),
         of_kind::<DynamoTrigger>(target)
     );
-    [tables, keys, triggers].concat()
+    [tables, keys, roles, triggers].concat()
 }
 
 /// The first condition that does not hold.
@@ -159,6 +144,18 @@ fn unmet(resource: &impl Listed) -> Option<&Condition> {
 }
 
 async fn of_cluster<K: Listed>(target: &Target) -> Result<Vec<K>, kube::Error> {
-    let all = Api::<K>::namespaced(target.client.clone(), &target.namespace).list(&Default::default()).await?;
-    Ok(all.into_iter().filter(|resource| resource.cluster() == target.name).collect())
+    let list =
+        async |namespace: &str| Api::<K>::namespaced(target.client.clone(), namespace).list(&Default::default()).await;
+    let mut all = list(&target.namespace).await?.items;
+    let grants = target.cluster.spec.dynamodb.iter().flat_map(|api| &api.grants);
+    for namespace in grants.map(|grant| &grant.namespace).filter(|namespace| **namespace != target.namespace) {
+        match list(namespace).await {
+            Err(kube::Error::Api(status)) if status.is_forbidden() => {
+                dynamo_output::errln!("note: you may not list the {} of namespace {namespace}", K::plural(&()));
+            }
+            listed => all.extend(listed?),
+        }
+    }
+    all.retain(|resource| resource.cluster_id() == (target.namespace.clone(), target.name.clone()));
+    Ok(all)
 }

@@ -39,7 +39,7 @@ use std::{
 };
 
 use clap::CommandFactory;
-use dynamo_crd::{DynamoAccessKey, DynamoTable, DynamoTrigger};
+use dynamo_crd::{DynamoAccessKey, DynamoRole, DynamoTable, DynamoTrigger};
 
 use args::{Cli, Command};
 use failure::Failure;
@@ -76,7 +76,8 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Drain { machine, sure } => maintenance::drain(&target, &machine, &sure).await?,
         Command::AcceptLoss { id, sure } => maintenance::accept_loss(&target, id.as_deref(), &sure).await?,
         Command::Cancel => maintenance::cancel(&target).await?,
-        Command::Rotate { authority, sure } => maintenance::rotate(&target, authority, &sure).await?,
+        Command::Rotate { sealing_key: true, .. } => maintenance::rotate_sealing_key(&target).await?,
+        Command::Rotate { authority, sure, .. } => maintenance::rotate(&target, authority, &sure).await?,
         Command::Pause { plan_only } => maintenance::pause(&target, plan_only).await?,
         Command::Resume => maintenance::resume(&target).await?,
         Command::Hibernate(sure) => maintenance::hibernate(&target, &sure).await?,
@@ -84,12 +85,14 @@ async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Tables(output) => declared::list::<DynamoTable>(&target, output.json()).await?,
         Command::Triggers(output) => declared::list::<DynamoTrigger>(&target, output.json()).await?,
         Command::Keys(output) => declared::list::<DynamoAccessKey>(&target, output.json()).await?,
+        Command::Roles(output) => declared::list::<DynamoRole>(&target, output.json()).await?,
         Command::Backups(output) => backup::list(&target, output.json()).await?,
         Command::Backup(backup) if backup.arguments.is_empty() => backup.run(&target).await?,
         Command::Backup(backup) => return passthrough::run(&target, "backup", &backup.arguments).await,
         Command::Forward { port } => forward::until_interrupted(&target, port).await?,
         Command::Ring { arguments } => return passthrough::run(&target, "ring", &arguments).await,
         Command::Table { arguments } => return passthrough::run(&target, "table", &arguments).await,
+        Command::Policy { arguments } => return passthrough::run(&target, "policy", &arguments).await,
         Command::Region { arguments } => return passthrough::run(&target, "region", &arguments).await,
         Command::Sql { arguments } => return passthrough::run(&target, "sql", &arguments).await,
         Command::Watch { arguments } => return passthrough::run(&target, "watch", &arguments).await,

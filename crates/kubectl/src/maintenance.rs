@@ -163,6 +163,12 @@ pub async fn rotate(target: &Target, authority: bool, sure: &Sure) -> Result<(),
     print_line(&format!("{what} for {}: `{} plan` says how far it is", target.name, target.command_line))
 }
 
+pub async fn rotate_sealing_key(target: &Target) -> Result<(), Failure> {
+    set_maintenance(target, json!({ "sealingKeyRequestedAt": Time(Timestamp::now()) })).await?;
+    let Target { name, command_line, .. } = target;
+    print_line(&format!("a new sealing key for {name}, and no session ends: `{command_line} roles` says how far it is"))
+}
+
 pub async fn pause(target: &Target, plan_only: bool) -> Result<(), Failure> {
     let maintenance = &target.cluster.spec.maintenance;
     let is_set = if plan_only { maintenance.plan_only } else { maintenance.pause };

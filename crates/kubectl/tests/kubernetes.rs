@@ -194,7 +194,7 @@ async fn the_plugin_lists_tables_and_keys_and_names_those_that_need_a_person() {
     };
     let table = "users users 12 340 by-city(25%) Retain Backfilling";
     assert_eq!(rows("tables").await, [table, "", "users: the nodes fill by-city"]);
-    assert_eq!(rows("keys").await, ["web web - users - - NameIsTaken", "", "web: rename it"]);
+    assert_eq!(rows("keys").await, ["web web - users - - - NameIsTaken", "", "web: rename it"]);
     let listed: Value = serde_json::from_str(&plugin(&nina, "tables -o json").await.0).unwrap();
     assert_eq!(listed["tables"][0]["status"]["itemCount"], 12);
     assert_eq!(plugin(&nina, "why").await.0, "DynamoAccessKey web: rename it\n");

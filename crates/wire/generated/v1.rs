@@ -7884,6 +7884,49 @@ pub struct ListAccessKeysRequest {}
 pub struct ListAccessKeysResponse {
     #[prost(message, repeated, tag = "1")]
     pub keys: ::prost::alloc::vec::Vec<AccessKeyRights>,
+    /// The setting `revision` of each loaded section that has one: of keys, roles, issuers and sealing keys.
+    #[prost(string, repeated, tag = "2")]
+    pub revisions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckPolicyRequest {
+    /// key:NAME or role:NAME.
+    #[prost(string, tag = "1")]
+    pub caller: ::prost::alloc::string::String,
+    /// The tags of the role's session.
+    #[prost(map = "string, string", tag = "2")]
+    pub tags: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The policy of the role's session, if it has one.
+    #[prost(string, tag = "3")]
+    pub session_policy: ::prost::alloc::string::String,
+    /// For example dynamodb:GetItem.
+    #[prost(string, tag = "4")]
+    pub action: ::prost::alloc::string::String,
+    /// An ARN, or its end: TABLE, TABLE/index/INDEX, or the name of a bucket or a role.
+    #[prost(string, tag = "5")]
+    pub resource: ::prost::alloc::string::String,
+    /// What the call says for condition keys.
+    #[prost(message, repeated, tag = "6")]
+    pub context: ::prost::alloc::vec::Vec<ConditionValue>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConditionValue {
+    /// For example dynamodb:LeadingKeys. It may be repeated.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckPolicyResponse {
+    #[prost(bool, tag = "1")]
+    pub allowed: bool,
+    /// The statement that allows or denies it, or what is missing.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SuspendRequest {
@@ -8061,6 +8104,31 @@ pub mod dynamo_db_admin_client {
                 .insert(GrpcMethod::new("dynamo.v1.DynamoDbAdmin", "ListAccessKeys"));
             self.inner.unary(req, path, codec).await
         }
+        /// Whether an access key or a role may do something, by the policies that this node has loaded.
+        pub async fn check_policy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckPolicyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckPolicyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/dynamo.v1.DynamoDbAdmin/CheckPolicy",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("dynamo.v1.DynamoDbAdmin", "CheckPolicy"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes this node refuse the calls of clients at its DynamoDB port for a while, also on open connections. The
         /// operator does that before a cluster hibernates, so that the archiver's last round has all writes.
         pub async fn suspend(
@@ -8143,6 +8211,14 @@ pub mod dynamo_db_admin_server {
             request: tonic::Request<super::ListAccessKeysRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListAccessKeysResponse>,
+            tonic::Status,
+        >;
+        /// Whether an access key or a role may do something, by the policies that this node has loaded.
+        async fn check_policy(
+            &self,
+            request: tonic::Request<super::CheckPolicyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckPolicyResponse>,
             tonic::Status,
         >;
         /// Makes this node refuse the calls of clients at its DynamoDB port for a while, also on open connections. The
@@ -8313,6 +8389,51 @@ pub mod dynamo_db_admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListAccessKeysSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/dynamo.v1.DynamoDbAdmin/CheckPolicy" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckPolicySvc<T: DynamoDbAdmin>(pub Arc<T>);
+                    impl<
+                        T: DynamoDbAdmin,
+                    > tonic::server::UnaryService<super::CheckPolicyRequest>
+                    for CheckPolicySvc<T> {
+                        type Response = super::CheckPolicyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckPolicyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DynamoDbAdmin>::check_policy(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckPolicySvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

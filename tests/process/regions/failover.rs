@@ -1,6 +1,12 @@
 //! An application that signs for us-east-1 changes only its endpoint, to that of eu.
 
-use dynamo_test_cluster::{api::call_at, backups::until, http, nodes::Nodes, user::User};
+use dynamo_test_cluster::{
+    api::{call_at, headers},
+    backups::until,
+    http,
+    nodes::Nodes,
+    user::User,
+};
 use serde_json::{Value, json};
 
 use super::{put, until_link};
@@ -47,12 +53,26 @@ fn an_application_and_a_copy_work_with_another_endpoint_whether_their_region_liv
         assert_eq!(table["Replicas"][0]["RegionName"], "eu");
         table
     };
+    // The policy of the region that receives a call decides, and the other one does not know the caller.
+    let denial = json!({ "Statement": { "Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "*" } });
+    let lock = json!({ "ResourceArn": ARN, "Policy": denial.to_string(), "ConfirmRemoveSelfResourceAccess": true });
+    assert!(call_at(&us_nodes.dynamodb_address("node-1"), "PutResourcePolicy", &lock).body.contains("RevisionId"));
     until("Terraform sees the protection of us-east-1", || describe()["DeletionProtectionEnabled"] == true);
+    let own_arn = ARN.replace("us-east-1", "eu");
+    let no_tags = denial.to_string().replace(r#""Action":"*""#, r#""Action":"dynamodb:TagResource""#);
+    let guard = json!({ "ResourceArn": own_arn, "Policy": no_tags });
+    let own_call = |operation: &str, parameters: &Value| {
+        let signed = headers(operation).into_iter().map(|(name, value)| (name, value.replace("us-east-1", "eu")));
+        http::post(&address, signed.collect::<Vec<_>>(), parameters.to_string()).unwrap().body
+    };
+    assert!(own_call("PutResourcePolicy", &guard).contains("RevisionId"));
+    let tag = json!({ "ResourceArn": ARN, "Tags": [{ "Key": "team", "Value": "shop" }] });
+    assert!(call("TagResource", tag.clone()).to_string().contains("the table's policy denies it"));
+    assert!(own_call("DeleteResourcePolicy", &json!({ "ResourceArn": own_arn })).contains("RevisionId"));
 
     us_nodes.kill("node-1");
     describe();
     assert_eq!(call("ListTagsOfResource", json!({ "ResourceArn": ARN }))["Tags"], json!([]));
-    let tag = json!({ "ResourceArn": ARN, "Tags": [{ "Key": "team", "Value": "shop" }] });
     assert!(call("TagResource", tag).to_string().contains("us-east-1"));
     assert!(call("DeleteTable", json!({ "TableName": ARN })).to_string().contains("this cluster is eu"));
     assert!(received()["complete_until"].is_string());

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_dynamodb_server::{
     Api, Backend, BoxFuture, Call, CallEnvironment, Operation, Rights,
     attempt::{ATTEMPT_HEADER, CallAttempt, INVOCATION_HEADER},
-    signature::{Secret, Signed},
+    signature::{Secret, Service, Signed},
 };
 use dynamo_item::{Error, Request, Response, WallClock};
 use dynamo_ring::PartitionCount;
@@ -147,7 +147,7 @@ impl Table {
         let target = head.headers["x-amz-target"].to_str().expect("it is text");
         let operation = Operation::from_target(target).expect("the API has it");
         let signed = Signed::parse(head).expect("it is signed");
-        signed.verify(head, body, &self.secret, START_US / 1000).expect("with this secret");
+        signed.verify(Service::DynamoDb, head, body, &self.secret, START_US / 1000).expect("with this secret");
 
         let attempt = CallAttempt::of(operation, &head.headers, &signed, "key", body);
         let setting = &CallEnvironment { attempt, ..CallEnvironment::of_region(signed.region()) };

@@ -1,6 +1,7 @@
 //! The command line. Each command has a file of its own.
 
 mod accept_loss;
+mod access;
 mod backup;
 mod bench;
 mod bucket;
@@ -22,6 +23,7 @@ mod list;
 mod load;
 mod local;
 mod node;
+mod policy;
 mod put;
 mod region;
 mod replicate;
@@ -58,7 +60,7 @@ Examples:
 Exit codes:
   0  done, or found
   1  not found; a load, import or verify with failures; a damaged backup;
-     a node that must not be switched off yet
+     a node that must not be switched off yet; a `policy check` that denies
   2  wrong usage: flags, a bad key, context or bucket
   3  not enough replicas, nobody reached, timed out; a change of the ring that is not possible now
   4  the condition of a put or delete did not hold";
@@ -70,6 +72,7 @@ const GROUPS: &help::Groups = &[
     ("Read and write one item or key", &["get", "put", "delete"]),
     ("Use buckets", &["bucket", "list", "update", "cart"]),
     ("Move and protect data", &["copy", "import", "export", "backup", "load", "verify"]),
+    ("Decide who may do what", &["access", "policy"]),
     ("Keep tables in several regions", &["region", "replicate"]),
     ("See what a cluster does", &["status", "console", "tasks", "hot", "bench"]),
     ("Change a cluster", &["node", "ring", "accept-loss"]),
@@ -111,6 +114,8 @@ enum Command {
     Export(export::Command),
     Import(import::Command),
     Backup(backup::Command),
+    Access(access::Command),
+    Policy(policy::Command),
     Region(region::Command),
     Replicate(replicate::Command),
     Cart(cart::Command),
@@ -183,6 +188,8 @@ impl Cli {
             Command::Export(command) => command.run().await,
             Command::Import(command) => command.run().await,
             Command::Backup(command) => command.run().await,
+            Command::Access(command) => command.run(),
+            Command::Policy(command) => command.run().await,
             Command::Region(command) => command.run().await,
             Command::Replicate(command) => command.run().await,
             Command::Cart(command) => command.run().await,

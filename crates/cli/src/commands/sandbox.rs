@@ -3,7 +3,7 @@
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     os::unix::process::parent_id,
-    path::Path,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -36,10 +36,11 @@ Examples:
   dynamo sandbox                      # the DynamoDB API at http://127.0.0.1:8000
   dynamo sandbox --seed template.yaml --seed items.json --console
   dynamo sandbox --port 0 -o json     # any free port; prints one line when it is ready
+  dynamo sandbox --keys keys          # enforces the policies of `dynamo access`
   dynamo sandbox --host 0.0.0.0       # in a container
 
-It accepts any access key and any region. Its data is deleted when it stops. To keep data, or to kill one of several \
-nodes, use `dynamo local`.";
+It accepts any region, and without --keys any access key. Its data is deleted when it stops. To keep data, or to \
+kill one of several nodes, use `dynamo local`.";
 
 /// Short, because tests start many sandboxes and wait for each.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -59,6 +60,10 @@ pub struct Command {
     #[arg(long = "allow-origin", value_name = "ORIGIN")]
     #[allow(rustdoc::bare_urls, reason = "this text is the flag's help")]
     allowed_origins: Vec<String>,
+    /// Accept only the access keys and roles in this folder, and enforce their policies. Seeds are created with your
+    /// own access key. The endpoint for other commands, on 127.0.0.1, stays open
+    #[arg(long, value_name = "DIR", value_parser = args::path())]
+    keys: Option<PathBuf>,
     /// Throttles each table at the throughput in its definition, to test the retries of an application
     #[arg(long)]
     limit_tables: bool,
@@ -196,7 +201,9 @@ impl Command {
                 "client_listen": client, "peer_listen": peer, "http_listen": http,
             },
             "dynamodb": {
-                "listen": api, "auth": "none", "allowed_origins": self.allowed_origins, "volumes_encrypted": true,
+                "listen": api, "allowed_origins": self.allowed_origins, "volumes_encrypted": true,
+                "auth": if self.keys.is_some() { "keys" } else { "none" },
+                "keys_dir": self.keys.as_ref().map(|dir| dir.to_string_lossy()), "open_client_port": true,
                 "deliver_before_reads": true, "table_limits": if self.limit_tables { "all" } else { "on-demand" },
                 "allow_unused_attributes": self.allow_unused_attributes, "accept_kms_keys": true,
             },
@@ -218,10 +225,12 @@ impl Command {
     fn announce(&self, api: SocketAddr, client: SocketAddr, console: Option<String>) {
         let url = url_of(api);
         let others = if api.ip().is_unspecified() { " and at this machine's other addresses" } else { "" };
+        let accepts =
+            self.keys.as_ref().map_or("any access key".to_owned(), |dir| format!("the keys in {}", dir.display()));
         let _ = match self.output {
             Format::Json => output::document(&json!({"dynamodb": url, "endpoint": client, "console": console})),
             Format::Text => output::line(format!(
-                "Ready. The DynamoDB API is at {url}{others}, and accepts any access key.\n{}\
+                "Ready. The DynamoDB API is at {url}{others}, and accepts {accepts}.\n{}\
                  Other commands reach it with --endpoint {client}. Ctrl-C stops it and deletes its data.",
                 console.map(|url| format!("The console is at {url}\n")).unwrap_or_default()
             )),

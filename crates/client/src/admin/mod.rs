@@ -4,6 +4,7 @@
 mod bucket_deletion;
 mod buckets;
 pub(crate) mod insight;
+mod policies;
 pub(crate) mod ring;
 
 use dynamo_wire::v1::{

@@ -8,8 +8,8 @@ use serde_json::Value;
 use crate::{
     Error,
     types::{
-        DescribeContinuousBackups, DescribeTable, DescribeTimeToLive, ListStreams, ListTables, ListTagsOfResource,
-        Recovery, Request, TableDescription, Tag, TimeToLive,
+        DescribeContinuousBackups, DescribeTable, DescribeTimeToLive, GetResourcePolicy, ListStreams, ListTables,
+        ListTagsOfResource, Recovery, Request, TableDescription, Tag, TimeToLive,
     },
 };
 
@@ -97,6 +97,16 @@ pub trait DynamoDb {
     /// Adds the point-in-time recovery to a description.
     async fn add_recovery(&self, table: &mut TableDescription) -> Result<(), Self::Error> {
         table.point_in_time_recovery_specification = Some(self.recovery(&table.table_name).await?);
+        Ok(())
+    }
+
+    /// Adds the table's policy to a description, if it has one. An emulator may not know the call.
+    async fn add_policy(&self, table: &mut TableDescription) -> Result<(), Self::Error> {
+        let is_absent = |error: &Error| error.is("PolicyNotFoundException") || error.is("UnknownOperationException");
+        table.resource_policy = match self.send(&GetResourcePolicy { resource_arn: table.table_arn.clone() }).await {
+            Err(error) if is_absent(error.borrow()) => None,
+            response => response?.policy,
+        };
         Ok(())
     }
 

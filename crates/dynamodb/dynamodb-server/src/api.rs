@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_admission::{Access, Demand, Direction, Rights, Usage};
+use dynamo_admission::{Demand, Direction, Rights, Usage};
 use dynamo_item::TableId;
 use dynamo_table_layer::indexes::OwnWrites;
 use futures_util::{FutureExt, future::BoxFuture};
@@ -14,8 +14,9 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use crate::{
-    Backend, LimitKind, Meter, Operation,
-    arn::{self, ArnScope, DEFAULT_ACCOUNT},
+    Backend, DEFAULT_ACCOUNT, LimitKind, Meter, Operation,
+    access::ItemAccess,
+    arn::{self, ArnScope},
     attempt::CallAttempt,
     definition::{Catalog, Database, Table},
     error::{ApiError, ErrorKind, Result},
@@ -117,6 +118,8 @@ pub struct Report {
     pub exceeded: Option<(Arc<str>, LimitKind)>,
     /// A table to which the caller lacks a right.
     pub denied: Option<String>,
+    /// The action that was refused, and the reason.
+    pub denial: String,
     /// The tables that it has tried to create or change, or whose backups it has. They need not exist.
     pub managed: Vec<String>,
     /// Whether it is about the items of a table whose tag asks for an audit.
@@ -254,55 +257,45 @@ impl<'a> Context<'a> {
         ArnScope { region: self.call.setting.region, account: &self.declared.account }
     }
 
-    /// The table for a call about items, by its name or ARN.
-    pub async fn table(&mut self, name: Option<&str>, access: Access) -> Result<Arc<Table>> {
+    /// The table for a call about items, by its name or ARN. Each of the call's `accesses` to it must be allowed.
+    pub async fn table<'b>(
+        &mut self,
+        name: Option<&str>,
+        accesses: impl IntoIterator<Item = ItemAccess<'b>>,
+    ) -> Result<Arc<Table>> {
         arn::check_account(name.unwrap_or_default(), &self.declared.account)?;
         let name = parameters::table_name(name)?;
-
-        self.check_access(access, name)?;
         let table = match self.catalog.cached(name, self.backend.now_ms()) {
             Some(table) => {
-                if !self.used_tables.contains(&table.name) {
+                if !self.cached.iter().any(|known| known.name == table.name) {
                     self.cached.push(table.clone());
                 }
-                table
+                Some(table)
             }
-            None => {
-                let table = self.catalog.read(self.backend, name).await?;
-                table.filter(|table| !table.definition.deleting).ok_or_else(ApiError::not_found)?
-            }
+            None => self.catalog.read(self.backend, name).await?.filter(|table| !table.definition.deleting),
         };
+
+        // Before "not found", so that a caller without rights does not learn which tables exist.
+        let mut is_write = false;
+        for access in accesses {
+            self.authorize_items(name, table.as_deref(), &access)?;
+            is_write |= access.is_write();
+        }
+        let table = table.ok_or_else(ApiError::not_found)?;
 
         if !self.used_tables.contains(&table.name) {
             self.used_tables.push(table.name.clone());
         }
-        self.note_access(&table, access);
+        self.note_access(&table, is_write);
         recovery::check_restored(&table)?;
         regions::check_open(&table)?;
         Ok(table)
     }
 
-    /// Refuses a caller that lacks this access to a table.
-    pub fn check_access(&self, access: Access, table: &str) -> Result<()> {
-        if access == Access::Manage && !self.report.lock().managed.iter().any(|known| known == table) {
-            self.report.lock().managed.push(table.to_owned());
-        }
-        if self.call.rights.allow(access, table) {
-            return Ok(());
-        }
-        self.report.lock().denied = Some(table.to_owned());
-        let verb = format!("{access:?}").to_lowercase();
-        let message = format!(
-            "the access key is not authorized to {verb} the table {table}: nothing was read or written; use a key \
-             with that right"
-        );
-        Err(ApiError::new(ErrorKind::AccessDenied, message))
-    }
-
     /// Notes whether the table wants this access to its items in the audit log. Any other value of the tag means `all`.
-    pub fn note_access(&self, table: &Table, access: Access) {
+    pub fn note_access(&self, table: &Table, is_write: bool) {
         let tag = table.definition.tags.get(AUDIT_TAG).map(String::as_str);
-        if tag.is_some_and(|tag| tag != "writes" || access == Access::Write) {
+        if tag.is_some_and(|tag| tag != "writes" || is_write) {
             self.report.lock().is_audited = true;
         }
     }

@@ -1,5 +1,6 @@
 //! The ARNs of tables and of what belongs to them: how the API writes them, reads them, and checks their account.
 
+use dynamo_policy::is_own_account;
 use serde_json::value::RawValue;
 
 use crate::{
@@ -7,8 +8,6 @@ use crate::{
     parameters::{Members, parse},
 };
 
-/// The account of a cluster that declares none. No account of AWS has this number.
-pub const DEFAULT_ACCOUNT: &str = "000000000000";
 /// The longest ARN that AWS allows.
 const ARN_BYTES_MAX: usize = 1024;
 /// More parameters than any request has at its top level.
@@ -58,9 +57,7 @@ pub(crate) fn region_in_arn(arn: &str) -> Option<&str> {
 /// Refuses an ARN of another account than `own_account`. A plain name passes.
 pub(crate) fn check_account(name: &str, own_account: &str) -> Result<()> {
     let Some(Parts { account, .. }) = parts(name) else { return Ok(()) };
-    // Clients keep the ARNs that they got before the cluster declared its account. A tool that knows no account
-    // leaves it empty.
-    if [own_account, DEFAULT_ACCOUNT, ""].contains(&account) {
+    if is_own_account(account, own_account) {
         return Ok(());
     }
     let message = format!(

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_item::Key;
+use dynamo_policy::{Policy, PolicyKind};
 use dynamo_table_layer::{
     TableSchema,
     definition::{Definition, GLOBAL_INDEXES_MAX, GlobalIndexDefinition, INDEXES_MAX, IndexDefinition, TypedAttribute},
@@ -31,7 +32,11 @@ impl TableSchema for Schema {
         let globals: Vec<_> =
             definition.global_indexes.iter().map(|index| global_index(definition, index)).collect::<Option<_>>()?;
         let fits = indexes.len() <= INDEXES_MAX && globals.len() <= GLOBAL_INDEXES_MAX;
-        fits.then_some(Schema { partition, sort, indexes, globals })
+        let policy = match &definition.policy {
+            Some(policy) => Some(Policy::parse(&policy.text, PolicyKind::Table).ok()?),
+            None => None,
+        };
+        fits.then_some(Schema { partition, sort, indexes, globals, policy })
     }
 
     fn index_entry(&self, index: usize, value: &Bytes) -> Option<(Key, Bytes)> {

@@ -73,6 +73,7 @@ pub(crate) enum ErrorKind {
     IncompleteSignature,
     InvalidSignature,
     UnknownKey,
+    ExpiredToken,
     AccessDenied,
     Forbidden,
     ConditionFailed,
@@ -138,6 +139,16 @@ impl ApiError {
     /// The node does not know the access key.
     pub fn unknown_key() -> Self {
         Self::new(ErrorKind::UnknownKey, "The security token included in the request is invalid.")
+    }
+
+    /// The request's session token does not stand for a session.
+    pub fn invalid_token(why: &str) -> Self {
+        Self::new(ErrorKind::UnknownKey, format!("The security token included in the request is invalid: {why}."))
+    }
+
+    /// The request's session has ended. SDKs then get a new one.
+    pub fn expired_token() -> Self {
+        Self::new(ErrorKind::ExpiredToken, "The security token included in the request is expired")
     }
 
     #[cold]
@@ -234,10 +245,16 @@ impl ApiError {
 
     /// Whether the caller was turned away for its credentials or its rights, or by the port.
     pub fn is_denial(&self) -> bool {
-        use ErrorKind::{AccessDenied, Forbidden, IncompleteSignature, InvalidSignature, MissingToken, UnknownKey};
+        use ErrorKind::*;
         matches!(
             self.kind,
-            MissingToken | IncompleteSignature | InvalidSignature | UnknownKey | AccessDenied | Forbidden
+            MissingToken
+                | IncompleteSignature
+                | InvalidSignature
+                | UnknownKey
+                | ExpiredToken
+                | AccessDenied
+                | Forbidden
         )
     }
 
@@ -295,6 +312,7 @@ impl ApiError {
             ErrorKind::IncompleteSignature => (SERVICE, "IncompleteSignatureException"),
             ErrorKind::InvalidSignature => (SERVICE, "InvalidSignatureException"),
             ErrorKind::UnknownKey => (SERVICE, "UnrecognizedClientException"),
+            ErrorKind::ExpiredToken => (SERVICE, "ExpiredTokenException"),
             ErrorKind::AccessDenied | ErrorKind::Forbidden => (DYNAMODB, "AccessDeniedException"),
             ErrorKind::ConditionFailed => (DYNAMODB, "ConditionalCheckFailedException"),
             ErrorKind::DuplicateItem => (DYNAMODB, "DuplicateItemException"),

@@ -7,6 +7,7 @@
 //! | module | subject |
 //! | --- | --- |
 //! | [`fields`] | which fields of a request are obeyed, refused or harmless |
+//! | `access` | the requests that a call makes of the policies, and the refusal |
 //! | `arn` | ARNs and their account |
 //! | `value` | the stored format of items and numbers, from and to JSON |
 //! | `expression` | conditions, updates and projections, from expressions and from the older parameters |
@@ -23,6 +24,7 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+mod access;
 mod api;
 mod arn;
 pub mod attempt;
@@ -50,9 +52,9 @@ mod tables;
 mod value;
 
 pub use api::{Api, Call, CallEnvironment, CallOutcome, Declarations, PageReport, Report};
-pub use arn::DEFAULT_ACCOUNT;
 pub use definition::Database;
 pub use dynamo_admission::Rights;
+pub use dynamo_policy::DEFAULT_ACCOUNT;
 pub use dynamo_table_layer::Backend;
 pub use error::ApiError;
 pub use futures_util::future::BoxFuture;

@@ -34,7 +34,7 @@ pub enum TableLimits {
 /// The kinds of limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LimitKind {
-    /// That of an access key.
+    /// That of an access key, of a role, or of their grant.
     Key,
     /// `ProvisionedThroughput`.
     Provisioned,
@@ -46,8 +46,10 @@ pub enum LimitKind {
 pub trait Meter: Sync {
     /// The cluster's setting.
     fn table_limits(&self) -> TableLimits;
-    /// The limit of the call's access key.
+    /// The limit of the call's access key or role.
     fn key_limit(&self, direction: Direction) -> Option<Limit>;
+    /// The limit of the caller's grant.
+    fn grant_limit(&self, direction: Direction) -> Option<Limit>;
     /// See [`Limits::take`](dynamo_admission::Limits::take).
     ///
     /// # Errors
@@ -109,10 +111,11 @@ struct LimitSubject<'a> {
     kind: LimitKind,
     need: &'a Need<'a>,
     index: Option<&'a str>,
+    is_of_grant: bool,
 }
 
 impl<'a> Reservation<'a> {
-    /// Adds the limits of a need's table, of its indexes, and of the access key.
+    /// Adds the limits of a need's table, of its indexes, of the caller and of its grant.
     fn add(&mut self, meter: &dyn Meter, need: &'a Need<'a>) {
         let &Need { table, global, direction, demand } = need;
         let indexes = &table.definition.global_indexes;
@@ -128,10 +131,11 @@ impl<'a> Reservation<'a> {
                 self.add_defined(meter, need, Some(&index.name), &index.extensions, demand);
             }
         }
-        if let Some(limit) = meter.key_limit(direction) {
+        for (limit, is_of_grant) in [(meter.key_limit(direction), false), (meter.grant_limit(direction), true)] {
+            let Some(limit) = limit else { continue };
             let index = global.map(|number| indexes[number].name.as_str());
             self.demands.push((limit, demand));
-            self.subjects.push(LimitSubject { kind: LimitKind::Key, need, index });
+            self.subjects.push(LimitSubject { kind: LimitKind::Key, need, index, is_of_grant });
         }
     }
 
@@ -145,7 +149,7 @@ impl<'a> Reservation<'a> {
     ) {
         let Some((kind, units)) = defined_limit(extensions, need.direction, meter.table_limits()) else { return };
         self.demands.push((Limit { id: LimitId::of_table(&need.table.name, index, need.direction), units }, demand));
-        self.subjects.push(LimitSubject { kind, need, index });
+        self.subjects.push(LimitSubject { kind, need, index, is_of_grant: false });
     }
 }
 
@@ -172,13 +176,14 @@ impl Context<'_> {
     }
 
     #[cold]
-    fn exceeded(&self, LimitSubject { kind, need, index }: LimitSubject<'_>, units: u64) -> ApiError {
+    fn exceeded(&self, LimitSubject { kind, need, index, is_of_grant }: LimitSubject<'_>, units: u64) -> ApiError {
         let table = &need.table.name;
         let direction = format!("{:?}", need.direction);
         let subject =
             index.map_or_else(|| format!("the table {table}"), |index| format!("the index {index} of {table}"));
         let (reason, limit) = match kind {
-            LimitKind::Key => ("AccountLimit", "limit of the access key".to_owned()),
+            LimitKind::Key if is_of_grant => ("AccountLimit", "limit of the namespace's grant".to_owned()),
+            LimitKind::Key => ("AccountLimit", "limit of the access key or role".to_owned()),
             LimitKind::Provisioned => ("ProvisionedThroughput", format!("provisioned throughput of {subject}")),
             LimitKind::OnDemand => ("MaxOnDemandThroughput", format!("maximum on-demand throughput of {subject}")),
         };

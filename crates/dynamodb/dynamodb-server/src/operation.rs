@@ -1,5 +1,7 @@
 //! The operations that the API has, and how much memory a call of each may need.
 
+use dynamo_policy::Action;
+
 use crate::error::{ApiError, ErrorKind, Result};
 
 const MIB: usize = 1 << 20;
@@ -32,8 +34,9 @@ operations! {
     ExecuteStatement BatchExecuteStatement ExecuteTransaction
     CreateTable DescribeTable UpdateTable DeleteTable ListTables
     UpdateTimeToLive DescribeTimeToLive TagResource UntagResource ListTagsOfResource
+    GetResourcePolicy PutResourcePolicy DeleteResourcePolicy
     DescribeLimits DescribeEndpoints
-    DescribeContributorInsights ListContributorInsights DescribeKinesisStreamingDestination GetResourcePolicy
+    DescribeContributorInsights ListContributorInsights DescribeKinesisStreamingDestination
     ListGlobalTables DescribeGlobalTable DescribeGlobalTableSettings
     DescribeTableReplicaAutoScaling
     DescribeContinuousBackups UpdateContinuousBackups RestoreTableToPointInTime
@@ -57,6 +60,12 @@ impl Operation {
             );
             ApiError::new(ErrorKind::UnknownOperation, message)
         })
+    }
+
+    /// The action of the same name. Transactions and statements have none, because each of their items has its own.
+    pub(crate) fn action(self) -> Action {
+        let is_own = |action: &&Action| action.name().strip_prefix("dynamodb:") == Some(self.name());
+        *Action::ALL.iter().find(is_own).expect("the call is not about items")
     }
 
     /// Whether it belongs to DynamoDB Streams. All of these only read.

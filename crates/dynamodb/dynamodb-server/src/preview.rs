@@ -73,6 +73,8 @@ impl Operation {
             | Self::UpdateTimeToLive
             | Self::TagResource
             | Self::UntagResource
+            | Self::PutResourcePolicy
+            | Self::DeleteResourcePolicy
             | Self::UpdateContinuousBackups
             | Self::ImportTable
             | Self::CreateBackup => (Kind::Change, table()),

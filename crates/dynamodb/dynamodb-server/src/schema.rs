@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use dynamo_item::{IndexKey, Key, struct_codec};
+use dynamo_policy::Policy;
 
 use crate::{
     error::{ApiError, INVALID, Result, ensure, refuse},
@@ -18,7 +19,7 @@ pub(crate) const PARTITION_KEY_MAX: usize = 2048;
 pub(crate) const SORT_KEY_MAX: usize = 1024;
 const NOT_VALID: &str = "One or more parameter values are not valid.";
 
-/// A table's keys and indexes. Only its global indexes can change.
+/// A table's keys, indexes and policy. The keys and the local indexes never change.
 pub struct Schema {
     pub(crate) partition: KeyAttribute,
     pub(crate) sort: Option<KeyAttribute>,
@@ -26,6 +27,7 @@ pub struct Schema {
     pub(crate) indexes: Vec<Index>,
     /// In the order of the definition.
     pub(crate) globals: Vec<GlobalIndex>,
+    pub(crate) policy: Option<Policy>,
 }
 
 /// How an item came about. DynamoDB's messages differ.

@@ -18,6 +18,17 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const SKEW_MAX_SECONDS: i64 = 15 * 60;
 /// A call that is signed for this region is never relayed to another one.
 pub const LOCAL_REGION: &str = "local";
+/// How the key id of a session of ours begins. SDKs know a temporary key by the first four letters.
+pub const SESSION_KEY_PREFIX: &str = "ASIADYNAMO";
+
+/// The services for which a request can be signed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Service {
+    /// DynamoDB, with its streams.
+    DynamoDb,
+    /// The Security Token Service.
+    Sts,
+}
 
 /// What a signature says about its sender.
 #[derive(Clone, Copy)]
@@ -200,13 +211,20 @@ impl Signed {
         self.credential.split('/').nth(position).unwrap_or_default()
     }
 
-    /// Checks that an owner of the secret has signed this request, within 15 minutes of `wall_ms`.
+    /// Checks that an owner of the secret has signed this request for the service, within 15 minutes of `wall_ms`.
     ///
     /// # Errors
     /// `InvalidSignatureException`, or `IncompleteSignatureException` for an unreadable date.
-    pub fn verify(&self, request: &Parts, body: &[u8], secret: &Secret, wall_ms: u64) -> Result<(), ApiError> {
+    pub fn verify(
+        &self,
+        service: Service,
+        request: &Parts,
+        body: &[u8],
+        secret: &Secret,
+        wall_ms: u64,
+    ) -> Result<(), ApiError> {
         self.check_date(wall_ms)?;
-        self.check_scope()?;
+        self.check_scope(service)?;
         let scope = &self.credential[self.key_id().len() + 1..];
         let body_hash = sha256(body);
         let is_signed = |host: Option<&str>| {
@@ -237,9 +255,13 @@ impl Signed {
         Err(invalid(&format!("Signature {state}: {date} is over 15 minutes from the node's time. Check both clocks.")))
     }
 
-    fn check_scope(&self) -> Result<()> {
+    fn check_scope(&self, service: Service) -> Result<()> {
         // Without the target, an eavesdropper could send a signed GetItem again as DeleteItem.
-        for name in ["host", "x-amz-target"] {
+        let (service, needed_headers): (_, &[_]) = match service {
+            Service::DynamoDb => ("dynamodb", &["host", "x-amz-target"]),
+            Service::Sts => ("sts", &["host"]),
+        };
+        for &name in needed_headers {
             if !self.headers.split(';').any(|signed| signed == name) {
                 return Err(invalid(&format!("'{name}' must be a 'SignedHeader' in the AWS Authorization.")));
             }
@@ -253,8 +275,8 @@ impl Signed {
         if self.date.get(..8) != Some(self.part(1)) {
             return Err(invalid("Date in Credential scope does not match the date of the request."));
         }
-        if !self.credential.ends_with("/dynamodb/aws4_request") {
-            return Err(invalid("Credential should be scoped to correct service: 'dynamodb'."));
+        if self.credential.strip_suffix("/aws4_request").and_then(|rest| rest.rsplit('/').next()) != Some(service) {
+            return Err(invalid(&format!("Credential should be scoped to correct service: '{service}'.")));
         }
         Ok(())
     }

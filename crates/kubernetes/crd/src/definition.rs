@@ -8,8 +8,8 @@ use kube::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterSpec, DynamoTable, DynamoTrigger,
-    status::readiness::UNOBSERVED,
+    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoClusterSpec, DynamoRole, DynamoTable,
+    DynamoTrigger, status::readiness::UNOBSERVED,
 };
 
 /// Integer formats that Kubernetes does not know and warns about. The schema's bounds already express them.
@@ -63,9 +63,9 @@ pub fn backup_definitions() -> [Value; 2] {
     [DynamoBackup::crd(), DynamoBackupSchedule::crd()].map(document)
 }
 
-/// The definitions of `DynamoTable`, `DynamoAccessKey` and `DynamoTrigger`, as documents.
-pub fn declared_definitions() -> [Value; 3] {
-    [DynamoTable::crd(), DynamoAccessKey::crd(), DynamoTrigger::crd()].map(document)
+/// The definitions of `DynamoTable`, `DynamoAccessKey`, `DynamoRole` and `DynamoTrigger`, as documents.
+pub fn declared_definitions() -> [Value; 4] {
+    [DynamoTable::crd(), DynamoAccessKey::crd(), DynamoRole::crd(), DynamoTrigger::crd()].map(document)
 }
 
 fn document(definition: CustomResourceDefinition) -> Value {

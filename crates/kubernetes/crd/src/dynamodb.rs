@@ -7,13 +7,14 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ServiceType, rules};
+use crate::{ServiceType, declared::Grant, rules};
 
 const ORIGIN: &str = r"^(\*|[A-Za-z0-9+.-]+://[A-Za-z0-9.:_\[\]-]+)$";
 
 /// The access keys, the certificate and the other settings of the DynamoDB API.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = rules::PREFIXES_DIFFER)]
 pub struct DynamoDb {
     /// The ids of the access keys that the operator generates: none, one, or two during a rotation. An id has 1 to 63
     /// letters and digits. Default: `[key1]`. These keys have all rights to all tables. The first one is in the Secret
@@ -56,11 +57,18 @@ pub struct DynamoDb {
     /// without exposing the gRPC port. Changing it restarts no node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<DynamoDbService>,
-    /// Who may reach the port of this API, as a NetworkPolicy's `from`. The cluster's triggers always may. Default:
-    /// the pods of this namespace, or all if a Service of type `NodePort` or `LoadBalancer` has this port.
+    /// Who may reach the port of this API, as a NetworkPolicy's `from`. The cluster's triggers and the granted
+    /// namespaces always may. Default: the pods of this namespace, or all if a Service of type `NodePort` or
+    /// `LoadBalancer` has this port.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub allow_from: Option<Vec<NetworkPolicyPeer>>,
+    /// The other namespaces that may declare tables, roles, keys and triggers for this cluster. Removing a grant ends
+    /// their access, and deletes no table. Changing the list restarts no node. It needs release 0.6.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["namespace".into()]))]
+    pub grants: Vec<Grant>,
 }
 
 /// Which throughput limits a table.

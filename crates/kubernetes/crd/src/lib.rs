@@ -3,7 +3,7 @@
 //! [`DynamoClusterSpec`] is the desired state, and [`DynamoClusterStatus`] the observed one. Write the comments of
 //! their fields for users: `kubectl explain dynamocluster` shows them. [`rules`] has the validation rules, and
 //! [`definition()`] returns the custom resource definition. [`names`] names the objects of a cluster, and [`quantity`]
-//! parses sizes. [`backup`] has the resources for backups, and [`declared`] those for tables and access keys.
+//! parses sizes. [`backup`] has the resources for backups, and [`declared`] those for tables, keys and roles.
 //!
 //! This crate has no Kubernetes client. The operator and the kubectl plugin bring their own.
 
@@ -34,7 +34,7 @@ pub use backup::{DynamoBackup, DynamoBackupSchedule};
 pub use buckets::{Bucket, BucketMode, BucketSettings};
 pub use clients::{Clients, ServiceType};
 pub use cluster::{Durability, DynamoCluster, DynamoClusterSpec, Slo};
-pub use declared::{DynamoAccessKey, DynamoTable, DynamoTrigger};
+pub use declared::{DynamoAccessKey, DynamoRole, DynamoTable, DynamoTrigger};
 pub use definition::{backup_definitions, declared_definitions, definition, definition_yaml_value, sorted};
 pub use dynamodb::{DynamoDb, DynamoDbService, TableLimits};
 pub use maintenance::{Maintenance, Replacement};

@@ -33,6 +33,10 @@ pub struct Maintenance {
     /// to it in steps. No node restarts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_requested_at: Option<Time>,
+    /// The time of the last request for a new key that seals the sessions of roles. Set another time to rotate it. No
+    /// session ends early, and no node restarts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sealing_key_requested_at: Option<Time>,
     /// Set this to the value of status.template to restart the nodes one at a time even if keys lose their quorum
     /// meanwhile. Use it for a cluster without replicas, or one that only a restart can repair. It applies to that
     /// template only.

@@ -157,6 +157,12 @@ pub fn node_account(cluster: &str) -> String {
     format!("{cluster}-node")
 }
 
+/// The audience of the tokens with which pods assume a cluster's roles. Only pods of the cluster's own namespace may
+/// leave that out. So no cluster can show a token that it has got to another cluster of its name.
+pub fn audience(cluster: &str, namespace: Option<&str>) -> String {
+    namespace.map_or(format!("dynamo/{cluster}"), |namespace| format!("dynamo/{namespace}/{cluster}"))
+}
+
 /// The stable host name of a node.
 pub fn host(cluster: &str, namespace: &str, pod: &str) -> String {
     format!("{pod}.{}.{namespace}.svc", nodes_service(cluster))

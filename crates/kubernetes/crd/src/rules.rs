@@ -113,6 +113,7 @@ pub const ALL: &[Check] = &[
     CONTAINER_OF_OTHERS,
     VOLUMES_OF_OTHERS,
     ADVERTISED_NAMES_POD,
+    PREFIXES_DIFFER,
     REGIONS_DIFFER,
     LINK_IS_SECURED,
     ONE_LOCATION,
@@ -524,6 +525,16 @@ pub const ADVERTISED_NAMES_POD: Check = always(
     "self.contains('{pod}') && self.matches('^[-.a-zA-Z0-9{}]+:[0-9]{1,5}$')",
     "each node needs an address of its own: write it as host:port with {pod} in it, such as \
      {pod}.dynamo.example.com:7400",
+);
+
+// At spec.dynamodb.
+
+/// Each prefix begins with itself, and must begin with no other.
+pub const PREFIXES_DIFFER: Check = always(
+    "prefixes differ",
+    ".grants",
+    "!has(self.grants) || self.grants.all(a, self.grants.exists_one(b, a.prefix.startsWith(b.prefix)))",
+    "one grant's prefix begins with another's, so both namespaces would get the same tables: choose another prefix",
 );
 
 // At the region.

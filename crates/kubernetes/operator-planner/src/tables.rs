@@ -30,7 +30,7 @@ pub const GRACE_S: u64 = 120;
 /// A DynamoTable.
 #[derive(Debug, Clone)]
 pub struct Declared {
-    /// The resource's name.
+    /// The resource's name. That of a resource in a granted namespace is `NAMESPACE/NAME`.
     pub name: String,
     /// The names of all resources for this table, the oldest first. This one is among them.
     pub claimants: Vec<String>,
@@ -50,6 +50,12 @@ pub struct Declared {
     pub unheard: Vec<String>,
     /// The table that it asks for.
     pub wanted: Definition,
+}
+
+impl Declared {
+    fn name_for_kubectl(&self) -> String {
+        self.name.split_once('/').map_or(self.name.clone(), |(namespace, name)| format!("-n {namespace} {name}"))
+    }
 }
 
 /// A table that exists.
@@ -93,6 +99,7 @@ pub enum Change {
     RemoveIndex(String),
     AddIndex(String),
     SetRecovery(Option<u64>),
+    SetPolicy(Option<String>),
     RemoveReplica(String),
     AddReplica(String),
 }
@@ -222,7 +229,7 @@ fn next_for_missing(declared: &Declared) -> Next {
         return Next::Wait(Hold::LinkMissing { regions: declared.unheard.clone() });
     }
     match declared.creation_held_until.clone() {
-        Some(annotation) => Next::Wait(Hold::TableMissing { resource: declared.name.clone(), annotation }),
+        Some(annotation) => Next::Wait(Hold::TableMissing { resource: declared.name_for_kubectl(), annotation }),
         None => Next::Make(Change::Create),
     }
 }
@@ -268,7 +275,7 @@ fn next_for_own(declared: &Declared, found: &Found, changes: Vec<Change>) -> Nex
     } else if !found.filling.is_empty() {
         Hold::Backfilling { indexes: found.filling.clone() }
     } else if let Some(annotation) = ttl_annotation {
-        Hold::TtlHeld { resource: declared.name.clone(), annotation }
+        Hold::TtlHeld { resource: declared.name_for_kubectl(), annotation }
     } else {
         return Next::Ready;
     };
@@ -311,6 +318,7 @@ fn changes(diff: Diff) -> Vec<Change> {
         deletion_protection_enabled,
         removed_tags,
         set_tags,
+        policy,
         removed_replicas,
         added_replicas,
         // The caller has reported another key.
@@ -324,6 +332,8 @@ fn changes(diff: Diff) -> Vec<Change> {
     if let Some(Changed { to, .. }) = deletion_protection_enabled {
         changes.push(Change::SetDeletionProtection(to));
     }
+    // A denial must not wait for a change that the cluster refuses.
+    changes.extend(policy.map(|policy| Change::SetPolicy(policy.to)));
     if !removed_tags.is_empty() {
         changes.push(Change::Untag(removed_tags));
     }
@@ -366,6 +376,7 @@ impl Change {
         match self {
             Change::SetRecovery(days) => *days < has.recovery_days,
             Change::SetDeletionProtection(is_on) => !is_on,
+            Change::SetPolicy(_) => has.policy.is_some(),
             Change::Untag(_)
             | Change::EndTtl(_)
             | Change::EndStream
@@ -410,6 +421,8 @@ impl fmt::Display for Change {
             Change::AddIndex(name) => write!(f, "add the index {name}"),
             Change::SetRecovery(None) => f.write_str("switch recovery off"),
             Change::SetRecovery(Some(days)) => write!(f, "keep {days} days for recovery"),
+            Change::SetPolicy(None) => f.write_str("remove the table's policy"),
+            Change::SetPolicy(Some(_)) => f.write_str("set the table's policy"),
             Change::RemoveReplica(region) => write!(f, "delete the table's copy in {region}"),
             Change::AddReplica(region) => write!(f, "copy the table to {region}"),
         }

@@ -12,8 +12,8 @@ use std::{
 };
 
 use dynamo_crd::{
-    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoTable, DynamoTrigger, PodOverrides,
-    names::LABEL_CLUSTER,
+    DynamoAccessKey, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoRole, DynamoTable, DynamoTrigger,
+    PodOverrides, names::LABEL_CLUSTER,
 };
 use futures_util::{StreamExt, pin_mut};
 use k8s_openapi::api::{
@@ -23,9 +23,10 @@ use k8s_openapi::api::{
     policy::v1::PodDisruptionBudget,
     storage::v1::StorageClass,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{
     Api, Client, Resource, ResourceExt,
-    core::{ClusterResourceScope, NamespaceResourceScope},
+    core::{ClusterResourceScope, DeserializeGuard, NamespaceResourceScope},
     runtime::{
         WatchStreamExt,
         reflector::{self, ObjectRef, Store, store::Writer},
@@ -120,6 +121,11 @@ impl<K: Kind> Cache<K> {
         Some(scope.store.state().into_iter().map(|object| (object.name_any(), object)).collect())
     }
 
+    /// Whether the operator manages this namespace.
+    pub fn watches(&self, namespace: &str) -> bool {
+        self.scope(namespace).is_some()
+    }
+
     /// Whether the objects in this namespace are known.
     ///
     /// # Errors
@@ -146,7 +152,7 @@ impl<K: Kind> Scope<K> {
 pub struct Caches {
     /// The resources themselves.
     pub clusters: Cache<DynamoCluster>,
-    /// Backups. No cluster depends on this kind or on the next four, which may not be installed yet.
+    /// Backups. No cluster depends on this kind or on the next five, which may not be installed yet.
     pub backups: Cache<DynamoBackup>,
     /// Schedules of backups.
     pub schedules: Cache<DynamoBackupSchedule>,
@@ -154,6 +160,8 @@ pub struct Caches {
     pub tables: Cache<DynamoTable>,
     /// Access keys.
     pub keys: Cache<DynamoAccessKey>,
+    /// Roles.
+    pub roles: Cache<DynamoRole>,
     /// Triggers.
     pub triggers: Cache<DynamoTrigger>,
     /// StatefulSets: one for each zone.
@@ -220,6 +228,7 @@ impl Caches {
             schedules: watches.watch_dependents(),
             tables: watches.watch_dependents(),
             keys: watches.watch_dependents(),
+            roles: watches.watch_dependents(),
             triggers: watches.watch_dependents(),
             sets: watches.watch_owned(ManagedFields::Keep),
             pods: watches.watch_owned(ManagedFields::Strip),
@@ -326,7 +335,7 @@ impl Watches {
     ) -> Cache<K> {
         let mut scopes = Vec::new();
         for (namespace, trigger) in self.scopes.clone().into_iter().zip(self.triggers.clone()) {
-            let api: Api<K> = match &namespace {
+            let api = match &namespace {
                 Some(namespace) => Api::namespaced(self.client.clone(), namespace),
                 None => Api::all(self.client.clone()),
             };
@@ -375,7 +384,12 @@ impl Watches {
         Cache { scopes: vec![self.spawn(api, None, watch)] }
     }
 
-    fn spawn<K: Kind>(&mut self, api: Api<K>, namespace: Option<String>, watch: Watch<K>) -> Scope<K> {
+    fn spawn<K: Kind>(
+        &mut self,
+        api: Api<DeserializeGuard<K>>,
+        namespace: Option<String>,
+        watch: Watch<K>,
+    ) -> Scope<K> {
         let (store, writer) = reflector::store();
         let status = Arc::clone(&watch.status);
         self.tasks.spawn(watch.run(api, writer));
@@ -407,14 +421,36 @@ struct Watch<K: Kind> {
     trigger: mpsc::Sender<ObjectRef<DynamoCluster>>,
 }
 
+/// An object that can't be read counts as absent. So no namespace can hide the objects of all others.
+fn readable<K: Kind>(event: watcher::Event<DeserializeGuard<K>>, store: &Store<K>) -> Option<watcher::Event<K>> {
+    use watcher::Event::*;
+    let is_listed = matches!(event, InitApply(_));
+    match event {
+        Init => Some(Init),
+        InitDone => Some(InitDone),
+        InitApply(DeserializeGuard(Ok(object))) => Some(InitApply(object)),
+        Apply(DeserializeGuard(Ok(object))) => Some(Apply(object)),
+        Delete(DeserializeGuard(Ok(object))) => Some(Delete(object)),
+        InitApply(DeserializeGuard(Err(invalid)))
+        | Apply(DeserializeGuard(Err(invalid)))
+        | Delete(DeserializeGuard(Err(invalid))) => {
+            let (kind, ObjectMeta { namespace, name, .. }) = (K::kind(&()), invalid.metadata);
+            tracing::warn!(%kind, namespace, name, error = invalid.error, "an object can't be read, and is ignored");
+            let mut former = ObjectRef::new(&name?);
+            former.namespace = namespace;
+            store.get(&former).filter(|_| !is_listed).map(|former| Delete(Arc::unwrap_or_clone(former)))
+        }
+    }
+}
+
 impl<K: Kind> Watch<K> {
-    async fn run(self, api: Api<K>, mut writer: Writer<K>) {
+    async fn run(self, api: Api<DeserializeGuard<K>>, mut writer: Writer<K>) {
         let mut config = watcher::Config::default();
         if let Some(selector) = self.label_selector {
             config = config.labels(selector);
         }
         let managed_fields = self.managed_fields;
-        let strip = move |object: &mut K| {
+        let strip = move |object: &mut DeserializeGuard<K>| {
             if managed_fields == ManagedFields::Strip {
                 object.managed_fields_mut().clear();
             }
@@ -424,7 +460,11 @@ impl<K: Kind> Watch<K> {
         pin_mut!(events);
         while let Some(event) = events.next().await {
             match event {
-                Ok(event) => self.on_event(&mut writer, &event).await,
+                Ok(event) => {
+                    if let Some(event) = readable(event, &writer.as_reader()) {
+                        self.on_event(&mut writer, &event).await;
+                    }
+                }
                 Err(error) => self.on_error(&error),
             }
         }

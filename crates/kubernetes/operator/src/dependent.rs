@@ -1,4 +1,4 @@
-//! What the resources share that name a cluster: backups, schedules, tables, access keys and triggers. That is to find
+//! What the resources share that name a cluster: backups, schedules, tables, keys, roles and triggers. That is to find
 //! the cluster, to write and delete objects, and to build conditions with [`Conditions`], which clusters use too.
 
 use std::{sync::Arc, time::Duration};

@@ -78,7 +78,7 @@ fn describe() {
     describe_gauge!("dynamo_node_refilling_partitions", "Partitions that are incomplete on a node");
     describe_gauge!(
         "dynamo_resource_blocked",
-        "1 if a DynamoTable, a DynamoAccessKey or a DynamoTrigger needs a person"
+        "1 if a DynamoTable, a DynamoAccessKey, a DynamoRole or a DynamoTrigger needs a person"
     );
     describe_gauge!(
         "dynamo_trigger_oldest_record_age_seconds",

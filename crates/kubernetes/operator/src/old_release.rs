@@ -5,7 +5,11 @@
 
 use dynamo_crd::DynamoCluster;
 
-use crate::status::{ReportedError, tag_of};
+use crate::{
+    dependent::reported_error,
+    status::{ReportedError, tag_of},
+    undecided::is_release_0_5,
+};
 
 /// The reason in the conditions of the cluster, and of the resources that name it.
 pub(crate) const REASON: &str = "NodesTooOld";
@@ -22,6 +26,12 @@ pub enum TooOld {
     /// The nodes would get it.
     #[error("the nodes would get {0}, which this operator does not run, so it changes nothing: choose 0.5.0 or later")]
     Wanted(String),
+    /// They would get release 0.5, and files that it refuses.
+    #[error(
+        "nodes of 0.5 would not start with this cluster's roles, policies and grants, so the operator changes nothing: \
+         delete those first, or stay at this release"
+    )]
+    WantedWithPolicies,
 }
 
 impl From<TooOld> for ReportedError {
@@ -44,12 +54,34 @@ pub(crate) fn check_status(cluster: &DynamoCluster) -> Result<(), TooOld> {
     check_running(status.nodes.iter().filter_map(|node| node.image.as_ref()).chain(&status.image))
 }
 
+/// Checks that all nodes know policies, roles and grants. A node of release 0.5 would not start with their files.
+pub(crate) fn check_has_policies(cluster: &DynamoCluster) -> Result<(), ReportedError> {
+    check_status(cluster)?;
+    let Some(status) = cluster.status.as_ref().filter(|status| status.image.is_some()) else {
+        return Err(reported_error("ClusterNotReady", "waiting until the cluster has started"));
+    };
+    let images = status.nodes.iter().filter_map(|node| node.image.as_ref()).chain(&status.image);
+    if images.filter_map(|image| tag_of(image)).any(|tag| is_release_0_5(&tag)) {
+        return Err(reported_error(
+            REASON,
+            "policies, roles and grants need nodes of release 0.6: upgrade the cluster",
+        ));
+    }
+    Ok(())
+}
+
 /// Checks the image that new pods would get.
 pub(crate) fn check_wanted(image: &str) -> Result<(), TooOld> {
     match old_tag(image) {
         Some(tag) => Err(TooOld::Wanted(tag)),
         None => Ok(()),
     }
+}
+
+/// Whether the spec chooses release 0.5.
+pub(crate) fn asks_for_0_5(cluster: &DynamoCluster) -> bool {
+    let tag = cluster.spec.image.as_deref().map_or(cluster.spec.version.clone(), tag_of);
+    tag.is_some_and(|tag| is_release_0_5(&tag))
 }
 
 /// The image's tag, if it names a release before 0.5.

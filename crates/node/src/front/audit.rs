@@ -23,6 +23,7 @@ const DETAIL_CHARS: usize = 4000;
 const UNAUTHENTICATED_LINES_MAX: usize = 20;
 const REFUSED_LINES_MAX: usize = 60;
 const BULK_LINES_MAX: usize = 1000;
+const SESSION_LINES_MAX: usize = 1000;
 /// These results leave open whether a change has happened, so each gets its line.
 const MAY_HAVE_CHANGED: [&str; 7] =
     ["ok", "unknown", "InternalServerError", "Internal", "Unavailable", "Aborted", "ServiceUnavailable"];
@@ -39,6 +40,8 @@ pub(super) enum Event {
     Bulk,
     /// A call about the items of a table that asks for this.
     Data,
+    /// A caller has got temporary credentials.
+    Session,
 }
 
 pub(super) struct Entry<'a> {
@@ -65,6 +68,10 @@ struct Fields<'a> {
     event: Event,
     node: &'a str,
     caller: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    session: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subject: Option<&'a str>,
     from: Option<String>,
     door: super::ListenerKind,
     operation: &'a str,
@@ -86,6 +93,7 @@ pub(super) struct Audit {
     /// For the refused calls of known callers.
     refused: Mutex<Repeats>,
     bulk: Mutex<Repeats>,
+    sessions: Mutex<Repeats>,
     skipped: Counter,
     lost: Counter,
 }
@@ -102,6 +110,7 @@ impl Audit {
             unauthenticated: Mutex::new(Repeats::new(UNAUTHENTICATED_LINES_MAX)),
             refused: Mutex::new(Repeats::new(REFUSED_LINES_MAX)),
             bulk: Mutex::new(Repeats::new(BULK_LINES_MAX)),
+            sessions: Mutex::new(Repeats::new(SESSION_LINES_MAX)),
             skipped: counter!(SKIPPED, "reason" => "repeated"),
             lost: counter!(SKIPPED, "reason" => "slow-reader"),
         }
@@ -133,6 +142,7 @@ impl Audit {
             Event::Denied | Event::Change => {
                 self.refused.lock().admit(now_us, &[&host, caller, operation, dataset, result])
             }
+            Event::Session => self.sessions.lock().admit(now_us, &[&host, caller, entry.detail]),
             Event::Bulk => {
                 // One listing or backup makes many calls. They share one line, and do not count as left out.
                 if self.bulk.lock().admit(now_us, &[&host, caller, operation, dataset]).is_none() {
@@ -152,11 +162,14 @@ impl Audit {
 
 fn line(node: &str, entry: &Entry<'_>, skipped: u64) -> String {
     let &Entry { event, principal, operation, dataset, detail, result, request_id } = entry;
+    let session = principal.caller.session.as_deref();
     let fields = Fields {
         message: "audit",
         event,
         node,
         caller: truncate(principal.caller.name(), NAME_CHARS),
+        session: session.and_then(|session| session.name.as_deref()),
+        subject: session.map(|session| session.subject.as_str()),
         from: principal.from.map(|from| std::net::SocketAddr::new(from.ip().to_canonical(), from.port()).to_string()),
         door: principal.listener,
         operation,

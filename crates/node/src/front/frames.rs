@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_admission::{Intent, Kind, Right};
+use dynamo_admission::{Intent, Kind, Right, Scope};
 use dynamo_bucket_requests::{ClientRequest, Refused};
 use dynamo_frames::{Exchange, Incoming, Limits, Opened, Queue};
 use dynamo_wire::{
@@ -67,7 +67,9 @@ impl Framed for SessionService {
         cluster_check::check(cluster, headers).map_err(status)?;
         // Each request of the session is admitted by itself.
         let principal = self.node.front.identify(ListenerKind::Frames, tls_peer, headers);
-        check(&self.node, &principal, &Intent::new("session", Kind::Describe, "").needing(Right::Read))?;
+        let intent =
+            Intent { scope: Scope::AnyClient, ..Intent::new("session", Kind::Describe, "").needing(Right::Read) };
+        check(&self.node, &principal, &intent)?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));
         let activity = tls_peer.activity.clone().expect("the clients' port counts the calls of each connection");
@@ -126,9 +128,9 @@ impl Incoming for Requests {
 
     fn on_message(&mut self, request: SessionRequest) {
         let memory = self.inflow.take();
-        // A session outlives its token, so each request checks it. Without the right to read, the session ends.
+        // A session outlives its token, so each request checks it. Without any right, the session ends.
         self.node.front.renew(&mut self.principal);
-        if !self.principal.caller.rights.have(Right::Read) {
+        if self.principal.caller.check(Right::Read, Scope::AnyClient, "").is_err() {
             self.responses = None;
         }
         // The client then sends this request to another node, and reads in the ring that this one is demoted.

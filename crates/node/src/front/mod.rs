@@ -35,8 +35,10 @@ mod usage;
 
 use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use dynamo_admission::{Caller, Denial, Intent, Kind, Limits, Right, Rights};
 use dynamo_bucket_requests::{ClientRequest, ClientResult, Refused};
+use dynamo_credentials::Directory;
 use dynamo_dynamodb_server::TableLimits;
 use dynamo_wire::{
     DEFAULT_BUCKET,
@@ -70,6 +72,8 @@ use crate::{
 pub struct Front {
     /// Identifies the callers of the clients' port. Without it, each of them may do everything.
     tls: Option<Arc<NodeTls>>,
+    /// The roles, for callers that show the token of a web identity there.
+    directory: Arc<ArcSwap<Directory>>,
     anonymous: Caller,
     /// Whether access keys guard the DynamoDB tables, and the callers of the clients' port can show no credentials.
     withholds_tables: bool,
@@ -87,12 +91,18 @@ pub struct Front {
 
 impl Front {
     /// Registers the metrics.
-    pub fn new(config: &Config, tls: Option<Arc<NodeTls>>, memory: &NodeMemory) -> Self {
+    pub fn new(
+        config: &Config,
+        tls: Option<Arc<NodeTls>>,
+        directory: Arc<ArcSwap<Directory>>,
+        memory: &NodeMemory,
+    ) -> Self {
         describe_counter!("dynamo_calls_not_allowed_total", "Calls refused as unauthenticated or unauthorized");
         let has_keys = config.dynamodb.keys_dir.is_some();
         Self {
             withholds_tables: has_keys && tls.is_none() && !config.dynamodb.open_client_port,
             tls,
+            directory,
             anonymous: Caller::new(Caller::ANONYMOUS, Arc::new(Rights::all())),
             dynamodb_url: config.dynamodb_url().unwrap_or_default(),
             queue: Queue::new(config, memory),
@@ -186,7 +196,7 @@ pub fn audited(node: &Arc<LocalNode>, acceptor: Acceptor) -> Acceptor {
 /// The caller may not make this call.
 pub fn check(node: &LocalNode, principal: &Principal, intent: &Intent<'_>) -> Result<(), Refusal> {
     let Some(needed_right) = intent.needs else { return Ok(()) };
-    let Err(denial) = principal.caller.check(needed_right) else { return Ok(()) };
+    let Err(denial) = principal.caller.check(needed_right, intent.scope, intent.dataset) else { return Ok(()) };
 
     counter!("dynamo_calls_not_allowed_total").increment(1);
     let result = if denial.is_known { "PermissionDenied" } else { "Unauthenticated" };
@@ -250,7 +260,9 @@ async fn call(node: &Arc<LocalNode>, principal: &Arc<Principal>, request: Client
 
 fn intent_of(request: &ClientRequest) -> Intent<'_> {
     match request.written_bytes() {
-        None => Intent::new("get", Kind::Read, bucket_or_default(request.bucket())).needing(Right::Read).queued(0),
+        None => Intent::new("get", Kind::Read, bucket_or_default(request.bucket()))
+            .needing_for_bucket(Right::Read)
+            .queued(0),
         Some(bytes) => intent_to_put(request.bucket(), bytes),
     }
 }
@@ -264,9 +276,9 @@ fn intent_of_write(write: &WriteRequest) -> Intent<'_> {
 }
 
 fn intent_to_put(bucket: &str, bytes: usize) -> Intent<'_> {
-    Intent::new("put", Kind::Write, bucket_or_default(bucket)).needing(Right::Write).queued(bytes)
+    Intent::new("put", Kind::Write, bucket_or_default(bucket)).needing_for_bucket(Right::Write).queued(bytes)
 }
 
-fn bucket_or_default(bucket: &str) -> &str {
+pub fn bucket_or_default(bucket: &str) -> &str {
     if bucket.is_empty() { DEFAULT_BUCKET } else { bucket }
 }

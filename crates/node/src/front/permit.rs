@@ -95,6 +95,9 @@ impl Notes {
         } else if report.denied.is_some() {
             self.event = Some(Event::Denied);
         }
+        if !report.denial.is_empty() {
+            self.detail = format!("{} {}", report.denial, self.detail).trim_end().to_owned();
+        }
     }
 }
 
@@ -180,6 +183,22 @@ impl Permit {
         let mut notes = self.0.notes.lock();
         notes.event = Some(Event::Change);
         notes.detail = detail;
+    }
+
+    /// The call has made a session. `detail` names it.
+    pub(super) fn note_session(&self, detail: String) {
+        let mut notes = self.0.notes.lock();
+        notes.event = Some(Event::Session);
+        notes.detail = detail;
+        notes.result = Some("ok".into());
+    }
+
+    /// The call was refused after its caller was known.
+    pub(super) fn note_denial(&self, detail: String, error: &'static str) {
+        let mut notes = self.0.notes.lock();
+        notes.event = Some(Event::Denied);
+        notes.detail = detail;
+        notes.result = Some(error.into());
     }
 
     /// The call has found nothing to change, so the audit log leaves it out.
@@ -286,6 +305,11 @@ impl Meter for Permit {
     fn key_limit(&self, direction: Direction) -> Option<Limit> {
         let caller = &self.0.principal.caller;
         caller.units(direction).map(|units| Limit { id: LimitId::of_caller(caller, direction), units })
+    }
+
+    fn grant_limit(&self, direction: Direction) -> Option<Limit> {
+        let caller = &self.0.principal.caller;
+        Some(Limit { units: caller.units_of_grant(direction)?, id: LimitId::of_grant(caller, direction)? })
     }
 
     fn take(&self, demands: &[(Limit, Demand)]) -> Result<(), usize> {

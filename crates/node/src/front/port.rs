@@ -123,7 +123,9 @@ pub async fn serve_clients(
 
     // The layer that is added last sees a call first. So the gate refuses a caller before its message takes memory.
     let routes = memory::grpc::for_clients(routes, node.memory.clone(), http_transfer);
-    let acceptor = node.front.tls.as_ref().map(|tls| super::audited(&node, tls.for_clients()));
+    let directory = node.front.directory.clone();
+    let takes_tokens = move || directory.load().opens_buckets();
+    let acceptor = node.front.tls.as_ref().map(|tls| super::audited(&node, tls.for_clients(takes_tokens)));
     let routes = gated(routes, node.clone(), acceptor.is_some().then_some(metrics));
 
     let http = HttpApi::new(node.clone(), records, sessions.clone(), http_transfer);

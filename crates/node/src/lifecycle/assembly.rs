@@ -3,6 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::anyhow;
+use arc_swap::ArcSwap;
+use dynamo_credentials::Directory;
 use dynamo_gossip::{Gossip, NodeInfo, Settings as GossipSettings};
 use dynamo_maintenance::{
     admin::unheard::Unheard,
@@ -49,6 +51,12 @@ use crate::{
     tls::{NodeTls, Signer},
 };
 
+/// What a node proves itself with, and knows its callers by.
+pub(super) struct Credentials {
+    pub tls: Option<Arc<NodeTls>>,
+    pub directory: Arc<ArcSwap<Directory>>,
+}
+
 /// A node that is built, and does not run yet.
 pub(super) struct Assembly {
     pub node: Arc<LocalNode>,
@@ -71,7 +79,7 @@ impl Assembly {
         identity: &Identity,
         store: Arc<LocalStore>,
         start: Start,
-        tls: Option<Arc<NodeTls>>,
+        Credentials { tls, directory }: Credentials,
     ) -> anyhow::Result<Self> {
         let clock = Clock::new();
         let memory = Arc::new(NodeMemory::new(&config.limits));
@@ -93,7 +101,7 @@ impl Assembly {
             losses: NodeLosses::new(&config.node.data_dir),
             demotion: Demotion::default(),
             limits: config.limits.clone(),
-            front: Front::new(config, tls.clone(), &memory),
+            front: Front::new(config, tls.clone(), directory, &memory),
             memory,
             scans: Throttle::new(&config.background),
             sampler: Sampler::default(),

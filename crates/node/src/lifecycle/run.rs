@@ -10,7 +10,7 @@ use dynamo_ring::NodeId;
 use tokio::{net::TcpListener, sync::watch};
 
 use super::{
-    assembly::Assembly,
+    assembly::{Assembly, Credentials},
     disk::{begins_incarnation, note_new_store, open_store, started},
     identity::{self, DataDirectory, HighestKnown},
     serve::Listeners,
@@ -59,6 +59,7 @@ pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<
     let id = config.cluster.node_id(&me.name);
     let Sockets { client, peer, http, dynamodb } = sockets;
     let dynamodb = dynamodb.map(|socket| dynamodb::Listener::new(&config, socket)).transpose()?;
+    let roles = dynamodb.as_ref().map(dynamodb::Listener::directory).unwrap_or_default();
     let listeners = Listeners { client, peer, http, dynamodb };
 
     // This locks the data directory until the node has stopped.
@@ -68,7 +69,15 @@ pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<
 
     // The parts register their metrics, so the recorder comes first.
     let metrics = Metrics::install();
-    let mut assembly = Assembly::new(&config, &me, id, &directory.identity, store.clone(), start, tls)?;
+    let mut assembly = Assembly::new(
+        &config,
+        &me,
+        id,
+        &directory.identity,
+        store.clone(),
+        start,
+        Credentials { tls, directory: roles },
+    )?;
     assembly.signer = signer.flatten();
     let outcome = assembly.serve(&config, listeners, metrics, stop).await;
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use dynamo_admission::Access;
+use dynamo_admission::Direction;
 use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
 use dynamo_dynamodb_server::{
     ApiError,
@@ -124,13 +124,13 @@ impl NodeRecords {
         self.node.buckets.get(name).map_err(|unknown| learnt.err().unwrap_or(unknown))
     }
 
-    pub(super) async fn open_table(&self, table: &DynamoDbTable, access: Access) -> Result<ItemFormat, Refused> {
+    pub(super) async fn open_table(&self, table: &DynamoDbTable, direction: Direction) -> Result<ItemFormat, Refused> {
         self.node.front.check_tables()?;
         if !tables::are_active(&self.node).await? {
             let why = format!("there is no DynamoDB table {:?}: nothing was read or written", table.name);
             return Err(Refused::new(ErrorCode::UnknownBucket, why));
         }
-        portable::open(self.dynamodb.database(), &*self.dynamodb, &table.name, table.id, access)
+        portable::open(self.dynamodb.database(), &*self.dynamodb, &table.name, table.id, direction)
             .await
             .map_err(api_refusal)
     }

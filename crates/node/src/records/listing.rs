@@ -6,14 +6,14 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use dynamo_admission::Right;
+use dynamo_admission::{Intent, Kind, Right, Scope};
 use dynamo_bucket_requests::Refused;
 use dynamo_wire::v1::{Bucket, ErrorCode, ListKeysRequest, ListKeysResponse, ScanRequest, ScanResponse};
 use futures_util::{Stream, stream};
 use tokio::task::JoinSet;
 
 use super::{NodeRecords, invalid};
-use crate::front::Permit;
+use crate::front::{self, Permit};
 
 /// A listing that is under way.
 pub struct Listing {
@@ -27,6 +27,8 @@ pub struct Listing {
 impl Listing {
     pub fn new(records: Arc<NodeRecords>, permit: Permit, request: ListKeysRequest) -> Result<Self, Refused> {
         let ListKeysRequest { bucket, prefix, mut cursor } = request;
+        let intent = Intent::new("list", Kind::Bulk, front::bucket_or_default(&bucket)).needing_for_bucket(Right::List);
+        front::check(&records.node, permit.principal(), &intent)?;
         let partitions = records.node.cluster.view().ring().partitions().get();
         // This takes the partition's number off the cursor. The rest is the scan's.
         let partition = if cursor.is_empty() { Some(0) } else { cursor.try_get_u16().ok().map(u32::from) };
@@ -77,9 +79,10 @@ impl Listing {
         // A listing may outlive its token.
         let mut principal = self.permit.principal().clone();
         self.records.node.front.renew(&mut principal);
-        if !principal.caller.rights.have(Right::List) {
+        let bucket = front::bucket_or_default(self.request.datasets[0].name());
+        if principal.caller.check(Right::List, Scope::Bucket, bucket).is_err() {
             // Not `NotAllowed`: a client that has a newer token by now goes on with that one.
-            let why = "the token of this listing was removed: keys are missing; go on from the last cursor with a \
+            let why = "the token of this listing has ended: keys are missing; go on from the last cursor with a \
                        valid token";
             return Err(Refused::new(ErrorCode::NotReady, why));
         }

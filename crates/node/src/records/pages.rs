@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dynamo_admission::Access;
+use dynamo_admission::Direction;
 use dynamo_bucket_requests::{Refused, memory::when_sent};
 use dynamo_item::TableId;
 use dynamo_ring::NodeId;
@@ -72,7 +72,7 @@ impl NodeRecords {
                     }
                 }
                 Kind::DynamodbTable(table) => {
-                    return match self.open_table(table, Access::Read).await {
+                    return match self.open_table(table, Direction::Read).await {
                         // The items may be readable although the catalog is not.
                         Err(refused) if !best_effort || refused.code != ErrorCode::NotEnoughReplicas => Err(refused),
                         _ => Ok(Some(TableId(table.id))),

@@ -5,7 +5,7 @@
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
-use dynamo_admission::{Access, Cost, Intent, Kind as Work};
+use dynamo_admission::{Cost, Direction, Intent, Kind as Work};
 use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused};
 use dynamo_dynamodb_server::portable::ItemFormat;
 use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
@@ -150,7 +150,7 @@ impl NodeRecords {
                 if is_table { Target::Table(name) } else { Target::Bucket(name) }
             }
             Kind::DynamodbTable(table) => {
-                Target::DynamoDb(TableId(table.id), self.open_table(&table, Access::Write).await?)
+                Target::DynamoDb(TableId(table.id), self.open_table(&table, Direction::Write).await?)
             }
         };
 

@@ -30,7 +30,7 @@ use tokio::sync::watch::Receiver;
 pub use watch::watch;
 
 use crate::{
-    config::{ClientAuth, Config, TlsConfig, TlsMode},
+    config::{Config, TlsConfig, TlsMode},
     system::clock::Clock,
 };
 
@@ -52,9 +52,9 @@ pub struct NodeTls {
 /// What was loaded from the files.
 struct Loaded {
     material: Material,
-    /// The configurations of the three ports.
-    clients: Arc<ServerConfig>,
-    peers: Arc<ServerConfig>,
+    /// The configurations for the ports of clients and peers.
+    certificate_optional: Arc<ServerConfig>,
+    certificate_required: Arc<ServerConfig>,
     dynamodb: Arc<ServerConfig>,
     /// For the connections that this node opens to its peers.
     links: Arc<ClientConfig>,
@@ -140,8 +140,7 @@ impl NodeTls {
     fn open(config: &Config, files: Files) -> anyhow::Result<Arc<Self>> {
         let cluster = config.cluster.name.clone();
         let node_name = config.node.name.clone();
-        let loaded =
-            load(&files, &config.tls, &cluster, &node_name).map_err(|why| anyhow!("TLS can't be set up: {why}"))?;
+        let loaded = load(&files, &cluster, &node_name).map_err(|why| anyhow!("TLS can't be set up: {why}"))?;
         let tokens = read_tokens(&config.tls).map_err(|why| anyhow!("tokens can't be read: {why}"))?;
         let tls = Self {
             cluster,
@@ -171,7 +170,7 @@ impl NodeTls {
         if is_loaded_valid && let Some(why) = validity_problem(&newer, now_s()) {
             return Err(format!("{}: {why}", self.files.certificate.display()));
         }
-        self.loaded.store(Arc::new(build_configs(newer, &self.settings, &self.cluster, &self.node_name)?));
+        self.loaded.store(Arc::new(build_configs(newer, &self.cluster, &self.node_name)?));
         self.log_loaded();
         Ok(true)
     }
@@ -247,12 +246,12 @@ impl NodeTls {
     }
 }
 
-fn load(files: &Files, settings: &TlsConfig, cluster: &str, node_name: &str) -> Result<Loaded, String> {
-    build_configs(Material::load(files).map_err(|error| error.to_string())?, settings, cluster, node_name)
+fn load(files: &Files, cluster: &str, node_name: &str) -> Result<Loaded, String> {
+    build_configs(Material::load(files).map_err(|error| error.to_string())?, cluster, node_name)
 }
 
 /// Checks that the certificate is this node's, and builds the configurations of rustls from it.
-fn build_configs(material: Material, settings: &TlsConfig, cluster: &str, node_name: &str) -> Result<Loaded, String> {
+fn build_configs(material: Material, cluster: &str, node_name: &str) -> Result<Loaded, String> {
     if !material.names.iter().any(|name| name.is_node(cluster, |name| name == node_name)) {
         let names: Vec<String> = material.names.iter().map(Name::to_string).collect();
         return Err(format!(
@@ -261,13 +260,9 @@ fn build_configs(material: Material, settings: &TlsConfig, cluster: &str, node_n
             Name::new(cluster, Role::Node, node_name)
         ));
     }
-    let certificates = match settings.client_auth {
-        ClientAuth::Certificate => server::Certificates::Required,
-        ClientAuth::None | ClientAuth::Token => server::Certificates::Optional,
-    };
     Ok(Loaded {
-        clients: Arc::new(server::config(&material, certificates)?),
-        peers: Arc::new(server::config(&material, server::Certificates::Required)?),
+        certificate_optional: Arc::new(server::config(&material, server::Certificates::Optional)?),
+        certificate_required: Arc::new(server::config(&material, server::Certificates::Required)?),
         dynamodb: Arc::new(server::http1_config(&material)?),
         links: Arc::new(client::of_node(&material)?),
         material,

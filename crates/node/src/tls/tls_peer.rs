@@ -8,7 +8,10 @@ use tokio::{io::AsyncWriteExt, net::TcpStream};
 use tonic::Status;
 
 use super::{NodeTls, Socket};
-use crate::net::idle::{Activity, CallUnderWay};
+use crate::{
+    config::ClientAuth,
+    net::idle::{Activity, CallUnderWay},
+};
 
 /// A connection that has not finished the handshake by then is no client of ours.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -73,13 +76,21 @@ impl NodeTls {
     /// For the peers' port, which only nodes of this cluster may use.
     pub fn for_peers(self: &Arc<Self>) -> Acceptor {
         let tls = self.clone();
-        Acceptor { nodes_of: Some(self.cluster.clone()), ..Acceptor::new(move || tls.loaded.load().peers.clone()) }
+        Acceptor {
+            nodes_of: Some(self.cluster.clone()),
+            ..Acceptor::new(move || tls.loaded.load().certificate_required.clone())
+        }
     }
 
-    /// For the clients' port. What a caller may do there is checked with each request.
-    pub fn for_clients(self: &Arc<Self>) -> Acceptor {
+    /// For the clients' port. What a caller may do there is checked with each request. It needs no certificate if
+    /// the port takes the tokens of a file, or while `takes_tokens` says that it takes those of web identities.
+    pub fn for_clients(self: &Arc<Self>, takes_tokens: impl Fn() -> bool + Send + Sync + 'static) -> Acceptor {
         let tls = self.clone();
-        Acceptor::new(move || tls.loaded.load().clients.clone())
+        Acceptor::new(move || {
+            let loaded = tls.loaded.load();
+            let needs_certificate = tls.settings.client_auth == ClientAuth::Certificate && !takes_tokens();
+            if needs_certificate { loaded.certificate_required.clone() } else { loaded.certificate_optional.clone() }
+        })
     }
 
     /// For the DynamoDB API, whose callers sign their requests and show no certificate.

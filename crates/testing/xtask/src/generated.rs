@@ -32,8 +32,8 @@ impl GeneratedFile {
 pub fn all() -> Vec<GeneratedFile> {
     let definition = dynamo_crd::definition_yaml_value();
     let [backup, schedule] = dynamo_crd::backup_definitions();
-    let [table, key, trigger] = dynamo_crd::declared_definitions();
-    let all = [&definition, &backup, &schedule, &table, &key, &trigger];
+    let [table, key, role, trigger] = dynamo_crd::declared_definitions();
+    let all = [&definition, &backup, &schedule, &table, &key, &role, &trigger];
     let files = all.map(|definition| format!("{}.yaml", definition["metadata"]["name"].as_str().expect("a name")));
     vec![
         GeneratedFile::new("crds/dynamoclusters.dynamo-k8s.io.yaml", yaml(&definition)),
@@ -41,11 +41,12 @@ pub fn all() -> Vec<GeneratedFile> {
         GeneratedFile::new("crds/dynamobackupschedules.dynamo-k8s.io.yaml", yaml(&schedule)),
         GeneratedFile::new("crds/dynamotables.dynamo-k8s.io.yaml", yaml(&table)),
         GeneratedFile::new("crds/dynamoaccesskeys.dynamo-k8s.io.yaml", yaml(&key)),
+        GeneratedFile::new("crds/dynamoroles.dynamo-k8s.io.yaml", yaml(&role)),
         GeneratedFile::new("crds/dynamotriggers.dynamo-k8s.io.yaml", yaml(&trigger)),
         GeneratedFile::new("crds/kustomization.yaml", kustomization(&files)),
         GeneratedFile::new("docs/reference/DYNAMOCLUSTER.md", reference::page(&definition)),
         GeneratedFile::new("docs/reference/DYNAMOBACKUP.md", reference::backup_page(&[&backup, &schedule])),
-        GeneratedFile::new("docs/reference/DYNAMOTABLE.md", reference::declared_page(&[&table, &key, &trigger])),
+        GeneratedFile::new("docs/reference/DYNAMOTABLE.md", reference::declared_page(&[&table, &key, &role, &trigger])),
         GeneratedFile::new("charts/dynamo-operator/templates/crds.yaml", charts::definition_template(&all)),
         GeneratedFile::new("charts/dynamo-cluster/values.schema.json", charts::cluster_values(&definition)),
     ]

@@ -25,11 +25,12 @@ const BACKUP_HEAD: &str = "\
 const DECLARED_HEAD: &str = "\
 <!-- Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this. -->
 
-# DynamoTable, DynamoAccessKey and DynamoTrigger
+# DynamoTable, DynamoAccessKey, DynamoRole and DynamoTrigger
 
-`dynamo-k8s.io/v1alpha1`, short `dt`, `dak` and `dtr`. All need `cluster`. A table also needs `attributeDefinitions` and
-`keySchema`, and a trigger `table` and `url`. [CONNECT.md](../using/CONNECT.md) and [TRIGGERS.md](../using/TRIGGERS.md)
-show how to use them. Attributes, keys, indexes and tags have the members of `CreateTable`, with a small first letter.
+`dynamo-k8s.io/v1alpha1`, short `dt`, `dak`, `dr` and `dtr`. All need `cluster`. A table also needs
+`attributeDefinitions` and `keySchema`, and a trigger `table` and `url`. [CONNECT.md](../using/CONNECT.md),
+[ROLES.md](../using/ROLES.md) and [TRIGGERS.md](../using/TRIGGERS.md) show how to use them. Attributes, keys, indexes
+and tags have the members of `CreateTable`, with a small first letter.
 ";
 
 const SEE_ALSO: &str = "
@@ -83,7 +84,7 @@ pub fn backup_page(definitions: &[&Value]) -> String {
     page_of_kinds(BACKUP_HEAD, definitions)
 }
 
-/// The page of the resources for tables, access keys and triggers.
+/// The page of the resources for tables, access keys, roles and triggers.
 pub fn declared_page(definitions: &[&Value]) -> String {
     page_of_kinds(DECLARED_HEAD, definitions)
 }

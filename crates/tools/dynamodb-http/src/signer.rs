@@ -10,7 +10,7 @@ use bytes::Bytes;
 use dynamo_backup::location::{Audience, Credentials, Error, Keys, Lookup};
 use dynamo_dynamodb_server::{
     regions::NO_RELAY_HEADER,
-    signature::{LOCAL_REGION, Secret, Sender},
+    signature::{LOCAL_REGION, SESSION_KEY_PREFIX, Secret, Sender},
 };
 use dynamo_terminal::failure::Failure;
 use parking_lot::Mutex;
@@ -62,7 +62,8 @@ impl Signer {
     ) -> Result<RequestBuilder, Failure> {
         let keys = self.keys().await?;
         // A cluster has no use for a session token of AWS, so it does not get to see one.
-        let token = if self.audience == Audience::Cluster { None } else { keys.token.as_deref() };
+        let is_foreign = self.audience == Audience::Cluster && !keys.key_id.starts_with(SESSION_KEY_PREFIX);
+        let token = if is_foreign { None } else { keys.token.as_deref() };
         let sender = Sender { key_id: &keys.key_id, region: &self.region, token };
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let headers = self.secret(&keys).sign_as(sender, url.authority(), url.path(), target, body, now);

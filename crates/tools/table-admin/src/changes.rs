@@ -6,8 +6,8 @@ use dynamo_dynamodb_client::{
     DynamoDb,
     definition::{Changed, Definition, Diff, Index, Key, Throughput, diff},
     types::{
-        Call, Request, TableDescription, Tag, TagResource, UntagResource, UpdateContinuousBackups, UpdateTable,
-        UpdateTimeToLive,
+        Call, PutResourcePolicy, Request, TableDescription, Tag, TagResource, UntagResource, UpdateContinuousBackups,
+        UpdateTable, UpdateTimeToLive,
     },
 };
 use dynamo_dynamodb_http::Api;
@@ -35,6 +35,10 @@ pub async fn between(
 ) -> Result<Vec<TableChange>, Failure> {
     api.add_ttl_and_tags(&mut table).await?;
     api.add_recovery(&mut table).await?;
+    // A file without a policy leaves that of the table alone, so that an old file takes no guard away.
+    if file.definition.policy.is_some() {
+        api.add_policy(&mut table).await?;
+    }
     let current = Definition::of(&table);
     let mut wanted = file.definition.clone();
     wanted.inherit(&current, &file.unstated);
@@ -54,6 +58,7 @@ pub async fn between(
         class,
         removed_tags,
         set_tags,
+        policy,
         // `dynamo region` adds and removes regions.
         removed_replicas: _,
         added_replicas: _,
@@ -74,6 +79,8 @@ pub async fn between(
     planner.deletion_protection(deletion_protection_enabled.as_ref());
     planner.class(class.as_ref());
     planner.tags(removed_tags, set_tags);
+    // It comes last, because it may deny the other calls.
+    planner.policy(policy.as_ref());
     Ok(planner.changes)
 }
 
@@ -180,6 +187,13 @@ impl Planner<'_> {
         let Some(Changed { from, to }) = change else { return };
         let call = UpdateTable::set_class(self.table.name(), to).to_call();
         self.add(format!("change TableClass from {from} to {to}"), vec![call]);
+    }
+
+    fn policy(&mut self, change: Option<&Changed<Option<String>>>) {
+        let Some(Changed { from, to: Some(to) }) = change else { return };
+        let call = PutResourcePolicy { resource_arn: self.table.table_arn.clone(), policy: to.clone() }.to_call();
+        let sentence = if from.is_some() { "replace the table's policy" } else { "give the table a policy" };
+        self.add(sentence.to_owned(), vec![call]).removes = from.is_some();
     }
 
     fn tags(&mut self, removed: &[String], set: &BTreeMap<String, String>) {

@@ -101,6 +101,7 @@ impl ApiStore {
 
     async fn dataset(&self, mut table: TableDescription) -> Result<Dataset, Failure> {
         self.api.add_ttl_and_tags(&mut table).await?;
+        self.api.add_policy(&mut table).await?;
         let settings = settings::read(table.name(), &table.to_json(), &mut Vec::new()).map_err(Failure::usage)?;
         let definition = portable::definition_in(&settings).map_err(unreadable)?;
         Ok(DynamoDbTable { name: table.name().to_owned(), id: id_of(&table), definition, regions: Vec::new() }.into())
@@ -165,8 +166,9 @@ impl Store for ApiStore {
     }
 
     async fn create(&self, dataset: Dataset) -> Result<CreateDatasetResponse, Failure> {
-        let table = TableDefinition::of(&definition_of(&dataset), Some(dataset.name()), &mut Vec::new())
-            .map_err(Failure::usage)?;
+        let mut given = definition_of(&dataset);
+        settings::rename_in_policy(&mut given, dataset.name());
+        let table = TableDefinition::of(&given, Some(dataset.name()), &mut Vec::new()).map_err(Failure::usage)?;
         create::create(&self.api, &table).await?;
         let dataset = self.dataset(self.api.describe_table(&table.name).await?).await?;
         Ok(CreateDatasetResponse { dataset: Some(dataset), created: true })

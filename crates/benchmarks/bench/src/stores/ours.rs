@@ -237,6 +237,11 @@ impl Cluster {
         self.folder.join(name)
     }
 
+    /// The folder of access keys of each node.
+    pub fn key_folders(&self) -> Vec<PathBuf> {
+        (0..self.settings.nodes).map(|node| self.plan(node).dir.join("keys")).collect()
+    }
+
     /// The running processes.
     pub fn pids(&self) -> Vec<u32> {
         self.nodes.iter().filter(|node| node.is_running()).map(NodeProcess::pid).collect()

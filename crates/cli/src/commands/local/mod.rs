@@ -22,6 +22,7 @@ use dynamo_local_cluster::{
     supervisor::Supervisor,
 };
 use dynamo_process::signals::Stop;
+use serde_json::json;
 use tokio::sync::mpsc;
 
 use self::cluster::Cluster;
@@ -36,7 +37,7 @@ Examples:
   dynamo local --seed template.yaml --seed items.json
   dynamo local --nodes 3 --dir /tmp/small --port 7500
   dynamo local --durability interval --set limits.value_bytes=65536
-  dynamo local --set dynamodb.keys_dir=keys     # the DynamoDB API accepts only these access keys
+  dynamo local --keys keys                      # only the keys and roles of `dynamo access`
   dynamo local kill-node node-2                 # from another terminal, as kill -9 does
   dynamo local restart-node node-2
   dynamo local add-node                         # a sixth node, which joins the ring
@@ -100,6 +101,9 @@ pub struct Command {
     /// Use TLS, with a certificate authority and an access key kept in DIR; only users who can read DIR can connect
     #[arg(long)]
     tls: bool,
+    /// Accept only the access keys and roles in this folder at the DynamoDB API. Short for --set dynamodb.keys_dir=DIR
+    #[arg(long, value_name = "DIR", value_parser = args::path())]
+    keys: Option<PathBuf>,
     /// Make each message between two zones take this long, as between sites
     #[arg(long, value_name = "DURATION", value_parser = crate::timeout::duration)]
     zone_delay: Option<Duration>,
@@ -194,12 +198,13 @@ impl Command {
 
     /// The flags of this start, over those that the directory has kept.
     fn kept_flags(&self, layout: &Layout, settings: &Settings) -> Result<KeptFlags, Failure> {
+        let keys = self.keys.iter().map(|dir| format!("dynamodb.keys_dir={}", json!(dir.to_string_lossy())));
         let given = KeptFlags {
             port: settings.port,
             api_port: self.api_port,
             dynamodb_port: self.dynamodb_port,
             allowed_origins: self.allowed_origins.clone(),
-            sets: self.sets.clone(),
+            sets: keys.chain(self.sets.iter().cloned()).collect(),
             region: self.region.clone(),
             links: self.links.clone(),
         };

@@ -63,7 +63,7 @@ impl List {
             );
         } else if tables.is_empty() {
             let create = self.endpoint.command("table create Users --partition-key id:S");
-            dynamo_output::errln!("There are no tables. Create one, for example with\n  {create}");
+            dynamo_output::errln!("There are no tables that you may see. Create one, for example with\n  {create}");
             return Ok(());
         }
         let row = |table: &TableDescription| {
@@ -98,15 +98,16 @@ pub async fn describe(api: &Api, name: &str, output: args::Output) -> Result<(),
     // A table that is being restored or deleted has no response to this. The JSON then lacks the setting, so that
     // `table apply` does not take it for switched off.
     api.add_recovery(&mut table).await.ok();
+    let policy = api.add_policy(&mut table).await;
     if output.json() {
         output::line(escape_controls(&json!({ "Table": table.to_json() }).to_string()))
     } else {
-        print(&table)
+        print(&table, policy.is_ok())
     }
 }
 
-fn print(table: &TableDescription) -> Result<(), Failure> {
-    for (name, fact) in facts(table) {
+fn print(table: &TableDescription, is_policy_known: bool) -> Result<(), Failure> {
+    for (name, fact) in facts(table, is_policy_known) {
         output::line(format!("{name:12}{}", escape_controls(fact.trim_end())))?;
     }
     let rows = Vec::from_iter(table.indexes().map(|index| index_row(table, index)));
@@ -122,7 +123,7 @@ fn print(table: &TableDescription) -> Result<(), Failure> {
 }
 
 /// The lines about the table itself, each with its heading.
-fn facts(table: &TableDescription) -> Vec<(&'static str, String)> {
+fn facts(table: &TableDescription, is_policy_known: bool) -> Vec<(&'static str, String)> {
     let definition = Definition::of(table);
     let or_off = |text: Option<String>| text.unwrap_or("off".to_owned());
     let bytes = at_least(table, bytes_for_people(table.table_size_bytes));
@@ -146,9 +147,15 @@ fn facts(table: &TableDescription) -> Vec<(&'static str, String)> {
     } else if let Some(why) = &table.split_description {
         facts.push(("Regions", why.clone()));
     }
-    if table.resource_policy_is_ignored {
-        facts.push(("Policy", "ignored: only access keys give rights".to_owned()));
-    }
+    let policy = match &table.resource_policy {
+        Some(text) => Some(Vec::from_iter(text.split_whitespace()).join(" ")),
+        None if table.resource_policy_is_ignored => {
+            Some("none: an earlier release has dropped it, so put it again".into())
+        }
+        None if !is_policy_known => Some("unknown: GetResourcePolicy has failed".into()),
+        None => None,
+    };
+    facts.extend(policy.map(|policy| ("Policy", policy)));
     facts
 }
 

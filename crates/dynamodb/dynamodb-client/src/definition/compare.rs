@@ -38,6 +38,8 @@ pub struct Diff {
     pub removed_tags: Vec<String>,
     /// The tags that are missing, or have another value.
     pub set_tags: BTreeMap<String, String>,
+    /// Two texts with the same JSON do not differ.
+    pub policy: Option<Changed<Option<String>>>,
     pub removed_replicas: Vec<String>,
     pub added_replicas: Vec<String>,
 }
@@ -55,6 +57,7 @@ pub fn diff(current: &Definition, wanted: &Definition) -> Diff {
         deletion_protection_enabled,
         class,
         tags,
+        policy,
         replicas,
     } = wanted;
     let mut diff = Diff {
@@ -65,6 +68,7 @@ pub fn diff(current: &Definition, wanted: &Definition) -> Diff {
         recovery_days: changed(&current.recovery_days, recovery_days),
         deletion_protection_enabled: changed(&current.deletion_protection_enabled, deletion_protection_enabled),
         class: changed(&current.class, class),
+        policy: changed(&current.policy, policy).filter(|Changed { from, to }| !is_same_json(from, to)),
         ..Diff::default()
     };
 
@@ -96,6 +100,11 @@ pub fn diff(current: &Definition, wanted: &Definition) -> Diff {
 
 fn changed<T: PartialEq + Clone>(from: &T, to: &T) -> Option<Changed<T>> {
     (from != to).then(|| Changed { from: from.clone(), to: to.clone() })
+}
+
+fn is_same_json(one: &Option<String>, other: &Option<String>) -> bool {
+    let read = |text: &Option<String>| serde_json::from_str::<serde_json::Value>(text.as_deref()?).ok();
+    read(one).is_some_and(|one| Some(one) == read(other))
 }
 
 impl Diff {
@@ -134,8 +143,8 @@ impl Definition {
     /// Takes from the present table the settings that this definition's source can't state. Otherwise their absence
     /// would switch them off.
     pub fn inherit(&mut self, current: &Self, unstated: &[Setting]) {
-        // Without `..`, so that the compiler asks for each new setting. Every source states the key, and regions that
-        // it does not list are not compared.
+        // Without `..`, so that the compiler asks for each new setting. Every source states the key. Regions that it
+        // does not list are not compared, and a description has a policy only if its reader has asked for that.
         let Self {
             key: _,
             indexes,
@@ -146,6 +155,7 @@ impl Definition {
             deletion_protection_enabled,
             class,
             tags,
+            policy: _,
             replicas: _,
         } = current;
         let indexes = |is_global: bool| indexes.iter().filter(move |index| index.is_global == is_global);

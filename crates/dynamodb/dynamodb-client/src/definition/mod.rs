@@ -46,6 +46,8 @@ pub struct Definition {
     pub class: String,
     /// The values of the tags, by their keys.
     pub tags: BTreeMap<String, String>,
+    /// The text of its policy.
+    pub policy: Option<String>,
     /// The other regions. `None`: the source does not list any, so they are not compared.
     pub replicas: Option<BTreeSet<String>>,
 }
@@ -97,7 +99,7 @@ impl Default for Definition {
 }
 
 impl Definition {
-    /// The TTL, the recovery and the tags count as off unless they were added to the description.
+    /// The TTL, the recovery, the tags and the policy count as off unless they were added to the description.
     pub fn of(table: &TableDescription) -> Self {
         let throughput = Throughput::of_table(table);
         let index = |index: &IndexDescription, is_global: bool| {
@@ -128,6 +130,7 @@ impl Definition {
             deletion_protection_enabled: table.deletion_protection_enabled,
             class: class.unwrap_or(DEFAULT_CLASS).to_owned(),
             tags: table.tags.iter().flatten().map(|tag| (tag.key.clone(), tag.value.clone())).collect(),
+            policy: table.resource_policy.clone().filter(|text| !text.is_empty()),
             replicas: table.replicas.is_some().then(|| regions.collect()),
         }
     }

@@ -40,7 +40,7 @@ pub struct TableDescription {
 
     /// Ours: some partitions have not answered, so the counts are too small.
     pub counts_are_incomplete: bool,
-    /// Ours: the table was created with a policy, which nothing enforces.
+    /// Ours: a release before 0.6 has accepted a policy for the table, and has not stored it.
     pub resource_policy_is_ignored: bool,
     /// Ours: why the table is split from its other regions, and the ways out.
     pub split_description: Option<String>,
@@ -53,6 +53,8 @@ pub struct TableDescription {
     pub tags: Option<Vec<Tag>>,
     /// `None` until [`add_recovery`](crate::DynamoDb::add_recovery) has asked for it.
     pub point_in_time_recovery_specification: Option<Recovery>,
+    /// `None` until [`add_policy`](crate::DynamoDb::add_policy) has found one.
+    pub resource_policy: Option<String>,
 
     /// All members, also those that have no field here.
     #[serde(skip)]
@@ -180,7 +182,7 @@ impl TableDescription {
         Ok(Self { json: serde_json::from_value(json)?, ..table })
     }
 
-    /// All that the server has sent, with the TTL, the tags and the recovery if they were added.
+    /// All that the server has sent, with the TTL, the tags, the recovery and the policy if they were added.
     pub fn to_json(&self) -> Value {
         let mut json = Value::Object(self.json.clone());
         if let Some(ttl) = &self.time_to_live_specification {
@@ -191,6 +193,9 @@ impl TableDescription {
         }
         if let Some(recovery) = &self.point_in_time_recovery_specification {
             json["PointInTimeRecoverySpecification"] = json!(recovery);
+        }
+        if let Some(policy) = &self.resource_policy {
+            json["ResourcePolicy"] = json!(policy);
         }
         json
     }

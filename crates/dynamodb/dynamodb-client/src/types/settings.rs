@@ -1,4 +1,4 @@
-//! The settings of a table that have operations of their own: TTL, point-in-time recovery and tags.
+//! The settings of a table that have operations of their own: TTL, point-in-time recovery, tags and its policy.
 
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
@@ -174,3 +174,34 @@ pub struct UntagResource {
 }
 
 request!(UntagResource -> IgnoredAny);
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct GetResourcePolicy {
+    pub resource_arn: String,
+}
+
+request!(GetResourcePolicy -> GetResourcePolicyResponse);
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct GetResourcePolicyResponse {
+    pub policy: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct PutResourcePolicy {
+    pub resource_arn: String,
+    pub policy: String,
+}
+
+request!(PutResourcePolicy -> IgnoredAny);
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DeleteResourcePolicy {
+    pub resource_arn: String,
+}
+
+request!(DeleteResourcePolicy -> IgnoredAny);

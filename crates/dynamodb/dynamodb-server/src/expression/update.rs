@@ -82,6 +82,14 @@ impl Update {
         self.0.iter().any(|(path, _)| path.attribute() == attribute)
     }
 
+    /// The attributes that it changes or reads.
+    pub fn attributes(&self) -> impl Iterator<Item = &[u8]> {
+        let formulas =
+            self.0.iter().flat_map(|(_, action)| if let Action::Set(terms) = action { &terms[..] } else { &[] });
+        let read = formulas.filter_map(|term| if let Term::Path(path) = term { Some(path) } else { None });
+        self.0.iter().map(|(path, _)| path).chain(read).map(Path::attribute)
+    }
+
     /// Such an update does nothing to a missing item, whatever its paths are.
     pub fn only_removes(&self) -> bool {
         !self.0.is_empty() && self.0.iter().all(|(_, action)| matches!(action, Action::Remove | Action::Delete(_)))

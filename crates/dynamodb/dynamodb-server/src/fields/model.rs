@@ -17,7 +17,6 @@ const ONE_PAGE: &str = "the answer has only one page";
 const EMPTY_LIST: &str = "the answer is always empty";
 
 // What to do about a field that is refused.
-const NO_POLICIES: &str = "leave it out, and give rights to access keys";
 const NO_VECTORS: &str = "leave the vector indexes out";
 const ONE_ACCOUNT: &str = "leave it out, and add regions with ReplicaUpdates";
 const NO_WITNESSES: &str = "leave the witnesses out";
@@ -159,7 +158,7 @@ pub(super) fn of(operation: Operation) -> &'static [Field] {
             ("SSESpecification", Object(ENCRYPTION)),
             ("DeletionProtectionEnabled", Obeyed),
             ("Tags", Object(TAG)),
-            ("ResourcePolicy", Refused(NO_POLICIES)),
+            ("ResourcePolicy", Obeyed),
             ("VectorIndexes", Refused(NO_VECTORS)),
             ("GlobalTableSourceArn", Refused(ONE_ACCOUNT)),
             ("GlobalTableSettingsReplicationMode", Refused(ONE_ACCOUNT)),
@@ -200,6 +199,13 @@ pub(super) fn of(operation: Operation) -> &'static [Field] {
             &[("TableName", Obeyed), ("NextToken", Harmless(EMPTY_LIST)), ("MaxResults", Harmless(EMPTY_LIST))]
         }
         GetResourcePolicy => &[("ResourceArn", Obeyed)],
+        PutResourcePolicy => &[
+            ("ResourceArn", Obeyed),
+            ("Policy", Obeyed),
+            ("ExpectedRevisionId", Obeyed),
+            ("ConfirmRemoveSelfResourceAccess", Obeyed),
+        ],
+        DeleteResourcePolicy => &[("ResourceArn", Obeyed), ("ExpectedRevisionId", Obeyed)],
         ListGlobalTables => &[
             ("ExclusiveStartGlobalTableName", Harmless(EMPTY_LIST)),
             ("Limit", Harmless(EMPTY_LIST)),

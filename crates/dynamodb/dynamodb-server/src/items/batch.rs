@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_admission::Access;
 use dynamo_item::{Action, Error, Key, Request, TableId};
+use dynamo_policy::Action::{BatchGetItem, BatchWriteItem, UpdateTable};
 use dynamo_table_layer::backend::{get_request, send_all, write_request};
 use futures_util::StreamExt;
 use serde::Deserialize;
@@ -17,6 +17,7 @@ use super::{
     single::{Write, WriteKind, open_item, project},
 };
 use crate::{
+    access::{ItemAccess, Keys},
     api::Context,
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure, refuse},
@@ -60,6 +61,12 @@ struct Subject {
 }
 
 impl WriteRequest {
+    /// A malformed request is refused afterwards, and names no key here.
+    fn access(&self, detail: Detail) -> ItemAccess<'_> {
+        let keys = self.subject_and_kind(false).map_or(Keys::All, |(subject, _)| Keys::In(subject));
+        ItemAccess::new(BatchWriteItem, keys, detail)
+    }
+
     fn subject_and_kind(&self, is_copy: bool) -> Result<(&Document, WriteKind)> {
         match (&self.put_request, &self.delete_request) {
             (Some(put), None) => {
@@ -111,8 +118,10 @@ pub(crate) async fn batch_get(context: &mut Context<'_>) -> Result<Bytes> {
     let projections = tables.iter().map(|(_, input)| input.only_projection()).collect::<Result<Vec<_>>>()?;
 
     let mut batch = Batch::default();
-    for (name, input) in tables {
-        let table = batch.begin_part(name, context.table(Some(name), Access::Read).await?);
+    for ((name, input), projection) in tables.iter().zip(&projections) {
+        let access = |key| ItemAccess::get(BatchGetItem, key, projection.as_ref(), detail);
+        let accesses = Vec::from_iter(input.keys().iter().map(access));
+        let table = batch.begin_part(name, context.table(Some(name), accesses).await?);
         for key in input.keys() {
             let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
             batch.add(key, false, request)?;
@@ -139,11 +148,12 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
     let mut batch = Batch::default();
     let wanted = ReturnOptions { units: true, ..ReturnOptions::default() };
     for (name, writes) in tables {
-        let table = batch.begin_part(name, context.table(Some(name), Access::Write).await?);
+        let accesses = Vec::from_iter(writes.0.iter().map(|request| request.access(detail)));
+        let table = batch.begin_part(name, context.table(Some(name), accesses).await?);
         let is_copy = input.allow_index_key_violations == Some(true);
         if is_copy {
             // With this right, the caller could also delete the index and add it again.
-            context.check_access(Access::Manage, &table.name)?;
+            context.authorize_with(UpdateTable, &table.name, Some(&table))?;
         }
         for request in &writes.0 {
             let (subject, kind) = request.subject_and_kind(is_copy)?;

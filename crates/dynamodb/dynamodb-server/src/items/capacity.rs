@@ -23,13 +23,21 @@ use crate::{
 
 /// The parameter `ReturnConsumedCapacity`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Detail {
+pub(crate) enum Detail {
     None,
     Total,
     Indexes,
 }
 
 impl Detail {
+    pub fn name(self) -> &'static str {
+        match self {
+            Detail::None => "NONE",
+            Detail::Total => "TOTAL",
+            Detail::Indexes => "INDEXES",
+        }
+    }
+
     pub fn parse(parameter: Option<&str>) -> Result<Detail> {
         Ok(match one_of(parameter, "returnConsumedCapacity", &["INDEXES", "TOTAL", "NONE"])? {
             Some("INDEXES") => Detail::Indexes,

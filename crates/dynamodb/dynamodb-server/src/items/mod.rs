@@ -13,6 +13,7 @@ mod transact;
 
 pub(crate) use self::{
     batch::{batch_get, batch_write},
+    capacity::Detail,
     query::query,
     scan::scan,
     single::{get, write},

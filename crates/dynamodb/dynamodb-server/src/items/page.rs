@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use dynamo_admission::{Demand, Direction};
 use dynamo_item::{Item, Key, PageSize, TableId};
+use dynamo_policy::Action;
 use dynamo_table_layer::backend::Backend;
 
 use super::{
@@ -14,6 +15,7 @@ use super::{
     input::{Clauses, Input},
 };
 use crate::{
+    access::{ItemAccess, Keys, Shown},
     api::{Context, PageReport},
     definition::Table,
     error::{ApiError, Result, ensure, refuse},
@@ -80,6 +82,17 @@ impl Selection {
             consistent: input.is_consistent(),
             detail: Detail::parse(input.return_consumed_capacity.as_deref())?,
         })
+    }
+
+    /// What the policies judge of a `Query` or a `Scan`.
+    pub fn access<'a>(&'a self, action: Action, index: Option<&'a str>, keys: Keys<'a>) -> ItemAccess<'a> {
+        let shown = match &self.projection {
+            Some(projection) => Shown::Projection(projection),
+            None if self.only_counts => Shown::Count,
+            None if index.is_some() && !self.all_attributes => Shown::Entries,
+            None => Shown::Items,
+        };
+        ItemAccess { index, condition: Some(&self.filter), shown, ..ItemAccess::new(action, keys, self.detail) }
     }
 
     /// The attributes that it returns by name.

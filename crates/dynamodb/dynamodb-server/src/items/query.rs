@@ -3,7 +3,6 @@
 //! An item's *order* is the bytes by which it sorts under its partition key: its sort key, or its key in an index.
 
 use bytes::Bytes;
-use dynamo_admission::Access;
 use dynamo_item::{Action, Item, Key, PageSize, Query, Request, TableId, partition_of};
 use dynamo_table_layer::{backend::ResponseExt, transactions::request_past_locks};
 use futures_util::{StreamExt, stream};
@@ -14,6 +13,7 @@ use super::{
     page::{Page, Selection, WRONG_START},
 };
 use crate::{
+    access::Keys,
     api::Context,
     error::{ApiError, INVALID, Result, ensure, refuse},
     expression::{Condition, KeyTest, Operand, Operator, Step, legacy},
@@ -32,7 +32,8 @@ pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
     check_all([input.check_limit(), input.check_has_name()])?;
     let (selection, key_condition) = parse_expressions(&input)?;
     let tests = key_tests(&key_condition, input.key_condition_expression.is_some())?;
-    let table = context.table(input.table_name.as_deref(), Access::Read).await?;
+    let access = selection.access(dynamo_policy::Action::Query, input.index_name.as_deref(), Keys::Tested(&tests));
+    let table = context.table(input.table_name.as_deref(), [access]).await?;
     let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
     let backward = input.scan_index_forward == Some(false);
     let mut range = range(&tests, &page, backward)?;

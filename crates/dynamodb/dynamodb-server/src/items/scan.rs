@@ -7,7 +7,6 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use dynamo_admission::Access;
 use dynamo_item::{Action, Error, Item, Key, PageSize, PartitionRun, Request, Response, TableId, partition_of};
 use dynamo_table_layer::{
     backend::{CONCURRENCY, ResponseExt, eventual},
@@ -21,6 +20,7 @@ use super::{
 };
 use crate::{
     Backend,
+    access::Keys,
     api::Context,
     error::{Result, ensure, refuse},
     parameters::{check_all, check_bounds},
@@ -49,7 +49,8 @@ pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
     let selection = Selection::parse(&input, input.scan_filter.as_ref(), &mut placeholders)?;
     placeholders.finish()?;
 
-    let table = context.table(input.table_name.as_deref(), Access::Read).await?;
+    let access = selection.access(dynamo_policy::Action::Scan, input.index_name.as_deref(), Keys::All);
+    let table = context.table(input.table_name.as_deref(), [access]).await?;
     let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
     if let (Some(start), Some(segment), Some(total)) = (&input.exclusive_start_key, input.segment, input.total_segments)
     {

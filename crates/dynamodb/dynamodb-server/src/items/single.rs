@@ -2,8 +2,8 @@
 //! too.
 
 use bytes::Bytes;
-use dynamo_admission::Access;
 use dynamo_item::{Error, Key, Mutation, Response};
+use dynamo_policy::Action;
 use dynamo_table_layer::{
     backend::{ResponseExt, get_request, write_request},
     streams::blocks_deletions,
@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     Operation,
+    access::{ItemAccess, Keys},
     api::Context,
     definition::Table,
     error::{ApiError, INVALID, Result, refuse},
@@ -33,7 +34,8 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
     let key = required(input.key.as_ref(), "key")?;
     let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
     let projection = input.only_projection()?;
-    let table = context.table(input.table_name.as_deref(), Access::Read).await?;
+    let access = ItemAccess::get(Action::GetItem, key, projection.as_ref(), detail);
+    let table = context.table(input.table_name.as_deref(), [access]).await?;
     let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
     context.reserve_units(&[Need::to_read(&table, input.is_consistent())])?;
     let item = open_item(request_past_locks(context.backend, request).await)?;
@@ -67,7 +69,7 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
     let wants_collection = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
     let write = Write::parse(context.call.operation, &input).map_err(ApiError::detected)?;
-    let table = context.table(input.table_name.as_deref(), Access::Write).await?;
+    let table = context.table(input.table_name.as_deref(), [write.access(detail)]).await?;
     let backend = context.backend;
     let subject = write.subject;
     let written = match write.run(context, &table).await {
@@ -159,12 +161,20 @@ impl<'a> Write<'a> {
         Ok(Write { subject, kind, condition, wanted })
     }
 
-    /// What a write returns of an item needs the right to read.
-    pub fn check_rights(&self, context: &Context<'_>, table: &Table) -> Result<()> {
-        if self.wanted.values == ReturnValues::None && !self.wanted.item_on_failure {
-            return Ok(());
+    /// What the policies judge, if the write is a call or an item of a transaction.
+    pub fn access(&self, detail: Detail) -> ItemAccess<'_> {
+        let (action, update) = match &self.kind {
+            WriteKind::Put | WriteKind::Copy => (Action::PutItem, None),
+            WriteKind::Delete => (Action::DeleteItem, None),
+            WriteKind::Check => (Action::ConditionCheckItem, None),
+            WriteKind::Update(update) => (Action::UpdateItem, Some(update)),
+        };
+        ItemAccess {
+            condition: Some(&self.condition),
+            update,
+            returned: Some(self.wanted),
+            ..ItemAccess::new(action, Keys::In(self.subject), detail)
         }
-        context.check_access(Access::Read, &table.name)
     }
 
     /// Refuses a deletion that would free nothing on full disks. They refuse all other writes by themselves.
@@ -182,7 +192,6 @@ impl<'a> Write<'a> {
 
     /// Makes the write as a request of its own.
     pub async fn run(self, context: &Context<'_>, table: &Table) -> Result<Written> {
-        self.check_rights(context, table)?;
         self.check_room(context, table)?;
         let size = self.subject.size();
         let (key, program) = self.into_program(&table.schema)?;

@@ -1,17 +1,17 @@
 //! `TransactWriteItems` and `TransactGetItems`, and the [`Transaction`] that statements use too.
 //! `dynamo_table_layer::transactions` makes them atomic.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
-use dynamo_admission::Access;
 use dynamo_item::{
     Error, Key, TableId,
     codec::Codec,
     partition_of,
     transaction::{Intent, Reason},
 };
+use dynamo_policy::Action;
 use dynamo_table_layer::{
     DatabaseError,
     transactions::{self, CallIdentity, Snapshot, WriteOutcome},
@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     Operation,
+    access::ItemAccess,
     api::Context,
     definition::Table,
     error::{ApiError, ErrorKind, Extra, Result, ensure, refuse},
@@ -125,8 +126,7 @@ pub(crate) async fn transact_write(context: &mut Context<'_>) -> Result<Bytes> {
     let mut written = Vec::new();
     for (input, write) in writes {
         let is_check = matches!(write.kind, WriteKind::Check);
-        let access = if is_check { Access::Read } else { Access::Write };
-        let table = context.table(input.table_name.as_deref(), access).await?;
+        let table = context.table(input.table_name.as_deref(), [write.access(detail)]).await?;
         if wants_collections && !is_check {
             written.push((input.table_name.as_deref().unwrap_or_default(), table.clone(), write.subject));
         }
@@ -147,9 +147,11 @@ pub(crate) async fn transact_get(context: &mut Context<'_>) -> Result<Bytes> {
     let mut projections = Vec::new();
     for (number, item) in (1..).zip(items) {
         let get = required(item.get.as_deref(), &format!("transactItems.{number}.member.get"))?;
-        projections.push(get.only_projection()?);
-        let table = context.table(get.table_name.as_deref(), Access::Read).await?;
-        transaction.add_read(table, required(get.key.as_ref(), "key")?)?;
+        let projection = get.only_projection()?;
+        let key = required(get.key.as_ref(), "key")?;
+        let access = ItemAccess::get(Action::GetItem, key, projection.as_ref(), detail);
+        transaction.add_read(context.table(get.table_name.as_deref(), [access]).await?, key)?;
+        projections.push(projection);
     }
     let show = |position: usize, item: Document| {
         let shown = project(projections[position].as_ref(), item);
@@ -168,6 +170,15 @@ pub(super) fn checked_token(token: Option<&str>) -> Result<Option<&str>> {
         check_text(token, "clientRequestToken", 1..=36)?;
     }
     Ok(token)
+}
+
+/// The name under which a token's outcome is kept. If all tenants shared their tokens, one could learn which tokens
+/// another has used, and could use them up. No text has the byte 0xff, so no plain token has such a name.
+fn token_of_tenant(token: &str, tenant: Option<u128>) -> Cow<'_, [u8]> {
+    match tenant {
+        Some(tenant) => [&[0xff][..], &tenant.to_be_bytes(), token.as_bytes()].concat().into(),
+        None => token.as_bytes().into(),
+    }
 }
 
 /// The items of a transaction that only reads, or of one that writes.
@@ -208,7 +219,6 @@ impl Transaction {
     }
 
     pub fn add_write(&mut self, context: &Context<'_>, table: Arc<Table>, write: Write<'_>) -> Result<()> {
-        write.check_rights(context, &table)?;
         write.check_room(context, &table)?;
         self.sizes.push(write.subject.size());
         let (key, program) = match write.into_program(&table.schema) {
@@ -247,7 +257,8 @@ impl Transaction {
 
         let request_hash = hash_of(&request_bytes);
         drop(request_bytes);
-        let identity = CallIdentity { token: token.map(str::as_bytes), request_hash, arrived_ms: context.arrived_ms };
+        let token = token.map(|token| token_of_tenant(token, context.call.rights.tenant));
+        let identity = CallIdentity { token: token.as_deref(), request_hash, arrived_ms: context.arrived_ms };
         let responses = match transactions::write(context.backend, identity, intents).await.map_err(to_api_error)? {
             WriteOutcome::Committed(responses) => responses,
             WriteOutcome::Cancelled(reasons) => {

@@ -7,8 +7,9 @@
 mod item;
 pub mod settings;
 
-use dynamo_admission::Access;
+use dynamo_admission::Direction;
 use dynamo_item::{Item, Key};
+use dynamo_policy::Policy;
 use dynamo_table_layer::{catalog, definition::Definition, regions::check_region_name, streams::approximate_now_ms};
 use serde_json::{Value, json};
 
@@ -90,7 +91,10 @@ pub async fn create(
 ) -> Result<(PortableTable, bool)> {
     check_name(name, "tableName")?;
     regions.iter().try_for_each(|region| check_region_name(region)).map_err(ApiError::validation)?;
-    let definition = template::read(definition)?;
+    let mut definition = template::read(definition)?;
+    if let Some(policy) = &mut definition.policy {
+        policy.text = Policy::text_for_copy(&policy.text, name);
+    }
     let wanted = ItemFormat::new(&definition)?;
     let (table, created) = database.catalog.find_or_create(backend, name, definition, None).await?;
     let found = ItemFormat::new(&table.definition)?;
@@ -121,7 +125,7 @@ pub async fn open(
     backend: &dyn Backend,
     name: &str,
     id: u64,
-    access: Access,
+    direction: Direction,
 ) -> Result<ItemFormat> {
     check_name(name, "tableName")?;
     // The cache may be stale, so it counts only if it shows the table as the caller expects it.
@@ -131,7 +135,7 @@ pub async fn open(
         _ => database.catalog.read(backend, name).await?,
     };
     match table.filter(|table| table.id.0 == id && !table.definition.deleting) {
-        Some(table) if access == Access::Read => ItemFormat::new(&table.definition),
+        Some(table) if direction == Direction::Read => ItemFormat::new(&table.definition),
         Some(table) => crate::regions::check_open(&table).and_then(|()| ItemFormat::new(&table.definition)),
         None => Err(ApiError::new(ErrorKind::NotFound, format!("the table {name} was deleted"))),
     }

@@ -1,13 +1,14 @@
 //! Reads a table's settings. The input of `CreateTable`, a description and a template's properties use nearly the same
 //! words, so one function reads all three.
 
+use dynamo_policy::Policy;
 use serde_json::{Map, Value, json};
 
 use crate::{recovery::DAYS_MAX, tables::is_reserved_tag};
 
 /// The members that [`read`] keeps from a file or a description. Backups and exports have their own list, in
 /// `tables/template.rs`.
-pub const SETTINGS: [&str; 14] = [
+pub const SETTINGS: [&str; 15] = [
     "TableName",
     "AttributeDefinitions",
     "KeySchema",
@@ -22,9 +23,10 @@ pub const SETTINGS: [&str; 14] = [
     "DeletionProtectionEnabled",
     "TableClass",
     "Tags",
+    "ResourcePolicy",
 ];
-/// What guards a table's data, and is never left out: the result has it, or the definition is refused.
-pub const GUARDS: [&str; 3] = ["SSESpecification", "SSEDescription", "ResourcePolicy"];
+/// These are never left out: the result asks for encryption, and the cluster gives it or refuses the table.
+pub const ENCRYPTION: [&str; 2] = ["SSESpecification", "SSEDescription"];
 /// What only a description has, and what changes nothing for an application. These are left out without a note.
 const SILENT: &str = "TableArn TableId TableStatus TableSizeBytes TableClassSummary ItemCount CountsAreIncomplete \
     CreationDateTime LatestStreamArn LatestStreamLabel BillingModeSummary RestoreSummary WarmThroughput \
@@ -66,12 +68,6 @@ const NO: &str = "false no off";
 /// The parameters of `CreateTable`, perhaps with `TimeToLiveSpecification` and `PointInTimeRecoverySpecification`.
 /// `notes` gets what is left out.
 pub fn read(name: &str, given: &Value, notes: &mut Vec<String>) -> Result<Value, String> {
-    if !given["ResourcePolicy"].is_null() && given["ResourcePolicy"] != "" {
-        return Err(format!(
-            "the table {name} has a ResourcePolicy, which is not supported: leave it out, and give rights to access \
-             keys"
-        ));
-    }
     for owner in indexes_in(given).chain([given]) {
         for (key, _) in members(owner).filter(|(key, _)| has_word(OF_GLOBAL_TABLE, key)) {
             let why = if key == "Replicas" { "`dynamo region add` makes them" } else { "it begins in one region" };
@@ -95,6 +91,13 @@ pub fn read(name: &str, given: &Value, notes: &mut Vec<String>) -> Result<Value,
     Ok(settings)
 }
 
+/// Makes the policy in a table's definition that of a copy with this name.
+pub fn rename_in_policy(given: &mut Value, name: &str) {
+    if let Some(Value::String(text)) = given.get_mut("ResourcePolicy") {
+        *text = Policy::text_for_copy(text, name);
+    }
+}
+
 fn has_word(words: &str, word: &str) -> bool {
     words.split(' ').any(|own| own == word)
 }
@@ -105,7 +108,7 @@ fn indexes_in(table: &Value) -> impl Iterator<Item = &Value> {
 
 /// Whether a definition may have this member.
 pub fn is_known(key: &str) -> bool {
-    SETTINGS.contains(&key) || GUARDS.contains(&key) || has_word(SILENT, key) || has_word(OF_GLOBAL_TABLE, key)
+    SETTINGS.contains(&key) || ENCRYPTION.contains(&key) || has_word(SILENT, key) || has_word(OF_GLOBAL_TABLE, key)
 }
 
 /// A sentence for each part of a definition that is misspelt, misplaced or not supported. [`read`] leaves these out,
@@ -214,7 +217,17 @@ fn settings(name: &str, given: &Value) -> Value {
         "TableClass": text(&given["TableClass"]).or_else(|| text(&given["TableClassSummary"]["TableClass"])),
         "SSESpecification": encryption(given),
         "Tags": Vec::from_iter(tags),
+        "ResourcePolicy": policy(&given["ResourcePolicy"]),
     }))
+}
+
+/// The API takes a text, and a template has an object. Whatever else stands here is refused as a policy.
+fn policy(given: &Value) -> Option<String> {
+    match given.get("PolicyDocument").unwrap_or(given) {
+        _ if given.is_null() || given == "" => None,
+        Value::String(text) if !text.is_empty() => Some(text.clone()),
+        document => Some(document.to_string()),
+    }
 }
 
 /// The cluster decides whether it can give the table this encryption. A description's key stays with its own table.

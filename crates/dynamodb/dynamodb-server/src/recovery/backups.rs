@@ -1,7 +1,7 @@
 //! `CreateBackup`, `DescribeBackup`, `ListBackups` and `DeleteBackup`.
 
-use dynamo_admission::Access;
 use dynamo_item::{Condition, LogPosition};
+use dynamo_policy::{Action, ResourceKind};
 use dynamo_table_layer::{
     archive::mailbox::{self, BackupStage, OrderedBackup, RestoreSource},
     streams::approximate_now_ms,
@@ -52,11 +52,11 @@ async fn list_backups(backend: &dyn Backend) -> Result<Vec<OrderedBackup>> {
 }
 
 /// The backup in `BackupArn`, and the version of its record.
-pub(super) async fn find(context: &Context<'_>, input: &Input, access: Access) -> Result<(OrderedBackup, LogPosition)> {
+pub(super) async fn find(context: &Context<'_>, input: &Input) -> Result<(OrderedBackup, LogPosition)> {
     let arn = required(input.backup_arn.as_deref(), "backupArn")?;
     let (table, id) = parse_arn(arn)?;
     let backend = context.backend;
-    context.check_access(access, table)?;
+    context.authorize(context.call.operation.action(), &format!("{table}/backup/{id}")).await?;
     let found =
         if backend.are_tables_active().await? { mailbox::get::<OrderedBackup>(backend, id).await? } else { None };
     match found.filter(|(backup, _)| backup.table == table) {
@@ -91,7 +91,7 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
     let name = required(input.backup_name.as_deref(), "backupName")?;
     check_name(name, "backupName")?;
     let backend = context.backend;
-    let table = find_table(context, input, Access::Manage).await?;
+    let table = find_table(context, input).await?;
     if table.definition.deleting || !table.definition.is_open() || check_restored(&table).is_err() {
         return Err(error("TableInUseException", format!("Table is being created or deleted: {}", table.name)));
     }
@@ -134,13 +134,13 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
 }
 
 pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let (backup, _) = find(context, input, Access::Describe).await?;
+    let (backup, _) = find(context, input).await?;
     Ok(description(&backup, context))
 }
 
 pub(super) async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let backend = context.backend;
-    let (backup, version) = find(context, input, Access::Manage).await?;
+    let (backup, version) = find(context, input).await?;
     let source = RestoreSource::Backup(backup.id.clone());
     let tables = context.catalog.read_all(backend).await?;
     let mut restores = tables.iter().filter_map(|table| table.definition.restore.as_ref());
@@ -163,6 +163,7 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Jso
     let after = input.exclusive_start_backup_arn.as_deref().map(parse_arn).transpose()?.map(|(_, id)| id);
     let times = input.time_range_lower_bound.unwrap_or(0.0)..input.time_range_upper_bound.unwrap_or(f64::MAX);
 
+    context.authorize_other(ResourceKind::Table, &format!("{}/backup/*", only_table.unwrap_or("*")))?;
     let backups = list_backups(context.backend).await?;
     let scope = context.arn_scope();
     let mut shown = backups.iter().filter(|backup| {
@@ -170,7 +171,7 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Jso
             && only_table.is_none_or(|name| name == backup.table)
             && times.contains(&seconds(backup.created_ms))
             && after < Some(&backup.id)
-            && context.call.rights.allow(Access::Describe, &backup.table)
+            && context.may(Action::DescribeBackup, &format!("{}/backup/{}", backup.table, backup.id))
     });
     let summary = |backup| with_table(details(backup, scope), backup, scope);
     let summaries = Vec::from_iter(shown.by_ref().take(limit).map(summary));

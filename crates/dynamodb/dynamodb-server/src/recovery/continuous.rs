@@ -1,6 +1,5 @@
 //! `DescribeContinuousBackups` and `UpdateContinuousBackups`, and the times to which a table can be restored.
 
-use dynamo_admission::Access;
 use dynamo_table_layer::{
     archive::mailbox::{self, RestorableRange},
     backend::Feature,
@@ -74,13 +73,13 @@ pub(super) async fn ranges_reaching(
 }
 
 pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let table = find_table(context, input, Access::Describe).await?;
+    let table = find_table(context, input).await?;
     description(context.backend, &table).await
 }
 
 pub(super) async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let backend = context.backend;
-    let table = find_table(context, input, Access::Manage).await?;
+    let table = find_table(context, input).await?;
     let path = "pointInTimeRecoverySpecification";
     let wanted = required(input.point_in_time_recovery_specification.as_ref(), path)?;
     let is_on = required(wanted.point_in_time_recovery_enabled, &format!("{path}.pointInTimeRecoveryEnabled"))?;

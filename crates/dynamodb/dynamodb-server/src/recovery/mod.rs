@@ -10,7 +10,6 @@ mod transfers;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_admission::Access;
 use dynamo_item::Condition;
 use dynamo_table_layer::{
     archive::mailbox::{self, ArchiverState, ArchiverWanted},
@@ -100,11 +99,12 @@ fn no_table(name: &str) -> ApiError {
     ApiError::new(ErrorKind::TableNotFound, format!("Table not found: {name}"))
 }
 
-/// The newest definition of the table in `TableName`.
-async fn find_table(context: &mut Context<'_>, input: &Input, access: Access) -> Result<Arc<Table>> {
+/// The newest definition of the table in `TableName`, if the caller may make the call.
+async fn find_table(context: &mut Context<'_>, input: &Input) -> Result<Arc<Table>> {
     let name = table_name(input.table_name.as_deref())?;
-    context.check_access(access, name)?;
-    let table = context.catalog.read(context.backend, name).await?.ok_or_else(|| no_table(name))?;
+    let table = context.catalog.read(context.backend, name).await?;
+    context.authorize_with(context.call.operation.action(), name, table.as_deref())?;
+    let table = table.ok_or_else(|| no_table(name))?;
     context.used_tables = vec![table.name.clone()];
     Ok(table)
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_admission::Access;
+use dynamo_policy::Action;
 use dynamo_table_layer::{
     archive::{
         self,
@@ -72,8 +72,8 @@ pub(crate) fn describe_restore(table: &Table, scope: ArnScope<'_>, description: 
 
 pub(super) async fn from_backup(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let overrides = &Overrides::read(input, context.declared)?;
-    let target = target(context, input)?;
-    let (backup, _) = backups::find(context, input, Access::Read).await?;
+    let target = target(context, input, Action::RestoreIntoFromBackup).await?;
+    let (backup, _) = backups::find(context, input).await?;
     if backup.stage == BackupStage::Creating {
         return Err(backups::in_use(&backup, "created"));
     }
@@ -86,13 +86,13 @@ pub(super) async fn from_backup(context: &mut Context<'_>, input: &Input) -> Res
 pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let overrides = &Overrides::read(input, context.declared)?;
     let backend = context.backend;
-    let target = target(context, input)?;
+    let target = target(context, input, Action::RestoreIntoFromTime).await?;
     let name = table_name(input.source_table_name.as_deref().or(input.source_table_arn.as_deref()))?;
     if let Some(arn) = &input.source_table_arn {
         let is_same = table_name(Some(arn))? == name;
         ensure!(is_same, "Invalid Request: SourceTableName and SourceTableArn name different tables; give only one");
     }
-    context.check_access(Access::Read, name)?;
+    context.authorize(Action::RestoreTableToPointInTime, name).await?;
     let wanted_us = input.restore_date_time.map(|seconds| (seconds * 1e6).round() as u64);
     let has_one = wanted_us.is_some() != (input.use_latest_restorable_time == Some(true));
     ensure!(has_one, "Invalid Request: give either a RestoreDateTime, or UseLatestRestorableTime");
@@ -176,12 +176,12 @@ async fn check_is_no_replacement(backend: &dyn Backend, table: &Table, ranges: &
     Err(error("InvalidRestoreTimeException", message))
 }
 
-/// The new table's name. The caller needs the rights to create and to write it.
-fn target<'a>(context: &Context<'_>, input: &'a Input) -> Result<&'a str> {
+/// The new table's name. The caller needs the rights to restore into it, and to put any item there.
+async fn target<'a>(context: &Context<'_>, input: &'a Input, action: Action) -> Result<&'a str> {
     let name = required(input.target_table_name.as_deref(), "targetTableName")?;
     check_name(name, "targetTableName")?;
-    context.check_access(Access::Manage, name)?;
-    context.check_access(Access::Write, name)?;
+    context.authorize_creation(action, name).await?;
+    context.authorize_with(Action::PutItem, name, None)?;
     Ok(name)
 }
 
@@ -214,8 +214,8 @@ impl Overrides {
     }
 }
 
-/// The new table's definition: the source's template with the overrides. As on AWS, it has no TTL, no tags and no
-/// deletion protection.
+/// The new table's definition: the source's template with the overrides. As on AWS, it has no TTL, no tags, no
+/// policy and no deletion protection.
 fn define(
     template: &str,
     inherited: Option<Encryption>,
@@ -245,6 +245,7 @@ fn define(
     Ok(Definition {
         ttl_attribute: None,
         tags: BTreeMap::new(),
+        policy: None,
         deletion_protection_enabled: false,
         restore: Some(restore),
         ..definition

@@ -193,6 +193,7 @@ fn empty_replica(
         tags,
         recovery_days,
         former_stream_ms,
+        policy,
         retired,
         extensions,
         // The other regions' template gives these.
@@ -227,6 +228,7 @@ fn empty_replica(
         global: Some(global),
         deletion_protection_enabled: *deletion_protection_enabled,
         tags: tags.clone(),
+        policy: policy.clone(),
         recovery_days: *recovery_days,
         former_stream_ms: *former_stream_ms,
         retired: old.index_tables().map(|index| index.id.0).chain(retired.iter().copied()).collect(),

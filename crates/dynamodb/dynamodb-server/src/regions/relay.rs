@@ -9,8 +9,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_admission::{Access, Kind, Rights};
+use dynamo_admission::{Kind, Right, Rights};
 use dynamo_item::Condition;
+use dynamo_policy::TableLists;
 use dynamo_table_layer::{
     mailbox::{self, MailboxRecord},
     regions::{Global, records::Relay},
@@ -25,7 +26,7 @@ use crate::{
     api::Context,
     arn::region_in_arn,
     definition::Table,
-    error::{ApiError, ErrorKind, Result, refuse},
+    error::{ApiError, ErrorKind, Result, ensure, refuse},
     parameters::{check_name, parse},
     tables,
     value::text,
@@ -86,23 +87,27 @@ async fn check_arn(backend: &dyn Backend, call: &Call<'_>) -> Result<()> {
 
 /// The response to a call whose signature names another region of its table. `None` leaves the call to this cluster.
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
-    let Call { operation, body, setting, rights, .. } = &context.call;
+    let Call { operation, body, setting, .. } = &context.call;
     let backend = context.backend;
     let (kind, name) = operation.preview(body);
     let is_change = kind == Kind::Change;
-    // The operation itself refuses such a caller.
-    if !rights.allow(Access::Describe, name) {
-        return Ok(None);
+    if is_change && let Err(error) = check_arn(backend, &context.call).await {
+        // Only a caller with the right learns of the links.
+        context.authorize(operation.action(), name).await?;
+        return Err(error);
     }
-    if is_change {
-        check_arn(backend, &context.call).await?;
-    }
-    if !setting.may_relay || !is_relayed(*operation, body) {
+    let changes_policy = matches!(operation, Operation::PutResourcePolicy | Operation::DeleteResourcePolicy);
+    if !setting.may_relay || !(changes_policy || is_relayed(*operation, body)) {
         return Ok(None);
     }
     let region = setting.region;
     let Some(table) = table_with_region(context, name, region).await? else { return Ok(None) };
-    context.check_access(if is_change { Access::Manage } else { Access::Describe }, name)?;
+    context.authorize_in(region, operation.action(), &table)?;
+    ensure!(
+        !changes_policy,
+        "the call is signed for {region}, which has its own policy for the table: nothing was changed; send the call \
+         to that region, or sign it for this one"
+    );
 
     let request = RelayRequest { table: &table, region, operation: operation.name(), body };
     let timeout = if is_change { RelayTimeout::Full } else { RelayTimeout::WhileReachable };
@@ -281,7 +286,8 @@ pub(super) async fn serve(
         if operation.preview(&[]).0 == Kind::Change {
             audit(format!("{} {} {}", operation.name(), found.name, Operation::summary(body.as_bytes())));
         }
-        let rights = &Rights { manage: vec![table.0.clone()], ..Rights::default() };
+        let lists = TableLists { manage: vec![table.0.clone()], ..TableLists::default() };
+        let rights = &Rights { cluster: vec![Right::Link], ..Rights::of_policy("link", lists.policy()) };
         let setting = &CallEnvironment::of_region(&region);
         api.call(backend, Call { operation, body: body.into(), rights, meter: None, setting }).await.result
     };

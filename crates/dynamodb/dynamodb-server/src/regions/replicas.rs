@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use dynamo_policy::Action;
 use dynamo_table_layer::{
     definition::Definition,
     regions::{
@@ -143,6 +144,16 @@ impl ReplicaRequests {
             refuse!("{INVALID} Only one replica update per region is allowed: {region}");
         }
         Ok(Some(ReplicaRequests { updates, disassociation_protection_enabled, own_region: None }))
+    }
+
+    /// The actions that the call needs besides `UpdateTable`.
+    pub fn actions(&self) -> Vec<Action> {
+        let action = |request: &ReplicaRequest| match request.verb {
+            Verb::Create => Some(Action::CreateTableReplica),
+            Verb::Delete | Verb::Disassociate => Some(Action::DeleteTableReplica),
+            Verb::Update => None,
+        };
+        self.updates.iter().filter_map(action).collect()
     }
 
     /// Refuses what the links or the other regions would not carry out.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_admission::Access;
+use dynamo_policy::{Action, ResourceKind};
 use dynamo_table_layer::{
     catalog,
     definition::TypedAttribute,
@@ -31,21 +31,19 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Byt
     let limit = limit(input)?;
     let only = input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?;
     let start = input.exclusive_start_stream_arn.as_deref().map(names::parse_arn).transpose()?;
-    if let Some(name) = only {
-        context.check_access(Access::Describe, name)?;
-    }
-    let (all, has_table) = all_streams(context, only).await?;
-    if let Some(name) = only
-        && !has_table
-        && all.is_empty()
-    {
-        let message = format!("Requested resource not found: Table: {name} not found");
-        return Err(ApiError::new(ErrorKind::NotFound, message));
+    context.authorize_other(ResourceKind::Table, &names::path(only.unwrap_or("*"), None))?;
+    let (mut all, has_table) = all_streams(context, only).await?;
+    all.retain(|(table, created_ms)| context.may(Action::DescribeStream, &names::path(table, Some(*created_ms))));
+    if let Some(name) = only.filter(|_| all.is_empty()) {
+        // The list's own action would tell any caller whether the table exists.
+        context.authorize(Action::DescribeStream, &names::path(name, None)).await?;
+        if !has_table {
+            let message = format!("Requested resource not found: Table: {name} not found");
+            return Err(ApiError::new(ErrorKind::NotFound, message));
+        }
     }
 
-    let mut shown = all.iter().filter(|(table, created_ms)| {
-        context.call.rights.allow(Access::Describe, table) && start < Some((table.as_str(), Some(*created_ms)))
-    });
+    let mut shown = all.iter().filter(|(table, created_ms)| start < Some((table.as_str(), Some(*created_ms))));
     let describe = |(table, created_ms): &(String, u64)| {
         let arn = names::arn(context.arn_scope(), table, *created_ms);
         json!({ "StreamArn": arn, "TableName": table, "StreamLabel": names::label(*created_ms) })
@@ -112,7 +110,7 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
     let limit = limit(input)?;
     let parent = parent_filter(input)?;
 
-    let ended::ReadableStream { table, keys, stream } = find(context, arn, Access::Describe, true).await?;
+    let ended::ReadableStream { table, keys, stream } = find(context, arn, true).await?;
     let mut shown = stream.shards.iter().filter(|shard| {
         let is_child = parent.is_none() || shard.parent.map(shard_id) == parent;
         is_child && input.exclusive_start_shard_id < Some(shard_id(shard.name))
@@ -140,7 +138,7 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
     }
 
     if input.return_watermark == Some(true) {
-        context.check_access(Access::Read, &table)?;
+        context.authorize(Action::GetRecords, &names::path(&table, Some(stream.created_ms))).await?;
         if let Some(ends) = watermark(context.catalog, context.backend, &table, stream.id).await? {
             let sequence = |(name, position): (ShardName, u64)| Sequence { shard: name.number, position };
             let ends = ends.into_iter().map(sequence).collect();

@@ -6,7 +6,6 @@ mod records;
 mod watermark;
 
 use bytes::Bytes;
-use dynamo_admission::Access;
 use dynamo_table_layer::streams::ended::{self, ReadableStream};
 use serde::Deserialize;
 
@@ -57,15 +56,10 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
     }
 }
 
-/// The stream with this ARN. See [`ended::find`].
-pub(crate) async fn find(
-    context: &mut Context<'_>,
-    arn: &str,
-    access: Access,
-    is_newest: bool,
-) -> Result<ReadableStream> {
+/// The stream with this ARN, if the caller may make the call. See [`ended::find`].
+pub(crate) async fn find(context: &mut Context<'_>, arn: &str, is_newest: bool) -> Result<ReadableStream> {
     let (table, created_ms) = names::parse_arn(arn)?;
-    context.check_access(access, table)?;
+    context.authorize(context.call.operation.action(), &names::path(table, created_ms)).await?;
     let found = match created_ms {
         Some(created_ms) => ended::find(context.catalog, context.backend, (table, created_ms), is_newest).await?,
         None => None,

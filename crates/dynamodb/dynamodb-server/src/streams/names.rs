@@ -43,6 +43,11 @@ pub(crate) fn arn(scope: ArnScope<'_>, table: &str, created_ms: u64) -> String {
     format!("{}/stream/{}", scope.table_arn(table), label(created_ms))
 }
 
+/// What policies know a stream by. Without a time, it stands for all streams of the table.
+pub(crate) fn path(table: &str, created_ms: Option<u64>) -> String {
+    format!("{table}/stream/{}", created_ms.map_or_else(|| "*".to_owned(), label))
+}
+
 /// The table's name, and the time in the label, if that is one of ours.
 pub(crate) fn parse_arn(arn: &str) -> Result<(&str, Option<u64>)> {
     match name_in_arn(arn).and_then(|rest| rest.split_once("/stream/")) {

@@ -3,7 +3,6 @@
 //! An iterator names a position in a shard, and no node stores anything about it. So any node can serve the next call.
 
 use bytes::Bytes;
-use dynamo_admission::Access;
 use dynamo_item::{
     Error, PageSize,
     stream::{Event, Record, ShardState},
@@ -50,7 +49,7 @@ async fn find_shard(
     mut is_newest: bool,
 ) -> Result<(ReadableStream, Option<Shard>)> {
     loop {
-        let found = find(context, arn, Access::Read, is_newest).await?;
+        let found = find(context, arn, is_newest).await?;
         let shard = found.stream.shards.iter().find(|shard| is_wanted(shard)).cloned();
         if shard.is_some() || is_newest {
             return Ok((found, shard));
@@ -151,7 +150,7 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
     let (found, shard) = find_shard(context, iterator.arn, &is_wanted, false).await?;
     ensure!(iterator.seal(found.stream.id) == text, "{INVALID}");
     if let Some(table) = context.catalog.cached(&found.table, context.backend.now_ms()) {
-        context.note_access(&table, Access::Read);
+        context.note_access(&table, false);
     }
     let now_ms = approximate_now_ms(context.backend);
     if now_ms > iterator.issued_ms.saturating_add(ITERATOR_MS) {

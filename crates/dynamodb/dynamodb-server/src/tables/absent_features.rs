@@ -1,7 +1,7 @@
 //! The operations that describe a feature that the store does not have. Tools call them for each table, so they get
 //! DynamoDB's response for a feature that is off. The operations that would switch it on are unknown.
 
-use dynamo_admission::Access;
+use dynamo_policy::{Action, ResourceKind};
 use serde_json::{Value as Json, json};
 
 use super::{allowed_name, find, global, input::Input};
@@ -19,52 +19,45 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
         Operation::DescribeContributorInsights => insights(context, input).await?,
         Operation::ListContributorInsights => {
             if input.table_name.is_some() {
-                find(context, input, Access::Describe).await?;
+                let name = input.name(context.call.operation)?;
+                // The list's own action would tell any caller whether the table exists.
+                context.authorize(Action::DescribeContributorInsights, name).await?;
+                find(context, input).await?;
+            } else {
+                context.authorize_other(ResourceKind::Table, "*")?;
             }
             json!({ "ContributorInsightsSummaries": [] })
         }
         Operation::DescribeKinesisStreamingDestination => {
-            let table = find(context, input, Access::Describe).await?;
+            let table = find(context, input).await?;
             json!({ "TableName": *table.name, "KinesisDataStreamDestinations": [] })
         }
         // `tables::run` answers for a table, so this is a stream, which has no tags.
         Operation::ListTagsOfResource => {
-            find_resource(context, input).await?;
+            streams::find(context, input.resource_arn()?, true).await?;
             json!({ "Tags": [] })
         }
-        Operation::GetResourcePolicy => {
-            find_resource(context, input).await?;
-            let message =
-                format!("Resource-based policy not found for the provided ResourceArn: {}", input.resource_arn()?);
-            return Err(ApiError::new(ErrorKind::PolicyNotFound, message));
+        Operation::ListGlobalTables => {
+            context.authorize_other(ResourceKind::GlobalTable, "*")?;
+            json!({ "GlobalTables": [] })
         }
-        Operation::ListGlobalTables => json!({ "GlobalTables": [] }),
         operation @ (Operation::DescribeGlobalTable | Operation::DescribeGlobalTableSettings) => {
             let name = required(input.global_table_name.as_deref(), "globalTableName")?;
             check_name(name, "globalTableName")?;
+            context.authorize_other(ResourceKind::GlobalTable, name)?;
             let prefix = if operation == Operation::DescribeGlobalTable { "Global table not found: " } else { "" };
             return Err(ApiError::new(ErrorKind::GlobalTableNotFound, not_global(name)).prefixed(prefix));
         }
         Operation::DescribeTableReplicaAutoScaling => {
-            let name = allowed_name(context, input, Access::Describe)?;
+            let name = allowed_name(context, input).await?;
             return Err(ApiError::new(ErrorKind::NotFound, not_global(name)));
         }
         other => unreachable!("{other:?} is not about tables"),
     })
 }
 
-/// Fails unless `ResourceArn` names a table or a stream that the caller may describe.
-async fn find_resource(context: &mut Context<'_>, input: &Input) -> Result<()> {
-    if let Some(arn) = input.stream_arn() {
-        streams::find(context, arn, Access::Describe, true).await?;
-    } else {
-        find(context, input, Access::Describe).await?;
-    }
-    Ok(())
-}
-
 async fn insights(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let table = find(context, input, Access::Describe).await?;
+    let table = find(context, input).await?;
     let mut response = json!({ "TableName": *table.name, "ContributorInsightsStatus": "DISABLED" });
     if let Some(index) = &input.index_name {
         if !global::is_taken(index, &table.definition) {

@@ -78,6 +78,7 @@ pub(crate) fn table(table: &Table, counts: &Counts, context: &Context<'_>) -> Js
         ttl_attribute: _,
         tags: _,
         recovery_days: _,
+        policy: _,
         // Clients never see this.
         retired: _,
     } = definition;

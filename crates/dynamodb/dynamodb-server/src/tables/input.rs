@@ -40,6 +40,10 @@ pub(super) struct Input {
     pub time_to_live_specification: Option<Switch>,
     pub tags: ShortList<Tag>,
     pub tag_keys: ShortList<String>,
+    resource_policy: Option<String>,
+    pub policy: Option<String>,
+    pub expected_revision_id: Option<String>,
+    pub confirm_remove_self_resource_access: Option<bool>,
 
     pub exclusive_start_table_name: Option<String>,
     pub limit: Option<i64>,
@@ -119,8 +123,7 @@ pub(super) struct Tag {
 impl Input {
     /// The name of the table that the call is about.
     pub fn name(&self, operation: Operation) -> Result<&str> {
-        use Operation::{GetResourcePolicy, ListTagsOfResource, TagResource, UntagResource};
-        if !matches!(operation, TagResource | UntagResource | ListTagsOfResource | GetResourcePolicy) {
+        if !operation.has_field("ResourceArn") {
             return table_name(self.table_name.as_deref());
         }
         let arn = self.resource_arn()?;
@@ -135,6 +138,11 @@ impl Input {
 
     pub fn resource_arn(&self) -> Result<&str> {
         required(self.resource_arn.as_deref(), "resourceArn")
+    }
+
+    /// The policy of a new table. Terraform sends an empty one for none.
+    pub fn resource_policy(&self) -> Option<&str> {
+        self.resource_policy.as_deref().filter(|text| !text.is_empty())
     }
 
     /// `ResourceArn`, if it is that of a stream.
@@ -191,6 +199,10 @@ impl Input {
             time_to_live_specification: _,
             tags: _,
             tag_keys: _,
+            resource_policy: _,
+            policy: _,
+            expected_revision_id: _,
+            confirm_remove_self_resource_access: _,
             exclusive_start_table_name: _,
             limit: _,
             return_cluster: _,

@@ -5,6 +5,7 @@
 //! | `input` | the parameters of all these operations |
 //! | `keys`, `global` | checks the keys and the indexes, and defines them |
 //! | `settings`, `encryption` | the parts of a definition that can change |
+//! | `policy` | the table's `ResourcePolicy` |
 //! | `describe` | the responses |
 //! | `template` | a definition as backups, exports and other regions get it |
 //! | `absent_features` | the responses about features that the store does not have |
@@ -15,13 +16,14 @@ pub(crate) mod encryption;
 mod global;
 mod input;
 mod keys;
+mod policy;
 mod settings;
 pub(crate) mod template;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_admission::Access;
+use dynamo_policy::{Action, ResourceKind};
 use dynamo_table_layer::{
     backend::Feature, catalog, definition::Definition, delivery::catch_up_index, mailbox, regions::records::Site,
     streams,
@@ -57,7 +59,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
             change(context, input, &settings::time_to_live).await?;
             json!({ "TimeToLiveSpecification": { "Enabled": enabled, "AttributeName": attribute } })
         }
-        Operation::DescribeTimeToLive => describe::time_to_live(&*find(context, input, Access::Describe).await?),
+        Operation::DescribeTimeToLive => describe::time_to_live(&*find(context, input).await?),
         Operation::TagResource => {
             input.check_call()?;
             change(context, input, &settings::tag).await?;
@@ -67,11 +69,16 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
             change(context, input, &settings::untag).await?;
             json!({})
         }
-        Operation::ListTagsOfResource if input.stream_arn().is_none() => {
-            describe::tags(&*find(context, input, Access::Describe).await?)
+        Operation::ListTagsOfResource if input.stream_arn().is_none() => describe::tags(&*find(context, input).await?),
+        Operation::GetResourcePolicy => policy::get(context, input).await?,
+        Operation::PutResourcePolicy => policy::put(context, input).await?,
+        Operation::DeleteResourcePolicy => policy::delete(context, input).await?,
+        Operation::DescribeLimits => {
+            context.authorize_other(ResourceKind::Cluster, "")?;
+            describe::limits()
         }
-        Operation::DescribeLimits => describe::limits(),
         Operation::DescribeEndpoints => {
+            context.authorize_other(ResourceKind::Cluster, "")?;
             json!({ "Endpoints": [{ "Address": context.call.setting.host, "CachePeriodInMinutes": 1440 }] })
         }
         _ => absent_features::describe(context, input).await?,
@@ -80,7 +87,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
 }
 
 async fn describe_table(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let table = find(context, input, Access::Describe).await?;
+    let table = find(context, input).await?;
     // The sizes of the indexes are reads of them too.
     if let Some(wait_ms) = context.delivery_ms {
         for index in Vec::from_iter(table.definition.index_tables()) {
@@ -96,18 +103,19 @@ async fn describe_table(context: &mut Context<'_>, input: &Input) -> Result<Json
     Ok(json!({ "Table": description }))
 }
 
-/// The table that the call names, if the caller has this access to it.
-fn find<'a>(context: &'a mut Context<'_>, input: &'a Input, access: Access) -> BoxFuture<'a, Result<Arc<Table>>> {
+/// The table that the call names, if the caller may make the call.
+fn find<'a>(context: &'a mut Context<'_>, input: &'a Input) -> BoxFuture<'a, Result<Arc<Table>>> {
     Box::pin(async move {
-        let name = allowed_name(context, input, access)?;
+        let name = input.name(context.call.operation)?;
         let table = context.catalog.read(context.backend, name).await?;
+        context.authorize_with(context.call.operation.action(), name, table.as_deref())?;
         require_table(context, name, table)
     })
 }
 
-fn allowed_name<'a>(context: &Context<'_>, input: &'a Input, access: Access) -> Result<&'a str> {
+async fn allowed_name<'a>(context: &Context<'_>, input: &'a Input) -> Result<&'a str> {
     let name = input.name(context.call.operation)?;
-    context.check_access(access, name)?;
+    context.authorize(context.call.operation.action(), name).await?;
     Ok(name)
 }
 
@@ -126,7 +134,7 @@ async fn change(
     input: &Input,
     edit: &(dyn Fn(&Input, &mut Definition) -> Result<()> + Sync),
 ) -> Result<Arc<Table>> {
-    let name = allowed_name(context, input, Access::Manage)?;
+    let name = allowed_name(context, input).await?;
     let backend = context.backend;
     let dated_edit = |definition: &mut Definition| {
         regions::settings::edit(definition, backend, |definition| edit(input, definition))
@@ -140,7 +148,14 @@ pub const TABLE_EXISTS: &str = "Table already exists";
 
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = table_name(input.table_name.as_deref())?;
-    context.check_access(Access::Manage, name)?;
+    context.authorize_creation(Action::CreateTable, name).await?;
+    if input.tags.as_deref().is_some_and(|tags| !tags.is_empty()) {
+        context.authorize_with(Action::TagResource, name, None)?;
+    }
+    if let Some(text) = input.resource_policy() {
+        context.authorize_with(Action::PutResourcePolicy, name, None)?;
+        policy::checked(text, name, context.declared)?;
+    }
     let mut definition = define(input, context.call.setting.allow_unused_attributes)?;
     let view = input.view()?;
     input.check_call_in(context.declared)?;
@@ -192,13 +207,18 @@ fn define(input: &Input, allow_unused_attributes: bool) -> Result<Definition> {
     check_all(settings::check_billing(input).into_iter().chain(keys::check_members(input)))?;
     let mut definition = keys::define(input, allow_unused_attributes)?;
     settings::initial(input, &mut definition)?;
+    definition.policy = input.resource_policy().map(policy::initial).transpose()?;
     Ok(definition)
 }
 
 async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     if let Some(mut requests) = ReplicaRequests::read(&context.call.body, context.declared)? {
         let backend = context.backend;
-        requests.check(backend, &find(context, input, Access::Manage).await?).await?;
+        let table = find(context, input).await?;
+        for action in requests.actions() {
+            context.authorize_with(action, &table.name, Some(&table))?;
+        }
+        requests.check(backend, &table).await?;
         let table = change(context, input, &|_, definition| requests.apply(definition, backend)).await?;
         return Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }));
     }
@@ -208,7 +228,7 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let updates = global::updates(input);
     let view = input.view()?;
     let is_plain = updates.is_empty() && view.is_none();
-    let before = if is_plain { None } else { Some(find(context, input, Access::Manage).await?) };
+    let before = if is_plain { None } else { Some(find(context, input).await?) };
     let needs_logs = view.is_some() || updates.iter().any(|update| update.create.is_some());
     if let Some(before) = &before
         && needs_logs
@@ -251,7 +271,7 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
 }
 
 async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let name = allowed_name(context, input, Access::Manage)?;
+    let name = allowed_name(context, input).await?;
     recovery::check_no_backup_runs(context.backend, name).await?;
     let deleted = context.catalog.delete(context.backend, name, begin_deletion).await?;
     let table = require_table(context, name, deleted)?;
@@ -273,6 +293,7 @@ fn begin_deletion(definition: &mut Definition) -> Result<bool> {
 }
 
 async fn list(context: &Context<'_>, input: &Input) -> Result<Json> {
+    context.authorize_other(ResourceKind::Table, "*")?;
     let limit = within(input.limit, "limit", 1..=100)?.unwrap_or(100) as usize;
     if let Some(name) = &input.exclusive_start_table_name {
         check_name(name, "exclusiveStartTableName")?;
@@ -285,7 +306,7 @@ async fn list(context: &Context<'_>, input: &Input) -> Result<Json> {
     while has_more && names.len() <= limit {
         let (entries, end) = catalog::entries(context.backend, &after).await?;
         for (name, _) in entries {
-            if context.call.rights.allow(Access::Describe, &name) {
+            if context.may(Action::DescribeTable, &name) {
                 names.push(name.clone());
             }
             after = name;

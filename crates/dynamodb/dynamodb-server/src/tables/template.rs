@@ -12,7 +12,7 @@ use crate::{
 
 /// All that [`write()`] can write. Any other member is refused, so that an earlier release does not create half of a
 /// later one's table.
-pub(crate) const MEMBERS: [&str; 12] = [
+pub(crate) const MEMBERS: [&str; 13] = [
     "AttributeDefinitions",
     "KeySchema",
     "LocalSecondaryIndexes",
@@ -20,6 +20,7 @@ pub(crate) const MEMBERS: [&str; 12] = [
     "TimeToLiveSpecification",
     "DeletionProtectionEnabled",
     "Tags",
+    "ResourcePolicy",
     "BillingMode",
     "ProvisionedThroughput",
     "OnDemandThroughput",
@@ -66,6 +67,7 @@ pub(crate) fn write(definition: &Definition) -> String {
         restore: _,
         // A copy has no write timestamps, so it is a table of one region.
         global: _,
+        policy,
     } = definition;
     let mut template = json!({
         "AttributeDefinitions": describe::attributes(definition),
@@ -85,6 +87,9 @@ pub(crate) fn write(definition: &Definition) -> String {
     }
     if !tags.is_empty() {
         template["Tags"] = tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect();
+    }
+    if let Some(policy) = policy {
+        template["ResourcePolicy"] = policy.text.as_str().into();
     }
     add_billing(extensions, &mut template);
     // Equal definitions have equal texts, whichever features of serde_json a program is built with.

@@ -1,7 +1,5 @@
 //! What a tool hears when it asks about a feature that the store does not have.
 
-use dynamo_dynamodb_server::Rights;
-
 use crate::{global_indexes::indexed, streams::streamed, support::*};
 
 const TABLE: &str = "arn:aws:dynamodb:here:000000000000:table/things";
@@ -27,7 +25,6 @@ fn a_table_is_described_as_one_whose_features_are_off() {
         ("DescribeGlobalTable", "GlobalTableNotFoundException"),
         ("DescribeGlobalTableSettings", "GlobalTableNotFoundException"),
         ("DescribeTableReplicaAutoScaling", "ResourceNotFoundException"),
-        ("PutResourcePolicy", "UnknownOperationException"),
         ("UpdateContributorInsights", "UnknownOperationException"),
     ] {
         let error = node.refuses(
@@ -43,7 +40,7 @@ fn a_table_is_described_as_one_whose_features_are_off() {
 #[test]
 fn such_a_description_needs_its_table_and_a_right_for_it() {
     let mut stranger = indexed();
-    stranger.rights = Rights { read: vec!["others".into()], ..Rights::default() };
+    stranger.rights = lists(&["others"], &[], &[]);
     for operation in [
         "DescribeContributorInsights",
         "ListContributorInsights",

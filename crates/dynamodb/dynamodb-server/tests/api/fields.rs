@@ -30,8 +30,6 @@ fn a_field_that_the_operation_lacks_is_refused_at_any_depth() {
 #[test]
 fn a_feature_that_is_missing_is_refused_unless_its_value_asks_for_nothing() {
     let node = Node::empty();
-    let policy = json!({"ResourcePolicy": r#"{"Statement": [{"Effect": "Deny"}]}"#});
-    node.refuses("CreateTable", with(definition("N"), policy), "ResourcePolicy is not supported");
     node.ok("CreateTable", with(definition("N"), json!({"ResourcePolicy": "", "VectorIndexes": [], "Guard": null})));
     let later_check = node.raw("RestoreTableFromBackup", br#"{"VectorIndexOverride": [ ]}"#.into()).unwrap_err();
     assert!(later_check.message().contains("targetTableName"), "{later_check}");
@@ -46,7 +44,7 @@ fn a_feature_that_is_missing_is_refused_unless_its_value_asks_for_nothing() {
 #[test]
 fn a_definition_from_a_file_or_from_aws_keeps_its_guards_or_is_refused() {
     let read = |more| settings::read("things", &with(definition("N"), more), &mut Vec::new());
-    assert!(read(json!({"ResourcePolicy": {"PolicyDocument": {}}})).unwrap_err().contains("ResourcePolicy"));
+    assert!(read(json!({"ResourcePolicy": {"PolicyDocument": {}}})).unwrap()["ResourcePolicy"] == "{}");
     for (given, expected) in [
         (json!({"SSEDescription": {"Status": "ENABLED", "KMSMasterKeyArn": "theirs"}}), json!({"Enabled": true})),
         (json!({"SSESpecification": {"SSEEnabled": "true"}}), json!({"Enabled": true})),

@@ -1,7 +1,6 @@
 //! Single items: values, limits, errors and rights.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use dynamo_dynamodb_server::Rights;
 use dynamo_item::Error;
 use dynamo_test_long::long;
 use proptest::{collection, prelude::*};
@@ -154,7 +153,7 @@ fn a_failed_write_is_sent_once_and_its_status_tells_the_outcome() {
 fn a_key_that_may_only_write_can_neither_read_nor_manage() {
     let mut node = Node::with_table("N");
     node.ok("CreateTable", with(definition("N"), json!({"TableName": "secret"})));
-    node.rights = Rights { write: vec!["thi*".into(), "secre".into()], ..Rights::default() };
+    node.rights = lists(&[], &["thi*", "secre"], &[]);
     node.put(key("a", 1));
     assert_eq!(node.ok("ListTables", json!({}))["TableNames"], json!(["things"]));
     for (operation, parameters) in [

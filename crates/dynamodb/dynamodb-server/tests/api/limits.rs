@@ -22,6 +22,10 @@ impl Meter for Counted {
         self.of_key.map(|units| Limit { id: LimitId(direction as u64), units })
     }
 
+    fn grant_limit(&self, _: Direction) -> Option<Limit> {
+        None
+    }
+
     fn take(&self, demands: &[(Limit, Demand)]) -> Result<(), usize> {
         let mut left = self.left.lock();
         *left = left.checked_sub(demands.len()).ok_or(demands.len() - 1)?;

@@ -270,9 +270,8 @@ fn a_restore_needs_a_time_outside_the_gaps_and_the_rights_for_both_tables() {
     }
     node.refuses("RestoreTableToPointInTime", with(at(60), json!({"UseLatestRestorableTime": true})), "either");
     node.refuses("RestoreTableToPointInTime", with(at(60), json!({"TargetTableName": "things"})), "already exists");
-    let own = vec!["copy".to_owned()];
-    node.rights = Rights { read: own.clone(), write: own.clone(), manage: own, ..Rights::default() };
-    node.refuses("RestoreTableToPointInTime", at(60), "not authorized to read");
+    node.rights = lists(&["copy"], &["copy"], &["copy"]);
+    node.refuses("RestoreTableToPointInTime", at(60), "table/things because no statement allows it");
     node.rights = Rights::all();
     assert_eq!(node.ok("ListTables", json!({}))["TableNames"], json!(["things"]));
 

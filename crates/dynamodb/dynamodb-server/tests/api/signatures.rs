@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dynamo_dynamodb_server::signature::{Secret, Sender, Signed};
+use dynamo_dynamodb_server::signature::{Secret, Sender, Service, Signed};
 
 use crate::memory::START_SECONDS;
 
@@ -25,7 +25,7 @@ fn check_with(headers: &str, body: &str, secret: &Secret, seconds: u64) -> Strin
     let request = headers.fold(http::Request::post("/"), |request, (name, value)| request.header(name, value));
     let parts = request.body(()).unwrap().into_parts().0;
     let verified = Signed::parse(&parts).and_then(|signed| {
-        signed.verify(&parts, body.as_bytes(), secret, seconds * 1000)?;
+        signed.verify(Service::DynamoDb, &parts, body.as_bytes(), secret, seconds * 1000)?;
         Ok(format!("{} {}", signed.key_id(), signed.region()))
     });
     verified.unwrap_or_else(|error| error.to_string())

@@ -1,6 +1,6 @@
 //! PartiQL: what statements read and write, alone, in batches and in transactions.
 
-use dynamo_dynamodb_server::{Operation, Rights};
+use dynamo_dynamodb_server::Operation;
 use dynamo_item::{Action, Error};
 use dynamo_test_long::long;
 use proptest::prelude::*;
@@ -334,14 +334,13 @@ fn a_transaction_of_statements_is_atomic_and_knows_its_token() {
 #[test]
 fn a_statement_needs_the_rights_of_its_operation() {
     let node = grid();
-    let names = || vec!["things".to_owned()];
     let delete = "DELETE FROM things WHERE p = 'a' AND s = 0";
     let select = "SELECT * FROM things WHERE p = 'a' AND s = 0";
     let returning = format!("{delete} RETURNING ALL OLD *");
     let mut reader = node.peer();
     let mut writer = node.peer();
-    reader.rights = Rights { read: names(), ..Rights::default() };
-    writer.rights = Rights { write: names(), ..Rights::default() };
+    reader.rights = lists(&["things"], &[], &[]);
+    writer.rights = lists(&[], &["things"], &[]);
     for (client, text) in [(&reader, delete), (&writer, select), (&writer, &returning)] {
         client.refuses(ONE, statement(text), "AccessDeniedException");
         assert_eq!(codes(&client.ok(BATCH, several(&[text]))), ["AccessDenied"]);

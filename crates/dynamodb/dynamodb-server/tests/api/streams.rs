@@ -586,10 +586,10 @@ fn bad_iterators_numbers_and_rights_are_refused() {
     node.refuses("UpdateTable", json!({"StreamSpecification": {"StreamEnabled": true}}), "StreamViewType must be");
 
     let latest = place(&node, &arn, "LATEST");
-    node.rights = Rights { read: vec!["others".into()], write: vec!["things".into()], ..Rights::default() };
-    node.refuses("GetRecords", good.clone(), "not authorized to read");
-    node.refuses("GetShardIterator", latest, "not authorized to read");
-    node.rights.write.clear();
+    node.rights = lists(&["others"], &["things"], &[]);
+    node.refuses("GetRecords", good.clone(), "perform: dynamodb:GetRecords");
+    node.refuses("GetShardIterator", latest, "perform: dynamodb:GetShardIterator");
+    node.rights = lists(&["others"], &[], &[]);
     assert_eq!(node.raw("ListStreams", b"{}".into()).unwrap(), json!({"Streams": []}));
 
     node.rights = Rights::all();

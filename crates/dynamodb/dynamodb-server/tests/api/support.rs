@@ -5,8 +5,11 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use dynamo_dynamodb_server::{Api, ApiError, Backend, BoxFuture, Call, CallEnvironment, Database, Operation, Rights};
+use dynamo_dynamodb_server::{
+    Api, ApiError, Backend, BoxFuture, Call, CallEnvironment, Database, Operation, Rights, attempt::CallAttempt,
+};
 use dynamo_item::{Error, partition_of};
+use dynamo_policy::{Policy, PolicyKind, TableLists};
 use dynamo_table_layer::tasks::{StepOutcome, TaskReport};
 use parking_lot::MutexGuard;
 pub use serde_json::{Value as Json, json};
@@ -24,6 +27,7 @@ pub struct Node {
     pub signed_for: Option<&'static str>,
     pub meter: Option<Counted>,
     pub arrived_ms: Option<u64>,
+    pub attempt: Option<CallAttempt>,
     memory: Arc<Memory>,
     pub api: Api,
 }
@@ -44,7 +48,7 @@ pub fn with(mut object: Json, more: Json) -> Json {
     object
 }
 
-fn operation_named(name: &str) -> Result<Operation, ApiError> {
+pub fn operation_named(name: &str) -> Result<Operation, ApiError> {
     let of_streams = Operation::from_target(&format!("DynamoDBStreams_20120810.{name}"));
     of_streams.or_else(|_| Operation::from_target(&format!("DynamoDB_20120810.{name}")))
 }
@@ -77,6 +81,21 @@ pub fn definition(sort_type: &str) -> Json {
     })
 }
 
+/// The rights of a key with the lists `read`, `write` and `manage`.
+pub fn lists(read: &[&str], write: &[&str], manage: &[&str]) -> Rights {
+    let [read, write, manage] = [read, write, manage].map(|names| names.iter().map(ToString::to_string).collect());
+    Rights::of_policy("user/app", TableLists { read, write, manage }.policy())
+}
+
+pub fn policy_text(statements: &Json) -> String {
+    json!({"Version": "2012-10-17", "Statement": statements}).to_string()
+}
+
+/// The rights of the role `app` with these statements.
+pub fn role(statements: &Json) -> Rights {
+    Rights::of_policy("role/app", Policy::parse(&policy_text(statements), PolicyKind::Identity).unwrap())
+}
+
 pub fn key(partition: &str, sort: usize) -> Json {
     json!({"p": {"S": partition}, "s": {"N": sort.to_string()}})
 }
@@ -88,6 +107,7 @@ impl Node {
             signed_for: None,
             meter: None,
             arrived_ms: None,
+            attempt: None,
             memory: Arc::default(),
             api: Api::default(),
         }
@@ -127,6 +147,7 @@ impl Node {
             host: "node:1",
             may_relay: self.signed_for.is_some(),
             arrived_ms: self.arrived_ms,
+            attempt: self.attempt,
             ..CallEnvironment::of_region(self.signed_for.unwrap_or("here"))
         };
         let meter = self.meter.as_ref().map(|meter| meter as _);

@@ -1,6 +1,6 @@
 //! Transactions: what clients see, and what becomes of one whose coordinator fails.
 
-use dynamo_dynamodb_server::{Operation, Rights, is_whole_json, whole_json};
+use dynamo_dynamodb_server::{Operation, is_whole_json, whole_json};
 use dynamo_item::{Action, Error, Request, Response, TableId, transaction::Step};
 use dynamo_test_long::long;
 
@@ -139,13 +139,13 @@ fn the_collections_that_a_transaction_writes_are_reported() {
 #[test]
 fn each_item_needs_its_right() {
     let mut node = Node::with_table("N");
-    node.rights = Rights { write: vec!["things".into()], ..Rights::default() };
+    node.rights = lists(&[], &["things"], &[]);
     node.ok(WRITE, json!({"TransactItems": [add("a", 1)]}));
-    node.refuses(WRITE, transfer("checks"), "not authorized to read");
+    node.refuses(WRITE, transfer("checks"), "perform: dynamodb:ConditionCheckItem");
     let get = json!({"Get": {"TableName": "things", "Key": key("a", 0)}});
-    node.refuses("TransactGetItems", json!({"TransactItems": [get]}), "not authorized to read");
-    node.rights = Rights { read: vec!["things".into()], ..Rights::default() };
-    node.refuses(WRITE, transfer("writes"), "not authorized to write");
+    node.refuses("TransactGetItems", json!({"TransactItems": [get]}), "perform: dynamodb:GetItem");
+    node.rights = lists(&["things"], &[], &[]);
+    node.refuses(WRITE, transfer("writes"), "perform: dynamodb:UpdateItem");
 }
 
 #[test]

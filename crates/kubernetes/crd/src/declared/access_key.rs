@@ -4,13 +4,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema, ResourceExt};
 use serde::{Deserialize, Serialize};
 
-use super::rules;
+use super::{MOUNT_PATH, NAMESPACE, OBJECT_NAME, Rights, default_mount_path, rules};
 
-const TABLES: &str = r"^([A-Za-z0-9_.-]+\*?|\*)$";
-const FOLDER: &str = r"^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$";
-const SECRET: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
-
-/// The key's rights, and its Secret. No right includes another, and each lets the key describe the table.
+/// The key's rights, and its Secret.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
 #[kube(
     group = "dynamo-k8s.io",
@@ -34,49 +30,28 @@ const SECRET: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::CLUSTER_IS_FIXED)]
 pub struct DynamoAccessKeySpec {
-    /// The name of a DynamoCluster in this namespace. It cannot change.
+    /// The name of a DynamoCluster. It cannot change.
     #[schemars(length(max = 28), regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub cluster: String,
-    /// The tables whose items and streams the key may read. A trailing `*` matches any rest of a name.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
-    pub read: Vec<String>,
-    /// The tables whose items it may write and delete.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
-    pub write: Vec<String>,
-    /// The tables that it may create, change and delete. An application needs no such right for a DynamoTable.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
-    pub manage: Vec<String>,
-    /// The folders to which it may export the tables that it reads, each as `s3://BUCKET/FOLDER`. The archiver writes
-    /// there with its own S3 keys.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), inner(length(max = 512), regex(pattern = FOLDER)))]
-    pub export_to: Vec<String>,
-    /// The folders from which it may import the tables that it manages and writes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), inner(length(max = 512), regex(pattern = FOLDER)))]
-    pub import_from: Vec<String>,
-    /// The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of
-    /// 4 KiB. Default: no limit.
+    /// The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+    /// change.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000_000_000))]
-    pub read_units: Option<u32>,
-    /// The same for write units. A unit is a write of 1 KiB, to a table or to an index.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000_000_000))]
-    pub write_units: Option<u32>,
+    #[schemars(length(max = 63), regex(pattern = NAMESPACE))]
+    pub cluster_namespace: Option<String>,
+    /// What the key may do.
+    #[serde(flatten)]
+    pub rights: Rights,
     /// The Secret that the operator writes. Default: the name of this resource. It cannot change.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253), regex(pattern = SECRET))]
+    #[schemars(length(min = 1, max = 253), regex(pattern = OBJECT_NAME))]
     pub secret_name: Option<String>,
     /// The folder at which pods mount the Secret. SDKs read its ca.crt there, if the port has the nodes' certificate.
     #[serde(default = "default_mount_path")]
-    #[schemars(length(max = 255), regex(pattern = "^(/[A-Za-z0-9_.-]+)+$"))]
+    #[schemars(length(max = 255), regex(pattern = MOUNT_PATH))]
     pub mount_path: String,
     /// The time of the last request for a new key, such as 2026-01-31T12:00:00Z. Set another time to rotate the key.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^[0-8]"))]
     pub rotation_requested_at: Option<Time>,
     /// For how many seconds the previous key stays valid after the Secret has got a new one. Default: an hour. It
     /// stays longer while a pod runs that has started with it.
@@ -115,15 +90,6 @@ impl DynamoAccessKey {
     pub fn secret_name(&self) -> String {
         self.spec.secret_name.clone().unwrap_or_else(|| self.name_any())
     }
-
-    /// The conditions in its status. There are none before the operator has written one.
-    pub fn conditions(&self) -> &[Condition] {
-        self.status.as_ref().map_or(&[], |status| &status.conditions)
-    }
-}
-
-fn default_mount_path() -> String {
-    "/etc/dynamo".to_owned()
 }
 
 fn default_overlap_seconds() -> u32 {

@@ -1,9 +1,9 @@
-//! The validation rules of tables, access keys and triggers. The nodes check the rest of a table, and its status has
-//! their response.
+//! The validation rules of tables, access keys, roles and triggers. The nodes check the rest of a table, and its status
+//! has their response.
 
 use crate::rules::{Check, always, on_change};
 
-/// The rules of `DynamoTable`, `DynamoAccessKey` and `DynamoTrigger`.
+/// The rules of `DynamoTable`, `DynamoAccessKey`, `DynamoRole` and `DynamoTrigger`.
 pub const ALL: &[Check] = &[
     CLUSTER_IS_FIXED,
     TABLE_NAME,
@@ -18,13 +18,15 @@ pub const ALL: &[Check] = &[
     TAG_OF_OTHERS,
     SECRET_NAME_IS_FIXED,
     TRIGGER_NAME,
+    ROLE_NAME,
 ];
 
 /// The former cluster would keep the table or the key.
 pub const CLUSTER_IS_FIXED: Check = on_change(
     "cluster is fixed",
     ".cluster",
-    "self.cluster == oldSelf.cluster",
+    "self.cluster == oldSelf.cluster && (has(self.clusterNamespace) ? self.clusterNamespace : '') == \
+     (has(oldSelf.clusterNamespace) ? oldSelf.clusterNamespace : '')",
     "the cluster cannot change: create another resource",
 );
 
@@ -134,4 +136,12 @@ pub const TRIGGER_NAME: Check = always(
     "",
     "size(self.metadata.name) <= 55",
     "a trigger's name has at most 55 characters: choose a shorter metadata.name",
+);
+
+/// As in IAM.
+pub const ROLE_NAME: Check = always(
+    "role name",
+    "",
+    "size(self.metadata.name) <= 64",
+    "a role's name has at most 64 characters: choose a shorter metadata.name",
 );

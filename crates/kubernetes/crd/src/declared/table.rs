@@ -7,7 +7,7 @@ use kube::{CustomResource, KubeSchema, ResourceExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::rules;
+use super::{NAMESPACE, POLICY_BYTES_MAX, rules};
 use crate::ReclaimPolicy;
 
 const NAME: &str = "^[A-Za-z0-9_.-]+$";
@@ -45,9 +45,14 @@ const NAME: &str = "^[A-Za-z0-9_.-]+$";
     validation = rules::KEYS_ARE_DEFINED
 )]
 pub struct DynamoTableSpec {
-    /// The name of a DynamoCluster in this namespace. It cannot change.
+    /// The name of a DynamoCluster. It cannot change.
     #[schemars(length(max = 28), regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub cluster: String,
+    /// The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+    /// change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), regex(pattern = NAMESPACE))]
+    pub cluster_namespace: Option<String>,
     /// The table's name: 3 to 255 letters, digits, `_`, `.` and `-`. Default: the name of this resource. It cannot
     /// change.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -96,6 +101,10 @@ pub struct DynamoTableSpec {
     #[schemars(length(max = 49))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["key".into()]))]
     pub tags: Vec<Tag>,
+    /// The table's policy, as IAM's JSON. It needs release 0.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = POLICY_BYTES_MAX))]
+    pub resource_policy: Option<String>,
     /// Whether the cluster refuses to delete the table, also for the operator.
     #[serde(default)]
     pub deletion_protection_enabled: bool,
@@ -328,11 +337,6 @@ impl DynamoTable {
     /// The name of its table.
     pub fn table_name(&self) -> String {
         self.spec.table_name.clone().unwrap_or_else(|| self.name_any())
-    }
-
-    /// The conditions in its status. There are none before the operator has written one.
-    pub fn conditions(&self) -> &[Condition] {
-        self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 }
 

@@ -10,7 +10,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::rules;
+use super::{NAMESPACE, rules};
 
 /// Which changes go to which handler.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -36,9 +36,14 @@ use super::rules;
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::CLUSTER_IS_FIXED)]
 pub struct DynamoTriggerSpec {
-    /// The name of a DynamoCluster in this namespace. It cannot change.
+    /// The name of a DynamoCluster. It cannot change.
     #[schemars(length(max = 28), regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub cluster: String,
+    /// The cluster's namespace. Default: this one. A cluster elsewhere needs a grant for this namespace. It cannot
+    /// change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), regex(pattern = NAMESPACE))]
+    pub cluster_namespace: Option<String>,
     /// The table's name in the DynamoDB API. The table needs a stream.
     #[schemars(length(min = 3, max = 246), regex(pattern = "^[A-Za-z0-9_.-]+$"))]
     pub table: String,
@@ -169,11 +174,4 @@ pub struct DynamoTriggerStatus {
     /// How many records were discarded, and wait for a redrive. The count stops at some thousands.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<u64>,
-}
-
-impl DynamoTrigger {
-    /// The conditions in its status. There are none before the operator has written one.
-    pub fn conditions(&self) -> &[Condition] {
-        self.status.as_ref().map_or(&[], |status| &status.conditions)
-    }
 }

@@ -340,6 +340,9 @@ fn images() -> Vec<Case> {
             .breaks(LINK_IS_SECURED),
         new("a region", json!({ "region": { "name": "eu", "links": [link("us", "secretName", json!("s"))] } }))
             .keeps(&[REGIONS_DIFFER, LINK_IS_SECURED]),
+        new("a prefix within another", grants(["team-", "team-b-"])).breaks(PREFIXES_DIFFER),
+        new("one prefix twice", grants(["team-", "team-"])).breaks(PREFIXES_DIFFER),
+        new("two prefixes", grants(["team-a-", "team-b-"])).keeps(&[PREFIXES_DIFFER]),
         new("the engine", json!({ "config": { "storage.engine": "memory" } })).breaks(CONFIG_OF_OTHERS),
         change(
             "the durability in other words, where there was no key",
@@ -348,6 +351,10 @@ fn images() -> Vec<Case> {
         )
         .breaks(CONFIG_OF_OTHERS),
     ]
+}
+
+fn grants([one, other]: [&str; 2]) -> Value {
+    json!({ "dynamodb": { "grants": [{ "namespace": "a", "prefix": one }, { "namespace": "b", "prefix": other }] } })
 }
 
 fn tls() -> Vec<Case> {

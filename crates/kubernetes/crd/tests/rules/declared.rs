@@ -1,4 +1,4 @@
-//! Tests the rules of `DynamoTable`, `DynamoAccessKey` and `DynamoTrigger` against a real API server.
+//! Tests the rules of `DynamoTable`, `DynamoAccessKey`, `DynamoRole` and `DynamoTrigger` against a real API server.
 
 use dynamo_crd::declared::rules;
 use kube::{
@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use crate::server::{self, message_of, person, until};
 
 const TABLE: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/table.yaml");
-const KEY: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/key.yaml");
+const ROLE: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/role.yaml");
+const KEY: &str = "{apiVersion: dynamo-k8s.io/v1alpha1, kind: DynamoAccessKey, metadata: {name: twitter}, \
+    spec: {cluster: shop}}";
 const TRIGGER: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/trigger.yaml");
 
 /// An edit of the spec, and a part of the response. An empty one: it is accepted.
@@ -54,6 +56,17 @@ fn of_key() -> Vec<Edit> {
     ]
 }
 
+fn of_role() -> Vec<Edit> {
+    vec![
+        (json!({"clusterNamespace": "other"}), rules::CLUSTER_IS_FIXED.message),
+        (json!({"sessionTags": ["tenant"], "trustedRoles": ["web"], "policy": "{}"}), ""),
+        // In a role's file, these would trust other namespaces.
+        (json!({"serviceAccounts": ["web, *"]}), "spec.serviceAccounts[0]"),
+        (json!({"trustedKeys": ["other/web"]}), "spec.trustedKeys[0]"),
+        (json!({"policy": " ".repeat(20_481)}), "spec.policy"),
+    ]
+}
+
 fn of_trigger() -> Vec<Edit> {
     vec![
         (json!({"cluster": "other"}), rules::CLUSTER_IS_FIXED.message),
@@ -75,7 +88,7 @@ fn of_trigger() -> Vec<Edit> {
 async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
     let (plane, _) = server::start().await;
     let mut responses = String::new();
-    for (text, edits) in [(TABLE, of_table()), (KEY, of_key()), (TRIGGER, of_trigger())] {
+    for (text, edits) in [(TABLE, of_table()), (KEY, of_key()), (ROLE, of_role()), (TRIGGER, of_trigger())] {
         let mut object: Value = serde_yaml::from_str(text).unwrap();
         let kind = GroupVersionKind::gvk(dynamo_crd::GROUP, dynamo_crd::VERSION, object["kind"].as_str().unwrap());
         let api = Api::<DynamicObject>::default_namespaced_with(plane.admin(), &ApiResource::from_gvk(&kind));
@@ -87,7 +100,7 @@ async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
             assert!(outcome.contains(says) && outcome.is_empty() == says.is_empty(), "{spec}: {outcome}");
             responses += &outcome;
         }
-        for name in ["ab".to_owned(), "a".repeat(56)] {
+        for name in ["ab".to_owned(), "a".repeat(65)] {
             object["metadata"]["name"] = json!(name);
             responses.extend(api.patch(&name, &person(), &Patch::Apply(&object)).await.err().as_ref().map(message_of));
         }

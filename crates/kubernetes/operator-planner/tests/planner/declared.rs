@@ -16,12 +16,13 @@ fn definitions() -> impl Strategy<Value = Definition> {
         Index { name, is_global: true, projection, ..Index::default() }
     };
     let settings = (option::of("[ab]"), option::of("[ab]"), option::of(1..3_u64), any::<bool>(), option::of(1..3_u64));
-    (btree_map("[abc]", "ALL|KEYS_ONLY", 0..3), btree_map("[abc]", "[xy]", 0..3), settings).prop_map(
-        move |(indexes, tags, rest)| {
+    (btree_map("[abc]", "ALL|KEYS_ONLY", 0..3), btree_map("[abc]", "[xy]", 0..3), option::of("[12]"), settings)
+        .prop_map(move |(indexes, tags, policy, rest)| {
             let (ttl, stream, recovery_days, deletion_protection_enabled, units) = rest;
             Definition {
                 indexes: indexes.into_iter().map(index).collect(),
                 tags,
+                policy,
                 ttl,
                 stream,
                 recovery_days,
@@ -29,8 +30,7 @@ fn definitions() -> impl Strategy<Value = Definition> {
                 throughput: Throughput::OnDemand { read: None, write: units },
                 ..Definition::default()
             }
-        },
-    )
+        })
 }
 
 fn declared(wanted: Definition) -> Declared {
@@ -75,6 +75,7 @@ fn make(change: Change, wanted: &Definition, has: &mut Definition) {
             has.indexes.sort_by(|one, other| one.name.cmp(&other.name));
         }
         Change::SetRecovery(days) => has.recovery_days = days,
+        Change::SetPolicy(policy) => has.policy = policy,
         Change::Create | Change::Adopt | Change::Delete | Change::AddReplica(_) | Change::RemoveReplica(_) => {
             panic!("{change}")
         }
@@ -86,7 +87,7 @@ proptest! {
     fn any_table_becomes_any_other_in_calls_that_the_api_accepts(wanted in definitions(), has in definitions()) {
         let declared = declared(wanted.clone());
         let mut table = found(has, Some("one"));
-        for _ in 0..14 {
+        for _ in 0..15 {
             let Next::Make(change) = next(&declared, Some(&table)) else { break };
             make(change, &wanted, &mut table.definition);
         }
@@ -102,7 +103,8 @@ proptest! {
         declared.adopts = true;
         let keeps_all = has.indexes.iter().all(|index| wanted.indexes.contains(index))
             && has.tags.keys().all(|key| wanted.tags.contains_key(key))
-            && [(&has.ttl, &wanted.ttl), (&has.stream, &wanted.stream)].iter().all(|(a, b)| a.is_none() || a == b)
+            && [(&has.ttl, &wanted.ttl), (&has.stream, &wanted.stream), (&has.policy, &wanted.policy)]
+                .iter().all(|(a, b)| a.is_none() || a == b)
             && has.recovery_days <= wanted.recovery_days
             && has.deletion_protection_enabled <= wanted.deletion_protection_enabled;
         match next(&declared, Some(&table)) {

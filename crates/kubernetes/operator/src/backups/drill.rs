@@ -231,6 +231,7 @@ fn spec(
             service: None,
             generated_keys: Vec::new(),
             allow_from: Some(Vec::new()),
+            grants: Vec::new(),
             ..api
         }),
         network_policies: original.network_policies,

@@ -1,15 +1,17 @@
 //! The keys of one DynamoAccessKey, as an entry of the Secret that the nodes mount.
 //!
 //! The entry is a key file. Its first line is a comment with the operator's record, so one write changes both what
-//! the nodes accept and what the operator knows. Some settings stand behind `#!`, which is a comment to
-//! nodes that do not know them. So a key can also be revoked in a cluster that is too old to be managed.
+//! the nodes accept and what the operator knows.
 
-use dynamo_crd::DynamoAccessKey;
+use dynamo_operator_planner::access_keys::KeysView;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 
-use crate::{authority::random_hex, dependent::reported_error, status::ReportedError};
+use crate::{
+    authority::{random_hex, wall_s},
+    dependent::reported_error,
+    status::ReportedError,
+};
 
 /// A key's id is this prefix and so many hex digits.
 const ID_PREFIX: &str = "DK";
@@ -37,7 +39,7 @@ impl KeyPair {
     }
 }
 
-/// The valid keys of a resource.
+/// The valid keys of a resource, or the cluster's sealing keys.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct KeyRecord {
@@ -51,6 +53,9 @@ pub(super) struct KeyRecord {
     pub published_s: u64,
     /// The request for a rotation that the newest key has answered.
     pub requested_at: Option<Time>,
+    /// The longest session that a sealing key of this record may have sealed, in seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_session_s: Option<u64>,
 }
 
 impl KeyRecord {
@@ -59,25 +64,43 @@ impl KeyRecord {
         serde_json::from_str(entry.lines().next()?.strip_prefix("# ")?).ok()
     }
 
-    /// The entry for this record, with the rights of the resource's spec.
-    pub fn entry(&self, key: &DynamoAccessKey) -> String {
-        let mut text = format!("# {}\n", serde_json::json!(self));
-        let spec = &key.spec;
-        let [read, write, manage] = [&spec.read, &spec.write, &spec.manage].map(|tables| tables.join(", "));
+    /// The first line of an entry.
+    pub fn line(&self) -> String {
+        format!("# {}\n", serde_json::json!(self))
+    }
+
+    /// The entry of an access key with these lines of settings.
+    pub fn entry(&self, settings: &str) -> String {
+        let mut text = self.line();
         for KeyPair { id, secret } in [&self.previous, &self.current, &self.next].into_iter().flatten() {
-            text += &format!("[{id}]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n");
-            text += &format!("read = {read}\nwrite = {write}\nmanage = {manage}\n#! name = {}\n", key.name_any());
-            for (name, folders) in [("export_to", &spec.export_to), ("import_from", &spec.import_from)] {
-                if !folders.is_empty() {
-                    text += &format!("#! {name} = {}\n", folders.join(", "));
-                }
-            }
-            for (name, units) in [("read_units", spec.read_units), ("write_units", spec.write_units)] {
-                if let Some(units) = units {
-                    text += &format!("#! {name} = {units}\n");
-                }
-            }
+            text += &format!("[{id}]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n{settings}");
         }
         text
+    }
+
+    /// What the planner needs, before anyone has searched for pods.
+    pub fn view(&self, is_loaded: impl Fn(&KeyPair) -> bool, overlap_s: u64, requested_at: &Option<Time>) -> KeysView {
+        KeysView {
+            has_current: self.current.is_some(),
+            next_is_loaded: self.next.as_ref().map(is_loaded),
+            overlap_left_s: self.previous.as_ref().map(|_| (self.published_s + overlap_s).saturating_sub(wall_s())),
+            old_pods: None,
+            is_rotation_asked: requested_at.is_some() && *requested_at != self.requested_at,
+        }
+    }
+
+    /// Makes the next key.
+    pub fn generate(&mut self, requested_at: &Option<Time>) -> Result<(), ReportedError> {
+        assert!(self.previous.is_none(), "at most two keys of a record are valid");
+        self.next = Some(KeyPair::generate()?);
+        self.requested_at.clone_from(requested_at);
+        Ok(())
+    }
+
+    /// Makes the next key the current one.
+    pub fn publish(&mut self) {
+        assert!(self.next.is_some(), "the planner publishes only a next key");
+        self.previous = std::mem::replace(&mut self.current, self.next.take());
+        self.published_s = wall_s();
     }
 }

@@ -1,18 +1,27 @@
-//! Tables, access keys and triggers that are declared as resources. The operator asks the nodes as any administrator
-//! could, and the planner decides each step.
+//! Tables, access keys, roles and triggers that are declared as resources. The operator asks the nodes as any
+//! administrator could, and the planner decides each step.
 //!
-//! Each cluster has a loop for each of these kinds. So a cluster that does not answer holds up no other, and slow
-//! tables hold up no revocation. The clusters' own loop depends on none of them, and goes on while these kinds or
-//! their rights are not installed.
+//! Each cluster has a loop for its tables, one for its triggers, and one for its keys and roles. So a cluster that does
+//! not answer holds up no other, and slow tables hold up no revocation. The clusters' own loop depends on none of them,
+//! and goes on while these kinds or their rights are not installed.
 //!
+//! - `grants`: what a resource may reach from its namespace.
 //! - `table`: one reconciliation of a DynamoTable. `table_api` translates to and from the DynamoDB API.
-//! - `keys`: one reconciliation of all DynamoAccessKeys of a cluster. `key_file` has the format that nodes load, and
-//!   `key_secret` the Secret that applications get.
+//! - `callers`: one reconciliation of all keys and roles of a cluster. `entries` has the files that nodes load, and
+//!   `published` the objects that applications get.
+//! - `keys`: one DynamoAccessKey, with its `key_file` and its `key_secret`.
+//! - `roles`: one DynamoRole. `sessions` has what all roles share.
 //! - `trigger`: one reconciliation of a DynamoTrigger.
 
+mod callers;
+mod entries;
+mod grants;
 mod key_file;
 mod key_secret;
 mod keys;
+mod published;
+mod roles;
+mod sessions;
 mod table;
 mod table_api;
 mod trigger;
@@ -25,7 +34,7 @@ use std::{
 
 use dynamo_crd::{
     DynamoCluster, DynamoTable,
-    declared::{REPLICATED, needs_a_person},
+    declared::{Declared, REPLICATED, needs_a_person},
     status::{ConditionExt, ConditionKind},
 };
 use dynamo_operator_planner::{HIBERNATED, HIBERNATING};
@@ -34,8 +43,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
+pub(crate) use self::callers::has_policies;
+use self::grants::Reach;
 use crate::{
-    caches::Kind,
+    caches::{Cache, Kind},
     context::{ClusterId, Context, id_of},
     dependent::{Conditions, find, is_mine, reported_error},
     events::Notice,
@@ -61,26 +72,33 @@ const EDITED_PER_ROUND: usize = 32;
 const EDITED: u64 = 0;
 const INPUTS_CHANGED: u64 = 1;
 
-/// Reconciles all tables, keys and triggers until it is dropped.
+/// Reconciles all tables, keys, roles and triggers until it is dropped.
 pub async fn run(context: &Context) {
     let caches = &context.caches;
-    let named = |namespace: Option<String>, cluster: &String| (namespace.unwrap_or_default(), cluster.clone());
-    let with_tables =
-        || caches.tables.everywhere().iter().map(|table| named(table.namespace(), &table.spec.cluster)).collect();
-    let with_keys = || {
-        let declared = caches.keys.everywhere().into_iter().map(|key| named(key.namespace(), &key.spec.cluster));
+    let with_callers = || {
         // A cluster may still have the keys of resources that are gone, and these have to be revoked.
         let existing = caches.clusters.everywhere().into_iter().map(|cluster| id_of(&cluster));
-        declared.chain(existing.filter(|id| keys::are_given_out(context, id))).collect()
-    };
-    let with_triggers = || {
-        caches.triggers.everywhere().iter().map(|trigger| named(trigger.namespace(), &trigger.spec.cluster)).collect()
+        let given_out = existing.filter(|id| callers::are_given_out(context, id));
+        given_out.chain(named(&caches.keys)).chain(named(&caches.roles)).collect()
     };
     tokio::join!(
-        for_each_cluster(context, with_triggers, |id| reconcile_triggers(context, id).boxed()),
-        for_each_cluster(context, with_tables, |id| reconcile_tables(context, id).boxed()),
-        for_each_cluster(context, with_keys, |id| reconcile_keys(context, id).boxed()),
+        for_each_cluster(context, || named(&caches.triggers), |id| reconcile_triggers(context, id).boxed()),
+        for_each_cluster(context, || named(&caches.tables), |id| reconcile_tables(context, id).boxed()),
+        for_each_cluster(context, with_callers, |id| reconcile_callers(context, id).boxed()),
     );
+}
+
+/// The clusters that resources of a kind name.
+fn named<K: Declared + Kind>(cache: &Cache<K>) -> BTreeSet<ClusterId> {
+    cache.everywhere().iter().map(|resource| resource.cluster_id()).collect()
+}
+
+/// The resources that name a cluster, in all namespaces, the oldest first. They may have no grant.
+fn of_cluster<K: Declared + Kind>(cache: &Cache<K>, id: &ClusterId) -> Vec<Arc<K>> {
+    let mut all = cache.everywhere();
+    all.retain(|resource| resource.cluster_id() == *id);
+    all.sort_by_cached_key(|resource| (resource.creation_timestamp(), resource.qualified_name()));
+    all
 }
 
 /// Keeps one loop running for each of the clusters. A loop ends when its cluster has nothing to reconcile.
@@ -107,9 +125,9 @@ async fn for_each_cluster<Loop: Future<Output = ClusterId>>(
     }
 }
 
-async fn reconcile_keys(context: &Context, id: ClusterId) -> ClusterId {
+async fn reconcile_callers(context: &Context, id: ClusterId) -> ClusterId {
     let mut due = Due::default();
-    while keys::reconcile_if_due(context, &id, &mut due).await {
+    while callers::reconcile_if_due(context, &id, &mut due).await {
         sleep(context.clock.pause(POLL_INTERVAL)).await;
     }
     id
@@ -120,8 +138,8 @@ async fn reconcile_triggers(context: &Context, id: ClusterId) -> ClusterId {
     // When each trigger is due again, by its uid and generation. So an edited trigger is due at once.
     let mut due = BTreeMap::new();
     loop {
-        let mut triggers = context.caches.triggers.within(namespace);
-        triggers.retain(|trigger| trigger.spec.cluster == *name && trigger.metadata.deletion_timestamp.is_none());
+        let mut triggers = of_cluster(&context.caches.triggers, &id);
+        triggers.retain(|trigger| trigger.metadata.deletion_timestamp.is_none());
         if triggers.is_empty() || !is_mine(context, namespace, name) {
             return id;
         }
@@ -139,8 +157,7 @@ async fn reconcile_tables(context: &Context, id: ClusterId) -> ClusterId {
     let (namespace, name) = &id;
     let mut due = BTreeMap::new();
     loop {
-        let mut tables = context.caches.tables.within(namespace);
-        tables.retain(|table| table.spec.cluster == *name);
+        let tables = of_cluster(&context.caches.tables, &id);
         if tables.is_empty() || !is_mine(context, namespace, name) {
             return id;
         }
@@ -171,18 +188,20 @@ struct Claimants {
 async fn reconcile_due_tables(
     context: &Context,
     (namespace, cluster_name): &ClusterId,
-    mut tables: Vec<Arc<DynamoTable>>,
+    tables: Vec<Arc<DynamoTable>>,
     due: &mut BTreeMap<Option<String>, Due>,
 ) {
-    tables.sort_by_key(|table| (table.creation_timestamp(), table.name_any()));
+    let is_stranger =
+        |table: &DynamoTable| table.is_guest() && Reach::of_table(context, table, &table.table_name()).is_err();
     let mut claimants: BTreeMap<String, Claimants> = BTreeMap::new();
     for table in &tables {
         let Claimants { all, leaving } = claimants.entry(table.table_name()).or_default();
-        all.push(table.name_any());
-        if table.metadata.deletion_timestamp.is_some() {
-            leaving.push(table.name_any());
+        // A stranger could otherwise keep a table from its owner.
+        if !is_stranger(table) {
+            all.push(table.qualified_name());
+            leaving.extend(table.metadata.deletion_timestamp.as_ref().map(|_| table.qualified_name()));
         }
-        context.gauges.show(&**table, gauge_of(&**table, cluster_name, table.conditions()));
+        context.gauges.show(&**table, gauge_of(&**table, table.conditions()));
     }
 
     let cluster = context.caches.clusters.get(namespace, cluster_name);
@@ -214,9 +233,13 @@ async fn reconcile_due_tables(
     let mut chosen: Vec<_> = tables.iter().map(|table| (urgency(table), table)).collect();
     chosen.retain(|(urgency, _)| *urgency <= now_s);
     chosen.sort_by_key(|(urgency, _)| *urgency);
+    // These call no node, so they take no turn from the others.
+    let (strangers, chosen): (Vec<_>, Vec<_>) = chosen.into_iter().partition(|(_, table)| is_stranger(table));
     let edited = chosen.iter().filter(|(urgency, _)| *urgency == EDITED).count().min(EDITED_PER_ROUND);
 
-    for (_, table) in chosen.into_iter().take(edited + TABLES_PER_ROUND) {
+    for (_, table) in
+        chosen.into_iter().take(edited + TABLES_PER_ROUND).chain(strangers.into_iter().take(EDITED_PER_ROUND))
+    {
         let inputs = inputs(table);
         let since_s = due.get(&table.uid()).filter(|due| due.inputs == inputs).map_or(now_s, |due| due.since_s);
         let pause_s = table::reconcile(context, table, &claimants[&table.table_name()], now_s - since_s).await;
@@ -276,10 +299,10 @@ fn warnings(before: &Conditions<'_>, now: &[Condition]) -> Vec<Notice> {
 }
 
 /// The gauge that says whether a resource needs a person.
-fn gauge_of<K: Kind>(resource: &K, cluster: &str, conditions: &[Condition]) -> Samples {
+fn gauge_of<K: Declared + Kind>(resource: &K, conditions: &[Condition]) -> Samples {
     let labels = [
         ("namespace", resource.namespace().unwrap_or_default()),
-        ("cluster", cluster.to_owned()),
+        ("cluster", resource.cluster_id().1),
         ("kind", K::kind(&()).into_owned()),
         ("name", resource.name_any()),
     ];

@@ -3,28 +3,34 @@
 use dynamo_crd::{
     DynamoCluster, DynamoTable, ReclaimPolicy, TableLimits,
     declared::{
-        ANNOTATION_RECREATE, ANNOTATION_RESUME_TTL, DynamoTableStatus, FINALIZER, IndexStatus, READY, REPLICATED,
+        ANNOTATION_RECREATE, ANNOTATION_RESUME_TTL, Declared as _, DynamoTableStatus, FINALIZER, Grant, IndexStatus,
+        READY, REPLICATED,
     },
 };
 use dynamo_dynamodb_client::{
+    DynamoDb,
     definition::Throughput,
     types::{IndexDescription, TableDescription},
 };
 use dynamo_operator_planner::tables::{self, Change, Declared, Finalizer, Hold, Next};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{
-    ResourceExt,
+    Api, ResourceExt,
     api::{ListParams, Patch, PatchParams},
 };
 use serde_json::{Value, json};
 
-use super::{Claimants, SOON_S, condition_of, pause_s, serving, table_api, unready, warnings};
+use super::{
+    Claimants, SOON_S, condition_of,
+    grants::{Reach, beyond, grants_of},
+    pause_s, serving, table_api, unready, warnings,
+};
 use crate::{
     backups::restore::Record,
     context::{Context, id_of},
-    dependent::{self, Conditions, api, cluster_of, reported_error, unless_stale, with_timeout},
+    dependent::{self, Conditions, api, reported_error, unless_stale, with_timeout},
     events::Notice,
-    replicated,
+    old_release, replicated,
     ring::Nodes,
     status::ReportedError,
 };
@@ -64,10 +70,12 @@ pub(super) async fn reconcile(context: &Context, table: &DynamoTable, claimants:
 /// `None` unless the table has other regions, or is split from them.
 async fn replicated(context: &Context, table: &DynamoTable, conditions: &Conditions<'_>) -> Option<Condition> {
     let unknown = dependent::find(conditions.before, REPLICATED).map(|_| replicated::unknown(conditions));
-    let Some(cluster) = cluster_of(context, table, &table.spec.cluster).ok().filter(|cluster| serving(cluster).is_ok())
-    else {
+    let Some(cluster) = Reach::of_table(context, table, &table.table_name()).ok().map(|reach| reach.cluster) else {
         return unknown;
     };
+    if serving(&cluster).is_err() {
+        return unknown;
+    }
     if cluster.spec.region.is_none() && unknown.is_none() {
         return None;
     }
@@ -88,22 +96,32 @@ async fn advance(
     unchanged_s: u64,
     status: &mut DynamoTableStatus,
 ) -> Result<TableProgress, ReportedError> {
-    let cluster = cluster_of(context, table, &table.spec.cluster);
+    // Without its grant a resource is as without its cluster: it can go, and its table stays.
+    let reach = Reach::of_table(context, table, &table.table_name());
     let has_finalizer = table.finalizers().iter().any(|name| name == FINALIZER);
     let is_deleted = table.metadata.deletion_timestamp.is_some();
     let deletes = table.spec.deletion_policy == ReclaimPolicy::Delete;
-    match tables::finalizer(has_finalizer, deletes, is_deleted, cluster.is_err()) {
+    match tables::finalizer(has_finalizer, deletes, is_deleted, reach.is_err()) {
         Finalizer::Add => return set_finalizer(context, table, true).await,
         Finalizer::Remove => return set_finalizer(context, table, false).await,
         Finalizer::Ignore => return Ok(TableProgress::Outdated),
         Finalizer::Keep => {}
     }
-    let cluster = cluster?;
+    let Reach { cluster, grant } = reach?;
+    if grant.is_some() && table.spec.replicas.is_some() && !is_deleted {
+        return Err(beyond(
+            "another region is beyond a grant, so nothing was changed: remove spec.replicas".to_owned(),
+        ));
+    }
     serving(&cluster)?;
+    let has_policies = old_release::check_has_policies(&cluster);
+    if (grant.is_some() || table.spec.resource_policy.is_some()) && !is_deleted {
+        has_policies.clone()?;
+    }
     let nodes = context.rings.last_seen(id_of(&cluster));
     let mut release = ttl_release(context, table, &cluster);
     let mut declared = Declared {
-        name: table.name_any(),
+        name: table.qualified_name(),
         claimants: claimants.all.clone(),
         leaving: claimants.leaving.clone(),
         unchanged_s,
@@ -120,7 +138,7 @@ async fn advance(
         declared.unheard.extend(regions.iter().filter(|region| !peers.contains(region)).cloned());
     }
     for _ in 0..CHANGES_MAX {
-        let description = table_api::describe(&nodes, &table.table_name()).await?;
+        let description = table_api::describe(&nodes, &table.table_name(), has_policies.is_ok()).await?;
         let found = description.as_ref().map(table_api::found);
         let description = description.unwrap_or_default();
         if found.as_ref().is_some_and(|found| found.owner.as_ref() == Some(&declared.name)) {
@@ -138,8 +156,11 @@ async fn advance(
             }
             Next::Make(change) => {
                 may_change(&cluster, &change)?;
-                if !is_current(context, table).await? || (is_deleted && !is_alone(context, table).await?) {
+                if !is_current(context, table).await? || (is_deleted && !is_alone(context, table, &cluster).await?) {
                     return Ok(TableProgress::Outdated);
+                }
+                if let Some(grant) = grant.as_ref().filter(|_| change == Change::Create) {
+                    check_room(&nodes, grant).await?;
                 }
                 // A table that the restore did not bring has nothing to rescue.
                 if let Some(value) = release.take_if(|_| change == Change::Create) {
@@ -191,11 +212,29 @@ async fn is_current(context: &Context, table: &DynamoTable) -> Result<bool, Repo
 }
 
 /// Whether no other resource declares the table. The cache may lack one that was just created.
-async fn is_alone(context: &Context, table: &DynamoTable) -> Result<bool, ReportedError> {
-    let all = async { Ok(api::<DynamoTable>(context, table).list(&ListParams::default()).await?) };
-    let is_same =
-        |other: &&DynamoTable| other.spec.cluster == table.spec.cluster && other.table_name() == table.table_name();
-    Ok(with_timeout(all).await?.iter().filter(is_same).all(|other| other.uid() == table.uid()))
+async fn is_alone(context: &Context, table: &DynamoTable, cluster: &DynamoCluster) -> Result<bool, ReportedError> {
+    let name = table.table_name();
+    let granted = grants_of(cluster).filter(|grant| name.starts_with(&grant.prefix)).map(|grant| &grant.namespace);
+    let is_rival = |other: &DynamoTable| {
+        other.cluster_id() == id_of(cluster) && other.table_name() == name && other.uid() != table.uid()
+    };
+    for namespace in granted.chain(&cluster.metadata.namespace) {
+        let tables = Api::<DynamoTable>::namespaced(context.client.clone(), namespace);
+        let all = async { Ok(tables.list(&ListParams::default()).await?) };
+        if context.caches.tables.watches(namespace) && with_timeout(all).await?.iter().any(is_rival) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Checks that the grant has room for another table. The nodes check that only for the team's own calls.
+async fn check_room(nodes: &Nodes<'_>, grant: &Grant) -> Result<(), ReportedError> {
+    let Grant { prefix, tables: Some(most), .. } = grant else { return Ok(()) };
+    if nodes.table_names().await?.iter().filter(|name| name.starts_with(prefix)).count() < *most as usize {
+        return Ok(());
+    }
+    Err(beyond(format!("this namespace has all its {most} tables: delete one, or ask the cluster's owner for more")))
 }
 
 fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), ReportedError> {

@@ -4,14 +4,17 @@
 
 use std::borrow::Borrow;
 
-use dynamo_crd::{DynamoTable, declared::TAG_RESOURCE};
+use dynamo_crd::{
+    DynamoTable,
+    declared::{Declared, TAG_RESOURCE},
+};
 use dynamo_dynamodb_client::{
     DynamoDb, Error,
     definition::Definition,
     json::list,
     types::{
-        Call, DeleteTable, ReplicaDescription, Request, TableDescription, Tag, TagResource, UntagResource,
-        UpdateContinuousBackups, UpdateTable, UpdateTimeToLive,
+        Call, DeleteResourcePolicy, DeleteTable, PutResourcePolicy, ReplicaDescription, Request, TableDescription, Tag,
+        TagResource, UntagResource, UpdateContinuousBackups, UpdateTable, UpdateTimeToLive,
     },
 };
 use dynamo_dynamodb_server::{
@@ -19,7 +22,6 @@ use dynamo_dynamodb_server::{
     table_status::{ACTIVE, CREATING, CREATION_FAILED, DELETING},
 };
 use dynamo_operator_planner::tables::{Change, Found};
-use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use crate::{
@@ -30,13 +32,14 @@ use crate::{
 
 /// The members of a spec that `CreateTable` takes as they are. A stream that begins with its table has the first
 /// write. The planner adds the other settings afterwards, each by a [`Change`].
-const CREATED_WITH: [&str; 6] = [
+const CREATED_WITH: [&str; 7] = [
     "KeySchema",
     "LocalSecondaryIndexes",
     "GlobalSecondaryIndexes",
     "StreamSpecification",
     "OnDemandThroughput",
     "DeletionProtectionEnabled",
+    "ResourcePolicy",
 ];
 
 /// A failed call, both as the client classifies it and as a status reports it.
@@ -89,10 +92,17 @@ pub(super) fn wanted(table: &DynamoTable) -> Definition {
 }
 
 /// The table's description, with its TTL, recovery and tags. `None`: there is no such table.
-pub(super) async fn describe(nodes: &Nodes<'_>, name: &str) -> Result<Option<TableDescription>, TableCallError> {
+pub(super) async fn describe(
+    nodes: &Nodes<'_>,
+    name: &str,
+    with_policy: bool,
+) -> Result<Option<TableDescription>, TableCallError> {
     let read = async {
         let mut table = nodes.describe_table(name).await?;
         nodes.add_ttl_and_tags(&mut table).await?;
+        if with_policy {
+            nodes.add_policy(&mut table).await?;
+        }
         if table.table_status == ACTIVE {
             nodes.add_recovery(&mut table).await?;
         }
@@ -156,13 +166,15 @@ pub(super) fn call(change: &Change, table: &DynamoTable, description: &TableDesc
         }
         Change::RemoveReplica(region) => UpdateTable::delete_replica(name, region).to_call(),
         Change::AddReplica(region) => UpdateTable::create_replica(name, region).to_call(),
+        Change::SetPolicy(Some(policy)) => PutResourcePolicy { resource_arn, policy: policy.clone() }.to_call(),
+        Change::SetPolicy(None) => DeleteResourcePolicy { resource_arn }.to_call(),
         Change::SetRecovery(days) => UpdateContinuousBackups::set_days(name, *days).to_call(),
     }
 }
 
 /// The tag that says which resource manages the table.
 fn owner_tag(table: &DynamoTable) -> Tag {
-    Tag::new(TAG_RESOURCE, &table.name_any())
+    Tag::new(TAG_RESOURCE, &table.qualified_name())
 }
 
 /// The parameters of `CreateTable`.

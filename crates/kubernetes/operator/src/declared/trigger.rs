@@ -5,7 +5,7 @@ use dynamo_copy_and_trigger::trigger::State;
 use dynamo_crd::{
     DynamoAccessKey, DynamoCluster, DynamoTrigger,
     backup::JobSettings,
-    declared::{DELIVERING, DynamoTriggerStatus, READY},
+    declared::{DELIVERING, Declared, DynamoTriggerStatus, READY},
     names,
     status::{ConditionExt, readiness::STALLED},
 };
@@ -13,13 +13,12 @@ use dynamo_wire::TRIGGERS_SUFFIX;
 use kube::{Resource, ResourceExt, api::PostParams};
 use serde_json::{Value, json};
 
-use super::{condition_of, gauge_of, pause_s, serving, unready, warnings};
+use super::{condition_of, gauge_of, grants::Reach, pause_s, serving, unready, warnings};
 use crate::{
     authority::wall_s,
     context::{Context, id_of},
     dependent::{
-        self, Conditions, api, cluster_of, delete, find, is_owned_by, name_is_taken, reported_error, unless_stale,
-        with_timeout,
+        self, Conditions, api, delete, find, is_owned_by, name_is_taken, reported_error, unless_stale, with_timeout,
     },
     old_release,
     render::job::{CLIENT_DIR, Task},
@@ -52,7 +51,11 @@ pub(super) async fn reconcile(context: &Context, trigger: &DynamoTrigger) -> u64
 async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option<State>) -> Result<(), ReportedError> {
     let spec = &trigger.spec;
     let name = names::trigger(&trigger.name_any());
-    let cluster = cluster_of(context, trigger, &spec.cluster)?;
+    let reach = Reach::of_table(context, trigger, &spec.table);
+    if reach.is_err() && trigger.is_guest() {
+        deployment::remove(context, trigger, &name).await?;
+    }
+    let cluster = reach?.cluster;
     old_release::check_status(&cluster)?;
     if cluster.spec.maintenance.hibernate {
         deployment::remove(context, trigger, &name).await?;
@@ -100,7 +103,7 @@ async fn ensure_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> R
     let state_table = format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table);
     let rights = json!({
         "cluster": spec.cluster, "read": [spec.table, state_table], "write": [state_table], "manage": [state_table],
-        "mountPath": CLIENT_DIR,
+        "clusterNamespace": spec.cluster_namespace, "mountPath": CLIENT_DIR,
     });
     let mut wanted = DynamoAccessKey::new(name, serde_json::from_value(rights).expect("that is the spec of a key"));
     wanted.owner_references_mut().extend(trigger.controller_owner_ref(&()));
@@ -116,7 +119,7 @@ async fn ensure_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> R
     if !is_owned_by(&*found, trigger) && !is_orphan {
         return Err(name_is_taken::<DynamoAccessKey>(name));
     }
-    if is_orphan || found.spec.read != wanted.spec.read {
+    if is_orphan || found.spec.rights.read != wanted.spec.rights.read {
         delete(context, &*found).await?;
         return Err(reported_error("Loading", loading));
     }
@@ -202,7 +205,7 @@ async fn report(
     let stalled = missed.map(|why| conditions.make(STALLED, Some(true), &why.reason, &why.message));
     status.conditions.extend(stalled.or_else(|| unready(&conditions, &status.conditions[0])));
 
-    let mut samples = gauge_of(trigger, &trigger.spec.cluster, &status.conditions[..1]);
+    let mut samples = gauge_of(trigger, &status.conditions[..1]);
     if let Some(stored) = stored {
         let waiting_s = if stored.position.is_some() { stored.waiting_ms(wall_s() * 1000) / 1000 } else { 0 };
         status.oldest_waiting = (waiting_s > SHOWN_S).then(|| time(stored.complete_ms / 1000));
@@ -235,8 +238,10 @@ mod tests {
         spec["cluster"] = json!("c");
         spec["table"] = json!("Orders");
         spec["url"] = json!("http://mail/");
-        let trigger = DynamoTrigger::new("mail", serde_json::from_value(spec).unwrap());
-        let cluster = samples::all().remove(0).1.cluster;
+        let mut trigger = DynamoTrigger::new("mail", serde_json::from_value(spec).unwrap());
+        trigger.metadata.namespace = Some("own".to_owned());
+        let mut cluster = samples::all().remove(0).1.cluster;
+        cluster.spec.pod_template.node_selector.insert("pool".to_owned(), "storage".to_owned());
         let settings = JobSettings::default();
         let task = Task::trigger(&trigger, &settings, &cluster, "dynamo:0.6.0");
         task.deployment().spec.unwrap().template.spec.unwrap()
@@ -252,6 +257,12 @@ mod tests {
             let arguments = pod(spec).containers.remove(0).args.unwrap();
             assert_eq!(arguments, ["mail", "--table=Orders", flag]);
         }
+    }
+
+    #[test]
+    fn only_a_trigger_of_the_clusters_namespace_runs_on_the_nodes_machines() {
+        assert!(pod(json!({})).node_selector.is_some());
+        assert!(pod(json!({"clusterNamespace": "elsewhere"})).node_selector.is_none());
     }
 
     #[test]

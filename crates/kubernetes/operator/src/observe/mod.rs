@@ -204,6 +204,9 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Obser
     let cluster_name = founding::cluster_name(cluster, founders_record);
     let release = founding::release(context, cluster, founders_record);
     old_release::check_wanted(&release.image(&cluster.spec))?;
+    if old_release::asks_for_0_5(cluster) && crate::declared::has_policies(context, &id) {
+        return Err(old_release::TooOld::WantedWithPolicies.into());
+    }
 
     let authority = context.authority.observe(cluster).await?;
     let wall_s = context.clock.now_s();

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use dynamo_crd::{
     ClientRole, DynamoCluster, DynamoTrigger, PodOverrides, RegionLink, TlsMode,
     backup::{JobSettings, Location, RestoreFrom},
+    declared::Declared,
     names,
 };
 use k8s_openapi::{
@@ -231,7 +232,12 @@ impl Task<'_> {
     }
 
     fn pod(&self) -> PodSpec {
-        let nodes = &self.cluster.spec.pod_template;
+        let mut nodes = self.cluster.spec.pod_template.clone();
+        // A grant gives no right to the nodes' machines, and the cluster's Secrets are in another namespace.
+        if self.trigger.is_some_and(Declared::is_guest) {
+            nodes.image_pull_secrets.clear();
+            nodes = PodOverrides { affinity: None, node_selector: BTreeMap::new(), tolerations: Vec::new(), ..nodes };
+        }
         let folders = self.folders();
         // A restore writes to a volume, too: its lock keeps a prune from removing the backup.
         let mount = |(path, volume): &(String, Volume)| VolumeMount {
@@ -264,7 +270,7 @@ impl Task<'_> {
             priority_class_name: self.settings.priority_class_name.clone(),
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
-            security_context: Some(overrides::pod_security(nodes)),
+            security_context: Some(overrides::pod_security(&nodes)),
             node_selector: non_empty(nodes.node_selector.clone()),
             affinity: Some(Affinity { node_affinity, ..Affinity::default() }),
             tolerations: non_empty(nodes.tolerations.clone()),

@@ -1,8 +1,8 @@
 //! The NetworkPolicy: who may reach which port, if the cluster's network enforces it.
 //!
 //! Only the cluster's own pods reach the port for nodes. The other ports admit the cluster's namespace, unless the spec
-//! lists the callers or asks for a Service that is reachable from outside. No policy applies to a pod's own kubelet.
-//! docs/operating/SECURITY.md says what each port reveals.
+//! lists the callers or asks for a Service that is reachable from outside. They also admit the granted namespaces. No
+//! policy applies to a pod's own kubelet. docs/operating/SECURITY.md says what each port reveals.
 
 use std::collections::BTreeMap;
 
@@ -53,6 +53,14 @@ pub(super) fn policy(inputs: &RenderInputs<'_>) -> NetworkPolicy {
                 restricted
                     .push(rule(&[DYNAMODB_PORT], Some([&[own_pods(&cluster, "trigger")], &allowed[..]].concat())));
             }
+        }
+        // Without a demand for credentials, the clients' port would give a team all buckets.
+        let ports: &[_] =
+            if spec.required_auth() == ClientAuth::None { &[DYNAMODB_PORT] } else { &[DYNAMODB_PORT, CLIENT_PORT] };
+        let granted = Vec::from_iter(api.grants.iter().map(|grant| namespace(&grant.namespace)));
+        // A rule with an empty list would admit all.
+        if !granted.is_empty() {
+            restricted.push(rule(ports, Some(granted)));
         }
     }
 
@@ -108,12 +116,13 @@ fn own_pods(cluster: &str, component: &str) -> NetworkPolicyPeer {
 }
 
 fn operator(inputs: &RenderInputs<'_>) -> NetworkPolicyPeer {
-    let with = |label: &str, value: &str| Some(matching([(label.to_owned(), value.to_owned())].into()));
-    NetworkPolicyPeer {
-        namespace_selector: with("kubernetes.io/metadata.name", &inputs.release.namespace),
-        pod_selector: with("app.kubernetes.io/name", "dynamo-operator"),
-        ip_block: None,
-    }
+    let pods = matching([("app.kubernetes.io/name".to_owned(), "dynamo-operator".to_owned())].into());
+    NetworkPolicyPeer { pod_selector: Some(pods), ..namespace(&inputs.release.namespace) }
+}
+
+fn namespace(name: &str) -> NetworkPolicyPeer {
+    let named = matching([("kubernetes.io/metadata.name".to_owned(), name.to_owned())].into());
+    NetworkPolicyPeer { namespace_selector: Some(named), ..NetworkPolicyPeer::default() }
 }
 
 fn matching(labels: BTreeMap<String, String>) -> LabelSelector {
@@ -145,7 +154,8 @@ mod tests {
             }
             let labels = &peer["podSelector"]["matchLabels"];
             let one_of = &peer["podSelector"]["matchExpressions"][0]["values"][0];
-            let names = [&labels[LABEL_COMPONENT], &labels["app.kubernetes.io/name"], one_of];
+            let namespace = &peer["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"];
+            let names = [&labels[LABEL_COMPONENT], &labels["app.kubernetes.io/name"], one_of, namespace];
             names.into_iter().find_map(Value::as_str).unwrap().to_owned()
         };
         let mut admitted = Vec::new();
@@ -184,6 +194,17 @@ mod tests {
         }
         assert_eq!(admitted(&listed, DYNAMODB_PORT), ["trigger", "web"]);
         assert_eq!(admitted(&json!({"clients": {"allowFrom": []}, "dynamodb": {}}), DYNAMODB_PORT), ["namespace"]);
+    }
+
+    #[test]
+    fn a_granted_namespace_reaches_only_the_ports_that_ask_for_credentials() {
+        let reaches = |mut spec: Value| {
+            spec["dynamodb"]["grants"] = json!([{"namespace": "team", "prefix": "team-"}]);
+            [DYNAMODB_PORT, CLIENT_PORT, HTTP_PORT].map(|port| admitted(&spec, port).contains(&"team".to_owned()))
+        };
+        assert_eq!(reaches(json!({})), [true, true, false]);
+        assert_eq!(reaches(json!({"dynamodb": {"allowFrom": []}, "clients": {"allowFrom": []}})), [true, true, false]);
+        assert_eq!(reaches(json!({"clients": {"anonymous": true}})), [true, false, false]);
     }
 
     #[test]

@@ -127,6 +127,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
         hibernate: _,
         certificates_requested_at: _,
         ca_requested_at: _,
+        sealing_key_requested_at: _,
         restart_anyway: _,
         accept_loss: _,
         replace: _,
@@ -141,6 +142,7 @@ fn parts(spec: &DynamoClusterSpec) -> BTreeMap<&'static str, Value> {
             generated_keys: _,
             service: _,
             allow_from: _,
+            grants: _,
             // These are parts of their own, so that a template without them keeps its name.
             allowed_origins: _,
             volumes_encrypted: _,

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use dynamo_dynamodb_server::regions::RegionStatus;
 use dynamo_operator_planner::PodId;
 use dynamo_wire::v1::{
-    AccessKeyRights, DescribeArchiverRequest, DynamoDbCallRequest, DynamoDbError, ListAccessKeysRequest,
+    DescribeArchiverRequest, DynamoDbCallRequest, DynamoDbError, ListAccessKeysRequest, ListAccessKeysResponse,
     ListTasksRequest, RegionMessage, SuspendRequest, dynamo_db_admin_client::DynamoDbAdminClient,
     dynamo_db_call_response, regions_client::RegionsClient, tasks_client::TasksClient,
 };
@@ -76,14 +76,14 @@ impl Nodes<'_> {
         self.order().first().copied().ok_or_else(|| CallError::Unanswered("the cluster has no pod".to_owned()))
     }
 
-    /// The access keys that each node has loaded.
-    pub async fn access_keys(&self) -> BTreeMap<PodId, Result<Vec<AccessKeyRights>, CallError>> {
+    /// The access keys and the other entries that each node has loaded.
+    pub async fn access_keys(&self) -> BTreeMap<PodId, Result<ListAccessKeysResponse, CallError>> {
         let request = async |target: &Target| {
             let mut client =
                 DynamoDbAdminClient::new(self.connection(target)).max_decoding_message_size(RESPONSE_BYTES);
             let response =
                 self.await_response(target, QUERY_TIMEOUT, client.list_access_keys(ListAccessKeysRequest {})).await;
-            (target.pod.clone(), response.map(|response| response.keys))
+            (target.pod.clone(), response)
         };
         join_all(self.targets.iter().map(request)).await.into_iter().collect()
     }

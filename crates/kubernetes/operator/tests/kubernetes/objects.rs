@@ -1,4 +1,4 @@
-//! Creates, edits and watches objects of any kind in the cluster's namespace.
+//! Creates, edits and watches objects of any kind in a namespace.
 
 use std::fmt::Debug;
 
@@ -10,7 +10,10 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use crate::support::{World, eventually, plane::from};
+use crate::support::{
+    eventually,
+    plane::{Namespaced, from},
+};
 
 pub trait Object:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Serialize
@@ -22,7 +25,7 @@ impl<K> Object for K where
 {
 }
 
-impl World {
+impl Namespaced {
     pub async fn add<K: Object>(&self, name: &str, spec: Value) -> K {
         self.api()
             .create(&PostParams::default(), &from(json!({"metadata": {"name": name}, "spec": spec})))

@@ -1,14 +1,16 @@
-//! Lets administrators manage tables over gRPC, and see which access keys are loaded (`dynamodb_admin.proto`). The
-//! operator uses this, so it needs no access key of its own.
+//! Lets administrators manage tables over gRPC, see which access keys are loaded, and ask what these may do
+//! (`dynamodb_admin.proto`). The operator uses this, so it needs no access key of its own.
 
 use std::sync::Arc;
 
-use dynamo_admission::{Intent, Rights};
+use dynamo_admission::Intent;
+use dynamo_bucket_requests::Refused;
+use dynamo_credentials::{EntryKind, check::Question};
 use dynamo_dynamodb_server::{ApiError, CallEnvironment, Operation, recovery::is_archiver_silent};
 use dynamo_wire::v1::{
-    AccessKeyRights, DescribeArchiverRequest, DescribeArchiverResponse, DynamoDbCallRequest, DynamoDbCallResponse,
-    DynamoDbError, ListAccessKeysRequest, ListAccessKeysResponse, SuspendRequest, SuspendResponse,
-    dynamo_db_admin_server::DynamoDbAdmin, dynamo_db_call_response,
+    AccessKeyRights, CheckPolicyRequest, CheckPolicyResponse, DescribeArchiverRequest, DescribeArchiverResponse,
+    DynamoDbCallRequest, DynamoDbCallResponse, DynamoDbError, ErrorCode, ListAccessKeysRequest, ListAccessKeysResponse,
+    SuspendRequest, SuspendResponse, dynamo_db_admin_server::DynamoDbAdmin, dynamo_db_call_response,
 };
 use tonic::{Request, Response, Status};
 
@@ -16,10 +18,11 @@ use super::Port;
 use crate::{
     dynamodb::NodeApi,
     front::{self, Principal, grpc::admitted},
+    requests::reply::status,
 };
 
 /// The operations that this service runs. They need no share of the port's memory.
-const OPERATIONS: [Operation; 12] = [
+const OPERATIONS: [Operation; 16] = [
     Operation::CreateTable,
     Operation::DescribeTable,
     Operation::UpdateTable,
@@ -31,6 +34,10 @@ const OPERATIONS: [Operation; 12] = [
     Operation::ListTagsOfResource,
     Operation::DescribeContinuousBackups,
     Operation::UpdateContinuousBackups,
+    Operation::GetResourcePolicy,
+    Operation::PutResourcePolicy,
+    Operation::DeleteResourcePolicy,
+    Operation::ListTables,
     Operation::GetItem,
 ];
 
@@ -63,6 +70,11 @@ impl DynamoDbAdminService {
     }
 }
 
+/// Clients take a status without our code for a lost node.
+fn invalid(why: impl Into<String>) -> Status {
+    status(Refused::new(ErrorCode::InvalidArgument, why))
+}
+
 /// Whether a call is about the table in which a trigger keeps its state.
 fn names_table_of_triggers(json: &str) -> bool {
     let Ok(call) = serde_json::from_str::<serde_json::Value>(json) else { return false };
@@ -75,10 +87,10 @@ impl DynamoDbAdmin for DynamoDbAdminService {
         let (permit, DynamoDbCallRequest { operation, json }) = admitted(request);
         let Some(operation) = OPERATIONS.into_iter().find(|known| known.name() == operation) else {
             let known = OPERATIONS.map(Operation::name).join(", ");
-            return Err(Status::invalid_argument(format!("nothing was done: the operation must be one of {known}")));
+            return Err(invalid(format!("nothing was done: the operation must be one of {known}")));
         };
         if operation == Operation::GetItem && !names_table_of_triggers(&json) {
-            return Err(Status::invalid_argument("nothing was done: GetItem reads only the tables of triggers here"));
+            return Err(invalid("nothing was done: GetItem reads only the tables of triggers here"));
         }
         let result = match self.run(permit.principal(), operation, json).await {
             Ok(json) => dynamo_db_call_response::Result::Json(json),
@@ -95,14 +107,49 @@ impl DynamoDbAdmin for DynamoDbAdminService {
         &self,
         _: Request<ListAccessKeysRequest>,
     ) -> Result<Response<ListAccessKeysResponse>, Status> {
-        let loaded = self.port.iter().flat_map(|port| port.credentials.keys());
-        let keys = loaded.map(|key| {
-            let Rights { read, write, manage, export_to, import_from, .. } = Rights::clone(&key.caller.rights);
-            let read_units = key.caller.read_units.unwrap_or_default();
-            let write_units = key.caller.write_units.unwrap_or_default();
-            AccessKeyRights { id: key.id, read, write, manage, read_units, write_units, export_to, import_from }
-        });
-        Ok(Response::new(ListAccessKeysResponse { keys: keys.collect() }))
+        let mut response = ListAccessKeysResponse::default();
+        for entry in self.api.node.front.directory.load().entries() {
+            response.revisions.extend(entry.revision.clone());
+            let EntryKind::Key(key, lists) = &entry.kind else { continue };
+            response.keys.push(AccessKeyRights {
+                id: key.id.clone(),
+                read: lists.read.clone(),
+                write: lists.write.clone(),
+                manage: lists.manage.clone(),
+                read_units: key.caller.read_units.unwrap_or_default(),
+                write_units: key.caller.write_units.unwrap_or_default(),
+                export_to: key.caller.rights.export_to.clone(),
+                import_from: key.caller.rights.import_from.clone(),
+            });
+        }
+        Ok(Response::new(response))
+    }
+
+    async fn check_policy(
+        &self,
+        request: Request<CheckPolicyRequest>,
+    ) -> Result<Response<CheckPolicyResponse>, Status> {
+        let CheckPolicyRequest { caller, tags, session_policy, action, resource, context } = request.into_inner();
+        let context = Vec::from_iter(context.into_iter().map(|pair| (pair.key, pair.value)));
+        let question = Question::new(&action, &resource, &context).map_err(invalid)?;
+        let directory = self.api.node.front.directory.load_full();
+        let session_policy = (!session_policy.is_empty()).then_some(session_policy.as_str());
+        let identity = directory.identity(&caller, &Vec::from_iter(tags), session_policy).map_err(invalid)?;
+
+        let verdict = match question.table_path() {
+            Some(path) => {
+                let backend = self.api.background();
+                let judged = self.api.api().with_resource(&backend, path, |resource, attached| {
+                    question.judge_in(resource.region, &identity, attached)
+                });
+                judged.await.map_err(|error| match error.is_retryable() {
+                    true => status(Refused::new(ErrorCode::NotReady, error.message())),
+                    false => invalid(error.message()),
+                })?
+            }
+            None => question.judge(&identity, Some(&directory)),
+        };
+        Ok(Response::new(CheckPolicyResponse { allowed: verdict.is_allowed, reason: verdict.reason }))
     }
 
     async fn suspend(&self, request: Request<SuspendRequest>) -> Result<Response<SuspendResponse>, Status> {

@@ -1,70 +1,52 @@
-//! The port's access keys and its own certificate. They are loaded from files, and loaded again when these change.
+//! The port's access keys and roles, and its own certificate. They are loaded from files, and loaded again when these
+//! change.
 //!
-//! A change of the keys applies to the next request, and a new certificate to the next connection.
+//! A change of a key or a role applies to the next request, and a new certificate to the next connection.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{anyhow, ensure};
 use arc_swap::ArcSwap;
-use dynamo_admission::{Caller, Kind, Rights};
-use dynamo_dynamodb_server::{ApiError, signature::Secret};
+use dynamo_admission::{Kind, Rights};
+use dynamo_credentials::{Claim, Directory, Folder, FolderChange};
+use dynamo_dynamodb_server::{ApiError, signature::Signed};
+use dynamo_policy::Policy;
 use dynamo_tls::{Files, Material, ServerConfig, server};
+use http::request::Parts;
 use metrics::{describe_gauge, gauge};
+use parking_lot::Mutex;
 
-use super::{
-    access_keys::AccessKeys,
-    key_file::{AccessKey, caller_of},
-};
 use crate::{
     config::DynamoDbConfig,
     front::Permit,
     local_node::LocalNode,
+    system::clock::Clock,
     tls::{Acceptor, now_s, validity_problem},
 };
 
+const TARGET: &str = "dynamo_node::dynamodb";
+
 pub(super) struct Credentials {
     access: Access,
+    /// What the folder has held when it was last read. The clients' port shares it, for the tokens of web identities.
+    pub directory: Arc<ArcSwap<Directory>>,
     certificate: Option<Arc<Certificate>>,
 }
 
 enum Access {
     /// Any key has these rights.
     Open(Arc<Rights>),
-    Keys(PathBuf, ArcSwap<AccessKeys>),
-}
-
-/// What a request's key id stands for, before its signature is checked.
-pub(super) enum Claim {
-    Open(Caller),
-    Keys(Arc<Vec<AccessKey>>),
-}
-
-impl Claim {
-    /// The caller with the first key whose secret `verify` accepts.
-    pub fn prove(self, verify: impl Fn(&Secret) -> Result<(), ApiError>) -> Result<Caller, ApiError> {
-        let keys = match self {
-            Self::Open(caller) => return Ok(caller),
-            Self::Keys(keys) => keys,
-        };
-        let mut refusal = None;
-        for key in keys.iter() {
-            match verify(&key.secret) {
-                Ok(()) => return Ok(key.caller.clone()),
-                Err(error) => refusal = Some(error),
-            }
-        }
-        Err(refusal.unwrap_or_else(ApiError::unknown_key))
-    }
+    Keys(Mutex<Folder>),
 }
 
 impl Credentials {
     /// Fails if any file can't be used.
     pub fn load(config: &DynamoDbConfig) -> anyhow::Result<Arc<Self>> {
         let access = match &config.keys_dir {
-            Some(dir) => Access::Keys(dir.clone(), ArcSwap::default()),
+            Some(dir) => Access::Keys(Folder::new(dir.clone(), &config.account).into()),
             None => {
                 tracing::warn!(
-                    target: "dynamo_node::dynamodb",
+                    target: TARGET,
                     "the DynamoDB API accepts any access key: any client that reaches its port can read, write and \
                      delete all tables (dynamodb.auth)"
                 );
@@ -73,11 +55,9 @@ impl Credentials {
                     folders.iter().all(|folder| dynamo_admission::is_s3_folder(folder)),
                     "dynamodb.open_s3_folders: write each as s3://BUCKET/FOLDER"
                 );
-                Access::Open(Arc::new(Rights {
-                    export_to: folders.clone(),
-                    import_from: folders.clone(),
-                    ..Rights::all()
-                }))
+                // No administrator, so that the policies of tables apply.
+                let rights = Rights::of_policy("user/anyone", Policy::allowing_all());
+                Access::Open(Arc::new(Rights { export_to: folders.clone(), import_from: folders.clone(), ..rights }))
             }
         };
 
@@ -89,34 +69,33 @@ impl Credentials {
             _ => None,
         };
 
-        let credentials = Self { access, certificate };
-        let problems = credentials.reload_keys();
+        let credentials = Self { access, directory: Arc::default(), certificate };
+        let problems = credentials.reload_folder().problems;
         ensure!(problems.is_empty(), "{}", problems.join("; "));
         Ok(Arc::new(credentials))
     }
 
-    /// Looks up a key id. The signature is checked later, by [`Claim::prove`], because that needs the body.
-    pub fn claim(&self, key_id: &str) -> Result<Claim, ApiError> {
-        match &self.access {
-            Access::Open(rights) => Ok(Claim::Open(caller_of(key_id, rights.clone()))),
-            Access::Keys(_, keys) => keys.load().with_id(key_id).map(Claim::Keys).ok_or_else(ApiError::unknown_key),
+    /// Whether the port accepts any access key.
+    pub fn are_open(&self) -> bool {
+        matches!(self.access, Access::Open(_))
+    }
+
+    /// Looks up the key of a request, and its session. The signature is checked later, because that needs the body.
+    pub fn claim(&self, head: &Parts, signed: &Signed) -> Result<Claim, ApiError> {
+        if let Access::Open(rights) = &self.access {
+            return Ok(Claim::open(signed.key_id(), rights.clone()));
         }
+        let token = head.headers.get("x-amz-security-token").filter(|token| !token.is_empty());
+        let token =
+            token.map(|token| token.to_str().map_err(|_| ApiError::invalid_token("it is no text"))).transpose()?;
+        self.directory.load().claim(signed.key_id(), token, Clock::wall_ms() / 1000)
     }
 
     /// The name of a caller that was turned away. An unknown id is cut, because it may be a secret in the wrong place.
-    pub fn name_for_audit(&self, key_id: &str) -> String {
-        match self.claim(key_id) {
-            Ok(Claim::Open(caller)) => caller.name().to_string(),
-            Ok(Claim::Keys(keys)) => keys[0].caller.name().to_string(),
-            Err(_) => format!("key:{key_id:.4}..."),
-        }
-    }
-
-    /// The access keys that are loaded.
-    pub fn keys(&self) -> Vec<AccessKey> {
-        match &self.access {
-            Access::Open(_) => Vec::new(),
-            Access::Keys(_, keys) => keys.load().all(),
+    pub fn name_for_audit(&self, head: &Parts, signed: &Signed) -> String {
+        match self.claim(head, signed) {
+            Ok(claim) => claim.name().to_owned(),
+            Err(_) => format!("key:{:.4}...", signed.key_id()),
         }
     }
 
@@ -134,43 +113,49 @@ impl Credentials {
             gauge!("dynamo_dynamodb_unusable_files").set(logged.len() as f64);
             tokio::time::sleep(every).await;
 
-            let before = self.keys();
             let credentials = self.clone();
-            let Ok(problems) = tokio::task::spawn_blocking(move || credentials.reload()).await else { continue };
-            audit_changes(&before, &self.keys(), &node);
-            for why in problems.iter().filter(|why| !logged.contains(*why)) {
-                tracing::error!(target: "dynamo_node::dynamodb", "{why}; what was loaded from there before stays");
+            let Ok(change) = tokio::task::spawn_blocking(move || credentials.reload()).await else { continue };
+            audit(&change, &node);
+            for why in change.problems.iter().filter(|why| !logged.contains(*why)) {
+                tracing::error!(target: TARGET, "{why}; what was loaded from there before stays");
             }
-            logged = problems;
+            logged = change.problems;
         }
     }
 
-    /// Loads the keys and the certificate again. Returns a message for each file that can't be used.
-    fn reload(&self) -> Vec<String> {
-        let mut problems = self.reload_keys();
+    /// Loads the folder and the certificate again.
+    fn reload(&self) -> FolderChange {
+        let mut change = self.reload_folder();
         if let Some(Err(why)) = self.certificate.as_deref().map(Certificate::reload) {
-            problems.push(format!("dynamodb.certificate_file: {why}"));
+            change.problems.push(format!("dynamodb.certificate_file: {why}"));
         }
-        problems
+        change
     }
 
-    fn reload_keys(&self) -> Vec<String> {
-        let mut problems = Vec::new();
-        if let Access::Keys(dir, keys) = &self.access {
-            keys.store(Arc::new(keys.load().reread(dir, &mut problems)));
+    fn reload_folder(&self) -> FolderChange {
+        let Access::Keys(folder) = &self.access else { return FolderChange::default() };
+        let mut folder = folder.lock();
+        let mut change = folder.reread();
+        self.directory.store(folder.directory().clone());
+        for (file, keys) in &change.loaded {
+            tracing::info!(target: TARGET, file = %file.display(), keys, "loaded access keys");
         }
-        problems
+        for file in &change.gone {
+            tracing::info!(target: TARGET, file = %file.display(), "removed a file's access keys");
+        }
+        for problem in &mut change.problems {
+            problem.insert_str(0, "dynamodb.keys_dir: ");
+        }
+        change
     }
 }
 
-/// A key with another secret, other rights or other limits counts as removed and added.
-fn audit_changes(before: &[AccessKey], after: &[AccessKey], node: &Arc<LocalNode>) {
-    for (operation, keys, others) in [("RemoveAccessKey", before, after), ("AddAccessKey", after, before)] {
-        for key in keys.iter().filter(|key| !others.iter().any(|other| other.is_same_as(key))) {
-            let permit = Permit::of_node(node, operation, Kind::Change, "");
-            permit.note_change(key.summary());
-            permit.note_result("ok");
-        }
+fn audit(change: &FolderChange, node: &Arc<LocalNode>) {
+    let removed = change.removed.iter().map(|entry| (entry, entry.operations()[1]));
+    for (entry, operation) in removed.chain(change.added.iter().map(|entry| (entry, entry.operations()[0]))) {
+        let permit = Permit::of_node(node, operation, Kind::Change, "");
+        permit.note_change(entry.summary.clone());
+        permit.note_result("ok");
     }
 }
 
@@ -209,7 +194,7 @@ impl Loaded {
         let config = Arc::new(server::http1_config(&material)?);
         let certificate = &material.fingerprint;
         let until_s = material.not_after_s;
-        tracing::info!(target: "dynamo_node::dynamodb", certificate, until_s, "loaded the port's certificate");
+        tracing::info!(target: TARGET, certificate, until_s, "loaded the port's certificate");
         Ok(Self { material, config })
     }
 }

@@ -5,8 +5,11 @@ use std::{net::SocketAddr, time::Duration};
 use bytes::Bytes;
 use dynamo_admission::{Caller, Intent, Kind};
 use dynamo_dynamodb_server::{
-    ApiError, CallEnvironment, CallOutcome, Operation, attempt::CallAttempt, is_whole_json, regions::NO_RELAY_HEADER,
-    signature::Signed,
+    ApiError, CallEnvironment, CallOutcome, Operation,
+    attempt::CallAttempt,
+    is_whole_json,
+    regions::NO_RELAY_HEADER,
+    signature::{Service, Signed},
 };
 use http::{
     HeaderName, HeaderValue, Method, Request, Response, StatusCode,
@@ -17,7 +20,7 @@ use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use tokio::time::Instant;
 
-use super::{compression::Compression, limits::BYTES_MAX, origins, packed::Packed, port::Port};
+use super::{compression::Compression, limits::BYTES_MAX, origins, packed::Packed, port::Port, sts};
 use crate::{
     front::{self, ListenerKind, Permit, Principal, RequestIds},
     net::{
@@ -33,7 +36,7 @@ const REQUEST_ID: &str = "x-amzn-requestid";
 const CHECKSUM: &str = "x-amz-crc32";
 const TEXT: &str = "text/plain; charset=utf-8";
 
-type HttpResponse = Response<Either<Full<Bytes>, axum::body::Body>>;
+pub(super) type HttpResponse = Response<Either<Full<Bytes>, axum::body::Body>>;
 
 /// A whole request of a known caller.
 struct Received {
@@ -62,9 +65,10 @@ impl Port {
 
         let mut response = match (&origin, &head.method, head.uri.path()) {
             (Err(error), ..) => {
-                self.note_denial(&head, from, None, error);
+                self.note_denial(&head, from, None, error.name());
                 self.refuse(error)
             }
+            (_, &Method::POST, _) if sts::is_call(&head) => self.post_sts(&head, &mut body, from, &id).await,
             (_, &Method::POST, _) => self.post(&head, &mut body, from, &id).await,
             (_, &Method::GET | &Method::HEAD, "/") => self.health(from),
             // The preflight of an allowed web page. `origins::allow` adds its headers below.
@@ -136,7 +140,9 @@ impl Port {
                 Err(error) => (self.not_begun(received.operation, &received.body, error), Reservation::default()),
             },
             Err(error) => {
-                self.note_denial(head, from, name, &error);
+                if error.is_denial() {
+                    self.note_denial(head, from, name, error.name());
+                }
                 (CallOutcome::refused(error), Reservation::default())
             }
         };
@@ -177,9 +183,9 @@ impl Port {
         body.check_length()?;
         let operation = operation?;
         let signed = Signed::parse(head)?;
-        let claim = self.credentials.claim(signed.key_id())?;
+        let claim = self.credentials.claim(head, &signed)?;
         let (body, reservation) = body.read(&self.budget.bodies).await?;
-        let caller = claim.prove(|secret| signed.verify(head, &body, secret, Clock::wall_ms()))?;
+        let caller = claim.prove(|secret| signed.verify(Service::DynamoDb, head, &body, secret, Clock::wall_ms()))?;
         // Only now: the signature covers the compressed body, and unpacking is work that no unknown caller may cause.
         let (body, reservation) = match Compression::of(header_text(head, "content-encoding"), &body) {
             Some(compression) => compression.unpack(body, reservation, self.budget.bodies.clone()).await?,
@@ -249,19 +255,22 @@ impl Port {
         CallOutcome { tables: self.api.metrics.known(operation.preview(body).1), ..CallOutcome::refused(error) }
     }
 
-    /// Puts the error into the audit log, if it turns the caller away for its credentials.
-    fn note_denial(&self, head: &Parts, from: Option<SocketAddr>, operation: Option<&'static str>, error: &ApiError) {
-        if !error.is_denial() {
-            return;
-        }
+    /// Puts a caller that is turned away for its credentials into the audit log.
+    pub(super) fn note_denial(
+        &self,
+        head: &Parts,
+        from: Option<SocketAddr>,
+        operation: Option<&'static str>,
+        error: &str,
+    ) {
         let name = match Signed::parse(head) {
-            Ok(signed) => self.credentials.name_for_audit(signed.key_id()),
+            Ok(signed) => self.credentials.name_for_audit(head, &signed),
             Err(_) => Caller::ANONYMOUS.to_owned(),
         };
         let principal = Principal::unauthenticated(&name, from, ListenerKind::DynamoDb);
         let intent = Intent::new(operation.unwrap_or_default(), Kind::Describe, "");
         let node = &self.api.node;
-        node.front.audit.denied(node.clock.now_us(), &principal, &intent, error.name());
+        node.front.audit.denied(node.clock.now_us(), &principal, &intent, error);
     }
 }
 
@@ -275,11 +284,11 @@ fn error_kind_of(error: &ApiError) -> Option<CallErrorKind> {
     }
 }
 
-fn header_text<'a>(head: &'a Parts, name: &str) -> &'a str {
+pub(super) fn header_text<'a>(head: &'a Parts, name: &str) -> &'a str {
     head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-fn http_response(status: u16, content_type: &'static str, body: Bytes) -> HttpResponse {
+pub(super) fn http_response(status: u16, content_type: &'static str, body: Bytes) -> HttpResponse {
     Response::builder()
         .status(status)
         .header(CONTENT_TYPE, HeaderValue::from_static(content_type))

@@ -6,19 +6,19 @@
 //! | `port` | connections, and their end when the node stops |
 //! | `exchange`, `limits`, `compression`, `packed` | one HTTP request and its response |
 //! | `origins` | which web pages may call |
-//! | `credentials`, `access_keys`, `key_file` | the access keys and the certificate, from files |
-//! | `admin` | the definitions of tables over gRPC, for the operator |
+//! | `sts` | the calls that make sessions, on the same port |
+//! | `credentials` | the access keys, the roles and the certificate, from files |
+//! | `admin` | the definitions of tables over gRPC, and the verdicts of policies, for administrators |
 
-mod access_keys;
 mod admin;
 mod compression;
 mod credentials;
 mod exchange;
-mod key_file;
 mod limits;
 mod origins;
 mod packed;
 mod port;
+mod sts;
 
 pub use admin::DynamoDbAdminService;
 pub use port::{Listener, Port};

@@ -14,6 +14,8 @@ use std::{
     time::Duration,
 };
 
+use arc_swap::ArcSwap;
+use dynamo_credentials::Directory;
 use dynamo_dynamodb_server::ApiError;
 use futures_util::{FutureExt, Stream, StreamExt};
 use hyper::service::service_fn;
@@ -26,7 +28,7 @@ use tokio::{
 };
 use tonic::transport::server::Connected;
 
-use super::{credentials::Credentials, origins::Origins};
+use super::{credentials::Credentials, origins::Origins, sts};
 use crate::{
     config::Config,
     dynamodb::NodeApi,
@@ -65,6 +67,11 @@ impl Listener {
         Ok(Self { socket, credentials, connections })
     }
 
+    /// The access keys and the roles, as they are loaded at any time.
+    pub fn directory(&self) -> Arc<ArcSwap<Directory>> {
+        self.credentials.directory.clone()
+    }
+
     /// Serves the port in `tasks`, until `end` turns true. It answers 503 until [`Port::open`].
     pub fn serve(
         self,
@@ -75,6 +82,7 @@ impl Listener {
         mut end: watch::Receiver<bool>,
     ) -> Arc<Port> {
         let Self { socket, credentials, connections } = self;
+        sts::describe_metrics();
         let client_address: Option<SocketAddr> = config.node.client_listen.parse().ok();
         let port = Arc::new(Port {
             api,

@@ -1,5 +1,6 @@
 //! Serves the status, the buckets and the description of the ring to users and to the operator.
 
+use dynamo_admission::{Intent, Kind, Right};
 use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
 use dynamo_gossip::{Detector, Disk, NodeInfo, PeerState, Phase};
 use dynamo_store::CompactionPhase;
@@ -17,7 +18,7 @@ use crate::{
         compaction::phase_name,
         membership::{self, Membership},
     },
-    health,
+    front, health,
     local_node::LocalNode,
     requests::reply::status,
     service::NodeService,
@@ -211,7 +212,10 @@ impl Admin for NodeService {
         &self,
         request: Request<DescribeBucketRequest>,
     ) -> Result<Response<DescribeBucketResponse>, Status> {
-        let bucket = self.node.buckets.get(&request.into_inner().name).map_err(status)?;
+        let (permit, DescribeBucketRequest { name }) = admitted(request);
+        let intent = Intent::new("describe", Kind::Describe, front::bucket_or_default(&name));
+        front::check(&self.node, permit.principal(), &intent.needing_for_bucket(Right::Read))?;
+        let bucket = self.node.buckets.get(&name).map_err(status)?;
         Ok(Response::new(DescribeBucketResponse { bucket: Some(bucket.to_wire()) }))
     }
 }

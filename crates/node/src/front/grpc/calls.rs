@@ -1,6 +1,6 @@
 //! What each gRPC call of a client needs, and what sort of work it is.
 
-use dynamo_admission::{Intent, Kind, Right};
+use dynamo_admission::{Intent, Kind, Right, Scope};
 
 /// With TLS, the metrics are served on the clients' port and nowhere else.
 pub(super) const METRICS: &str = "/metrics";
@@ -56,6 +56,7 @@ const CALLS: &[(&str, Right, Kind)] = &[
     // Its service admits the operation inside, which may be a change.
     ("DynamoDbAdmin/Call", Right::Admin, Kind::Describe),
     ("DynamoDbAdmin/ListAccessKeys", Right::Admin, Kind::Describe),
+    ("DynamoDbAdmin/CheckPolicy", Right::Admin, Kind::Describe),
     ("DynamoDbAdmin/DescribeArchiver", Right::Admin, Kind::Describe),
     ("DynamoDbAdmin/Suspend", Right::Admin, Kind::Change),
 ];
@@ -85,7 +86,14 @@ pub(super) fn intent_of(path: &str) -> Intent<'static> {
         None if path.starts_with("/grpc.reflection.") => ("reflection", Right::Read, Kind::Describe),
         None => (UNKNOWN, Right::Admin, Kind::Describe),
     };
-    Intent::new(operation, kind, "").needing(right)
+    let scope = match operation {
+        "Kv/DescribeRing" | "health" | "reflection" => Scope::AnyClient,
+        // Their services check again, with the bucket. So does the admission of each request for data.
+        "Admin/DescribeBucket" | "Records/ListKeys" => Scope::SomeBucket,
+        _ if kind.is_data() => Scope::SomeBucket,
+        _ => Scope::Cluster,
+    };
+    Intent { scope, ..Intent::new(operation, kind, "").needing(right) }
 }
 
 #[cfg(test)]
@@ -153,6 +161,7 @@ mod tests {
             "/dynamo.v1.Regions/Rejoin",
             "/dynamo.v1.DynamoDbAdmin/Call",
             "/dynamo.v1.DynamoDbAdmin/ListAccessKeys",
+            "/dynamo.v1.DynamoDbAdmin/CheckPolicy",
             "/dynamo.v1.DynamoDbAdmin/DescribeArchiver",
             "/dynamo.v1.DynamoDbAdmin/Suspend",
         ];

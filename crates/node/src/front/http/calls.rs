@@ -193,7 +193,7 @@ impl HttpApi {
         Parameters { bucket, prefix, cursor, .. }: Parameters,
         principal: &Arc<Principal>,
     ) -> Result<Value, Problem> {
-        let intent = Intent::new("list", Kind::Bulk, &bucket).needing(Right::List);
+        let intent = Intent::new("list", Kind::Bulk, &bucket).needing_for_bucket(Right::List);
         let permit = front::admit(&self.node, principal, intent).await?;
         let busy = |_| Problem::new(ErrorCode::Overloaded, "the node is busy with other listings", "try again later");
         let _listing_permit = self.listings.try_acquire().map_err(busy)?;

@@ -5,7 +5,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use dynamo_admission::{Intent, Kind};
+use dynamo_admission::{Intent, Kind, Scope};
 use dynamo_wire::v1::ErrorCode;
 use http::{
     header::{HOST, ORIGIN},
@@ -44,11 +44,13 @@ impl HttpApi {
             return Err(Problem::new(ErrorCode::NotAllowed, what, "send localhost or 127.0.0.1 as its Host"));
         }
         let principal = self.node.front.identify(ListenerKind::Http, &connection.tls_peer, &head.headers);
-        front::check(
-            &self.node,
-            &principal,
-            &Intent::new(operation.name(), Kind::Describe, bucket).needing(operation.right()),
-        )?;
+        let scope = match operation {
+            Operation::DescribeApi => Scope::AnyClient,
+            Operation::ListBuckets => Scope::Cluster,
+            _ => Scope::Bucket,
+        };
+        let intent = Intent::new(operation.name(), Kind::Describe, bucket).needing(operation.right());
+        front::check(&self.node, &principal, &Intent { scope, ..intent })?;
         cluster_check::check(&self.node.cluster.name, &head.headers)?;
         Ok(principal)
     }

@@ -20,6 +20,11 @@ pub fn is_in_folders(folders: &[String], bucket: &str, prefix: &str) -> bool {
     })
 }
 
+/// Whether one of the folders has all that `other` has. A bucket with a `*` is only within one with a `*`.
+pub fn covers_folder(folders: &[String], other: &str) -> bool {
+    split_url(other).is_some_and(|(bucket, folder)| is_in_folders(folders, bucket, &format!("{folder}/")))
+}
+
 fn is_alphanumeric_or(text: &str, punctuation: &str) -> bool {
     text.chars().all(|character| character.is_ascii_alphanumeric() || punctuation.contains(character))
 }

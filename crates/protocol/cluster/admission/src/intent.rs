@@ -18,6 +18,8 @@ pub struct Intent<'a> {
     pub kind: Kind,
     /// The right that it needs. The DynamoDB API has none here, because it checks each table that a call names.
     pub needs: Option<Right>,
+    /// For what it needs that right.
+    pub scope: Scope,
     /// Its bucket, or its first table. It is the caller's text, and may name nothing.
     pub dataset: &'a str,
     /// The least that it will cost.
@@ -29,7 +31,7 @@ pub struct Intent<'a> {
 impl<'a> Intent<'a> {
     /// A call that never waits for admission, and needs no right to the whole cluster.
     pub fn new(operation: &'static str, kind: Kind, dataset: &'a str) -> Self {
-        Self { operation, kind, needs: None, dataset, cost: Cost::NONE, bytes: 0 }
+        Self { operation, kind, needs: None, scope: Scope::Cluster, dataset, cost: Cost::NONE, bytes: 0 }
     }
 
     /// The same for a call that brings so many bytes, and has to be admitted by the fair queue.
@@ -44,6 +46,25 @@ impl<'a> Intent<'a> {
     pub fn needing(self, right: Right) -> Self {
         Self { needs: Some(right), ..self }
     }
+
+    /// The same for a call that needs this right only for its bucket.
+    #[must_use]
+    pub fn needing_for_bucket(self, right: Right) -> Self {
+        Self { needs: Some(right), scope: Scope::Bucket, ..self }
+    }
+}
+
+/// For what a call needs its right.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// For the whole cluster. No policy gives that.
+    Cluster,
+    /// For the bucket in [`Intent::dataset`].
+    Bucket,
+    /// For some bucket. The call's message is not read yet, and is checked again with its bucket.
+    SomeBucket,
+    /// Any right to any bucket will do as well. A client needs such calls to reach its buckets.
+    AnyClient,
 }
 
 /// The sorts of work.

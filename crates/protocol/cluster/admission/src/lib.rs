@@ -32,13 +32,13 @@ mod scheduler;
 mod units;
 mod window;
 
-pub use caller::{Caller, Denial};
+pub use caller::{Caller, Denial, SessionInfo};
 pub use fair_queue::{FairQueue, QueuePermit};
 pub use flow::{Claim, FlowId};
-pub use folders::{is_in_folders, is_s3_folder};
-pub use intent::{Cost, Intent, Kind};
+pub use folders::{covers_folder, is_in_folders, is_s3_folder};
+pub use intent::{Cost, Intent, Kind, Scope};
 pub use limits::{Demand, Limit, LimitId, Limits, Reservation, Spending};
 pub use repeats::Repeats;
-pub use rights::{Access, Right, Rights};
+pub use rights::{Grant, Right, Rights};
 pub use units::{Direction, Usage};
 pub use window::{Delays, Pressure, TICK_US};

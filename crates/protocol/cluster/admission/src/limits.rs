@@ -35,9 +35,15 @@ const URGENT_PARTS: i64 = 8;
 pub struct LimitId(pub u64);
 
 impl LimitId {
-    /// The id of an access key's limit.
+    /// The id of the limit of an access key or a role.
     pub fn of_caller(caller: &Caller, direction: Direction) -> Self {
         Self(xxh3_64_with_seed(caller.name().as_bytes(), direction as u64))
+    }
+
+    /// The id of the limit that the caller shares with the others of its grant.
+    pub fn of_grant(caller: &Caller, direction: Direction) -> Option<Self> {
+        let grant = caller.rights.grant.as_deref()?;
+        Some(Self(xxh3_64_with_seed(grant.prefix.as_bytes(), 4 + direction as u64)))
     }
 
     /// The id of the limit of a table, or of one of its global indexes.
@@ -285,6 +291,7 @@ impl Limits {
             let Some(bucket) = self.buckets.get_mut(&id) else { continue };
             let is_of_this_limit = |Usage { table, index, direction, .. }: &&Usage| {
                 id == LimitId::of_caller(caller, *direction)
+                    || Some(id) == LimitId::of_grant(caller, *direction)
                     || id == LimitId::of_table(table, index.as_deref(), *direction)
             };
             let used: i64 = usage.iter().filter(is_of_this_limit).map(|usage| i64::from(usage.halves)).sum();

@@ -4,10 +4,10 @@
 //! change has the entry's version as its condition.
 //!
 //! A table's id and keys never change, and its leaders log writes for new indexes by themselves. So an old definition
-//! can do harm in one way only: its table or index has been deleted. A deletion puts a marker into every partition
+//! can harm data in one way only: its table or index has been deleted. A deletion puts a marker into every partition
 //! before it frees the name, and the markers stay much longer than a definition stays in the cache. The
-//! [survey](crate::tasks) renews the cache all the time, so calls do not wait for the catalog, and go on for an hour
-//! without it.
+//! [survey](crate::tasks) renews the cache all the time, so calls do not wait for the catalog. They go on for an hour
+//! without it, under the table's last known policy.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -81,6 +81,25 @@ pub async fn entries(backend: &dyn Backend, after: &str) -> Result<(Vec<(String,
     let (items, is_last_page) = backend.request(request).await.page()?;
     let named = items.into_iter().map(|(key, entry)| (String::from_utf8_lossy(&key.sort_key).into_owned(), entry));
     Ok((named.collect(), is_last_page))
+}
+
+/// The names of the tables that begin with a prefix, also of those that are being deleted.
+pub async fn names_with_prefix(backend: &dyn Backend, prefix: &str) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    // A table may have the prefix itself as its name.
+    let mut after = prefix[..prefix.floor_char_boundary(prefix.len().saturating_sub(1))].to_owned();
+    let mut has_more = backend.are_tables_active().await?;
+    while has_more {
+        let (page, is_last_page) = entries(backend, &after).await?;
+        for (name, _) in page {
+            if name.starts_with(prefix) {
+                names.push(name.clone());
+            }
+            after = name;
+        }
+        has_more = !is_last_page && (after.as_str() < prefix || after.starts_with(prefix));
+    }
+    Ok(names)
 }
 
 impl<S: TableSchema> Catalog<S> {

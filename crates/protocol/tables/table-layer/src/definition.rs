@@ -114,6 +114,19 @@ pub struct Definition {
     /// Set if it has had other regions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub global: Option<Global>,
+    /// Its `ResourcePolicy`. Each region has its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policy: Option<TablePolicy>,
+}
+
+/// A table's policy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TablePolicy {
+    /// The JSON, as its client has sent it.
+    pub text: String,
+    /// When it was put, in milliseconds since 1970. It is 0 if the table was created with it.
+    pub put_ms: u64,
 }
 
 /// An element of `AttributeDefinitions`. It is stored as a pair.

@@ -319,9 +319,10 @@ fn an_operator_of_some_namespaces_has_rights_in_no_other() {
     let all = helm.template(OPERATOR, &[r#"namespaces=["shop"]"#]).unwrap();
     assert_eq!(
         rules(&all, "ClusterRole"),
-        [json!({
-            "apiGroups": ["authentication.k8s.io"], "resources": ["tokenreviews"], "verbs": ["create"],
-        })]
+        [
+            json!({"apiGroups": ["authentication.k8s.io"], "resources": ["tokenreviews"], "verbs": ["create"]}),
+            json!({"nonResourceURLs": ["/.well-known/openid-configuration", "/openid/v1/jwks"], "verbs": ["get"]}),
+        ]
     );
     let namespaces: BTreeSet<_> =
         of_kind(&all, "Role").iter().map(|role| role["metadata"]["namespace"].to_string()).collect();
@@ -345,8 +346,7 @@ fn no_right_is_given_by_a_star_and_none_to_create_or_delete_a_cluster() {
         roles.filter(|role| role["metadata"]["labels"].get("rbac.authorization.k8s.io/aggregate-to-edit").is_none());
     for rule in roles.flat_map(|role| role["rules"].as_array().unwrap()) {
         assert!(!rule.to_string().contains('*'), "{rule}");
-        let resources = rule["resources"].as_array().unwrap();
-        if resources.contains(&json!("dynamoclusters")) {
+        if rule["resources"].as_array().is_some_and(|resources| resources.contains(&json!("dynamoclusters"))) {
             assert_eq!(rule["verbs"], json!(["get", "list", "watch", "patch"]), "the patch fills in spec.replicas");
         }
     }

@@ -29,6 +29,7 @@ pub(super) fn to_create(source: &TableDescription, name: &str, notes: &mut Vec<S
     if let Some(Value::Array(indexes)) = given.get_mut("GlobalSecondaryIndexes") {
         indexes.retain(|index| index["IndexStatus"] != "DELETING");
     }
+    settings::rename_in_policy(&mut given, name);
     settings::read(name, &given, notes).map_err(Error::Usage)
 }
 

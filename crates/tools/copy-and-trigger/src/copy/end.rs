@@ -103,6 +103,10 @@ impl End {
                 error.reword(explained).and(&format!("Name its credentials with {}-profile", self.role.flag()))
             }
             _ if error.is_expired() => error.reword(explained).and("Renew the credentials"),
+            Error::Api { name, message } if message.contains("of the table's policy denies it") => {
+                let advice = "Use credentials that this policy allows, or take it off the table until the cut";
+                Error::Api { name, message: format!("{}. {advice}", explained(&message)) }
+            }
             Error::Api { name, message } => Error::Api { name, message: explained(&message) },
             _ => error.reword(explained),
         }

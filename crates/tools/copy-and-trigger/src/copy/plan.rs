@@ -242,7 +242,12 @@ impl Plan {
     async fn define_target(&mut self, run: &Run) -> Result<()> {
         let name = &self.name;
         let mut notes = Vec::new();
-        let mut parameters = definition::to_create(&self.source, &self.state.target, &mut notes)?;
+        let mut source = self.source.clone();
+        // The principals of a policy at AWS do not exist here.
+        if !run.source.is_aws {
+            run.source.add_policy(&mut source).await?;
+        }
+        let mut parameters = definition::to_create(&source, &self.state.target, &mut notes)?;
         let mut tags = run.source.tags(&self.source.table_arn).await?;
         // These belong to CloudFormation and to the operator, which do not manage the new table.
         tags.retain(|tag| !["aws:", "dynamo-k8s.io/"].iter().any(|prefix| tag.key.starts_with(prefix)));

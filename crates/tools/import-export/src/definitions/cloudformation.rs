@@ -12,7 +12,7 @@ use dynamo_dynamodb_server::DEFAULT_ACCOUNT;
 use serde_json::{Map, Value, json};
 
 use super::{
-    Definitions, GUARDS, SETTINGS,
+    Definitions, ENCRYPTION, SETTINGS,
     error::ReadError,
     format::Format,
     global_table, is_known, list, members,
@@ -180,8 +180,8 @@ impl Template<'_> {
     pub fn evaluate_property(&self, key: &str, value: &Value) -> Evaluated {
         if SETTINGS.contains(&key) || key == "PrimaryKey" {
             self.evaluate(value)
-        } else if GUARDS.contains(&key) {
-            self.evaluate_guard(value)
+        } else if ENCRYPTION.contains(&key) {
+            self.evaluate_encryption(value)
         } else if is_known(key) {
             Ok(Value::Null)
         } else {
@@ -214,13 +214,13 @@ impl Template<'_> {
         Ok(if self.holds(&self.text(&arguments[0])?)? { &arguments[1] } else { &arguments[2] })
     }
 
-    /// Finds out only whether a policy or an encryption is on. Its keys and roles exist only at AWS.
-    fn evaluate_guard(&self, guard: &Value) -> Evaluated {
-        let mut guard = self.take_branch(guard)?;
-        if let Some(switch) = guard.get_mut("SSEEnabled") {
+    /// Finds out only whether encryption is on. Its keys exist only at AWS.
+    fn evaluate_encryption(&self, section: &Value) -> Evaluated {
+        let mut section = self.take_branch(section)?;
+        if let Some(switch) = section.get_mut("SSEEnabled") {
             *switch = self.evaluate(switch)?;
         }
-        Ok(guard)
+        Ok(section)
     }
 
     /// Replaces the functions at all levels of a value. `AWS::NoValue` gives null, and leaves a list.

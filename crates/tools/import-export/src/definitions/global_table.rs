@@ -12,7 +12,8 @@ use super::{
 };
 
 /// The settings that a table takes from its replica as they are.
-const OF_REPLICA: [&str; 4] = ["PointInTimeRecoverySpecification", "DeletionProtectionEnabled", "TableClass", "Tags"];
+const OF_REPLICA: [&str; 5] =
+    ["PointInTimeRecoverySpecification", "DeletionProtectionEnabled", "TableClass", "Tags", "ResourcePolicy"];
 /// What a replica may have beside those: its name, its limits, and what concerns only AWS.
 const OTHERS_OF_REPLICA: [&str; 7] = [
     "Region",
@@ -92,7 +93,7 @@ fn read_replicas(template: &Template, properties: &Value) -> Result<Vec<Replica>
     Ok(replicas)
 }
 
-/// Moves a policy or a misspelt setting to the table's settings, where it is refused.
+/// Moves a misspelt setting to the table's settings, where it is refused.
 fn move_unknown_members(template: &Template, replica: &mut Replica, settings: &mut Value) -> Result<(), String> {
     let is_known = |key: &str| OF_REPLICA.contains(&key) || OTHERS_OF_REPLICA.contains(&key);
     for (key, value) in members(&replica.properties).filter(|(key, _)| !is_known(key)) {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{TableDefinition, list, members};
 
 /// The fields that are about the resource, and not about its table.
-const OWN_FIELDS: [&str; 3] = ["Cluster", "DeletionPolicy", "Adopt"];
+const OWN_FIELDS: [&str; 4] = ["Cluster", "ClusterNamespace", "DeletionPolicy", "Adopt"];
 
 /// The longest name of a resource in Kubernetes.
 const NAME_CHARS_MAX: usize = 253;

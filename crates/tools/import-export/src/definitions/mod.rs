@@ -32,7 +32,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dynamo_dynamodb_server::portable::settings::{GUARDS, SETTINGS, is_known, list, members, text};
+use dynamo_dynamodb_server::portable::settings::{ENCRYPTION, SETTINGS, is_known, list, members, text};
 use dynamo_terminal::failure::Failure;
 use serde_json::Value;
 use tempfile::NamedTempFile;

@@ -48,13 +48,19 @@ Resources:
 }
 
 #[test]
-fn a_policy_is_refused_unless_its_condition_leaves_it_out() {
-    let with_policy = |policy: &str| {
-        let name = format!("guarded, ResourcePolicy: {policy}");
-        names(&[("t.yaml", &template(&name))], &[])
+fn a_policy_is_evaluated_and_checked_unless_its_condition_leaves_it_out() {
+    let with_policy = |policy: &str| template(&format!("guarded, ResourcePolicy: {policy}"));
+    let names_with = |policy: &str| names(&[("t.yaml", &with_policy(policy))], &[]);
+    let denial = |principal: &str| {
+        let statement =
+            format!("{{Effect: Deny, Action: 'dynamodb:Scan', Resource: '*', Principal: {{AWS: {principal}}}}}");
+        format!("{{PolicyDocument: {{Statement: [{statement}]}}}}")
     };
-    assert!(with_policy("{PolicyDocument: !GetAtt Role.Arn}").contains("has a ResourcePolicy"));
-    assert_eq!(with_policy("!If [IsLive, {PolicyDocument: {}}, !Ref 'AWS::NoValue']"), "guarded");
+    let kept = settings(&with_policy(&denial("!Sub 'arn:aws:iam::${AWS::AccountId}:role/web'")));
+    assert!(kept["ResourcePolicy"].as_str().unwrap().contains(r#""arn:aws:iam::000000000000:role/web""#));
+    assert!(names_with(&denial("!GetAtt Role.Arn")).contains("--param Role.Arn="));
+    assert!(names_with("{PolicyDocument: {}}").contains("it has no Statement"));
+    assert_eq!(names_with("!If [IsLive, {PolicyDocument: {}}, !Ref 'AWS::NoValue']"), "guarded");
 }
 
 #[test]
@@ -269,8 +275,12 @@ fn a_resource_with_a_misplaced_or_misspelt_part_is_refused() {
     for (kind, rest, cause) in [
         ("DynamoDB::Table", "{KEYS, TableName: abc}, DeletionProtectionEnabled: true", "beside its Properties"),
         ("DynamoDB::GlobalTable", "{KEYS, Replicas: [{DeletionProtection: true}]}", "no setting DeletionProtection"),
-        ("DynamoDB::GlobalTable", "{KEYS, Replicas: [{}, {ResourcePolicy: {a: b}}]}", "has a ResourcePolicy"),
-        ("DynamoDB::GlobalTable", "{KEYS, Replicas: [!If [Is, {ResourcePolicy: {a: b}}, {}]]}", "has a ResourcePolicy"),
+        ("DynamoDB::GlobalTable", "{KEYS, Replicas: [{}, {ResourcePolicy: {a: b}}]}", "have different settings"),
+        (
+            "DynamoDB::GlobalTable",
+            "{KEYS, Replicas: [!If [Is, {ResourcePolicy: {a: b}}, {}]]}",
+            "Invalid policy document",
+        ),
         ("DynamoDB::GlobalTable", "{KEYS, Replicas: !If [Is, [{Tag: []}], []]}", "no setting Tag"),
         ("DynamoDB::GlobalTable", "{KEYS, Replicas: [{GlobalSecondaryIndexes: [{IndexName: a}]}]}", "has the index"),
         ("DynamoDB::GlobalTable", "{KEYS, WriteOnDemandThroughputSettings: {Max: 1}}", "has no setting Max"),

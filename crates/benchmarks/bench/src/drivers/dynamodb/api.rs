@@ -23,6 +23,11 @@ impl Api {
         Self(addresses.into_iter().map(Endpoint::new).collect())
     }
 
+    /// A client of the same nodes that signs as a session.
+    pub fn in_session(&self, key_id: &str, secret: &str, token: &str) -> Self {
+        Self(self.0.iter().map(|node| node.in_session(key_id, secret, token)).collect())
+    }
+
     /// The node that a client always asks.
     pub fn node(&self, client: usize) -> &Endpoint {
         &self.0[client % self.0.len()]

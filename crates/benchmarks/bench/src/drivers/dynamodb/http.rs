@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use dynamo_dynamodb_server::{
     attempt::{ATTEMPT_HEADER, INVOCATION_HEADER},
-    signature::Secret,
+    signature::{LOCAL_REGION, Secret, Sender},
 };
 use http_body_util::{BodyExt, Full};
 use hyper::{
@@ -68,12 +68,20 @@ pub struct Endpoint {
     address: String,
     idle: Mutex<Vec<IdleConnection>>,
     secret: Secret,
+    /// The key's id and the token, if it signs as a session.
+    session: Option<(String, String)>,
 }
 
 impl Endpoint {
     /// Connects only when a call needs it.
     pub fn new(address: String) -> Self {
-        Self { address, idle: Mutex::default(), secret: Secret::new(SECRET.to_owned()) }
+        Self { address, idle: Mutex::default(), secret: Secret::new(SECRET.to_owned()), session: None }
+    }
+
+    /// A client of the same port that signs as a session.
+    pub fn in_session(&self, key_id: &str, secret: &str, token: &str) -> Self {
+        let session = Some((key_id.to_owned(), token.to_owned()));
+        Self { secret: Secret::new(secret.to_owned()), session, ..Self::new(self.address.clone()) }
     }
 
     /// Makes a call, and returns the body of its response.
@@ -134,7 +142,11 @@ impl Endpoint {
         let target =
             if operation.contains('.') { operation.to_owned() } else { format!("DynamoDB_20120810.{operation}") };
         let mut request = Request::post("/");
-        for (name, value) in self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?) {
+        let (key_id, token) = self.session.as_ref().map_or((KEY_ID, None), |(id, token)| (id, Some(token.as_str())));
+        let sender = Sender { key_id, region: LOCAL_REGION, token };
+        for (name, value) in
+            self.secret.sign_as(sender, &self.address, "/", &target, body.as_bytes(), UNIX_EPOCH.elapsed()?)
+        {
             request = request.header(name, value);
         }
         Ok(request.body(Full::from(body.to_owned()))?)

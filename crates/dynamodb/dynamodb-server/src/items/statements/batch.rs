@@ -7,7 +7,7 @@ use dynamo_table_layer::{backend::get_request, transactions::request_past_locks}
 use futures_util::{FutureExt, future::join_all};
 use serde::Deserialize;
 
-use super::{StatementInput, access_of, checks_of_list, single::Single};
+use super::{StatementInput, checks_of_list, single::Single};
 use crate::{
     api::Context,
     definition::Table,
@@ -58,7 +58,7 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
     let is_mixed = 0 < reads && reads < names.iter().flatten().count();
     ensure!(!is_mixed, "Read and write requests together in the same batch is not supported.");
 
-    let plans = plan_all(context, statements, &names).await;
+    let plans = plan_all(context, statements, &inputs, &names, detail).await;
     check_distinct(&plans)?;
     let runs = plans.into_iter().zip(&inputs).map(|(plan, input)| run(context, plan, input));
     let mut results = join_all(Vec::from_iter(runs)).await;
@@ -69,7 +69,7 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
     {
         return Err(error);
     }
-    retry_outdated(context, &mut results, &inputs).await;
+    retry_outdated(context, &mut results, &inputs, detail).await;
 
     let worst = results.iter().filter_map(|result| result.as_ref().err()).min_by_key(|error| !error.is_denial());
     context.report.lock().failed_part = worst.map(ApiError::name);
@@ -80,15 +80,17 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
 async fn plan_all(
     context: &mut Context<'_>,
     statements: Vec<Result<Statement>>,
+    inputs: &[StatementInput],
     names: &[Option<String>],
+    detail: Detail,
 ) -> Vec<Result<Plan>> {
     let mut plans: Vec<Result<Plan>> = Vec::new();
-    for (statement, name) in statements.into_iter().zip(names) {
+    for ((statement, input), name) in statements.into_iter().zip(inputs).zip(names) {
         // A failed lookup of a table may take a whole deadline, so the table's other statements share its error.
         let first_of_table = plans.iter().zip(names).find(|(_, other)| *other == name);
         let plan = match first_of_table {
             Some((Err(error), _)) if is_transient(error) => Err(error.clone()),
-            _ => plan(context, statement).await,
+            _ => plan(context, statement, input, detail).await,
         };
         plans.push(plan);
     }
@@ -97,7 +99,12 @@ async fn plan_all(
 
 /// Runs those statements again that an outdated definition may have made fail. The whole call can't run again, as
 /// other calls do, because its other statements may have written.
-async fn retry_outdated(context: &mut Context<'_>, results: &mut [Result<Done>], inputs: &[StatementInput]) {
+async fn retry_outdated(
+    context: &mut Context<'_>,
+    results: &mut [Result<Done>],
+    inputs: &[StatementInput],
+    detail: Detail,
+) {
     if !results.iter().any(|result| result.as_ref().is_err_and(ApiError::may_be_outdated)) {
         return;
     }
@@ -106,7 +113,7 @@ async fn retry_outdated(context: &mut Context<'_>, results: &mut [Result<Done>],
         let Err(error) = result else { continue };
         match &has_changed {
             Ok(true) if error.may_be_outdated() => {
-                let plan = plan(context, input.parse_alone()).await;
+                let plan = plan(context, input.parse_alone(), input, detail).await;
                 *result = run(context, plan, input).await;
             }
             // The table may have been created again, so "not found" could be wrong.
@@ -121,9 +128,14 @@ fn is_transient(error: &ApiError) -> bool {
     matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Throttling | ErrorKind::Exceeded(_))
 }
 
-async fn plan(context: &mut Context<'_>, statement: Result<Statement>) -> Result<Plan> {
+async fn plan(
+    context: &mut Context<'_>,
+    statement: Result<Statement>,
+    input: &StatementInput,
+    detail: Detail,
+) -> Result<Plan> {
     let statement = statement?;
-    let table = context.table(Some(&statement.table), access_of(&statement)).await?;
+    let table = context.table(Some(&statement.table), [input.access(&statement, detail)]).await?;
     let single = Single::find(statement, &table.schema, context.call.operation)?;
     single.check_types(&table.schema)?;
     Ok(Plan { table, single })

@@ -7,17 +7,19 @@ mod single;
 mod transaction;
 
 use bytes::Bytes;
-use dynamo_admission::Access;
+use dynamo_policy::Action;
 use serde::Deserialize;
 
 use self::single::Single;
 pub(crate) use self::{batch::execute_batch, transaction::execute_transaction};
 use super::capacity::{Consumed, Detail};
 use crate::{
+    access::{ItemAccess, Keys, Shown},
     api::Context,
     error::{Result, ensure},
     parameters::{Clipped, Deferred, List, check_all, check_bounds, check_list, check_text, one_of, required, within},
     partiql::{STATEMENT_MAX, Statement, Verb},
+    program::ReturnOptions,
     value::{Document, JsonWriter, Literal},
 };
 
@@ -79,6 +81,34 @@ impl StatementInput {
     fn is_consistent(&self) -> bool {
         self.consistent_read == Some(true)
     }
+
+    /// What the statement returns if it is a write. An `INSERT` never returns the item that is in its way.
+    fn returned(&self, statement: &Statement) -> ReturnOptions {
+        let asks_for_item = self.return_values_on_condition_check_failure.as_deref() == Some("ALL_OLD");
+        let item_on_failure = asks_for_item && !matches!(statement.verb, Verb::Insert(_));
+        ReturnOptions { values: statement.returning, item_on_failure, units: true }
+    }
+
+    /// What the policies judge of a statement about one item.
+    fn access<'a>(&self, statement: &'a Statement, detail: Detail) -> ItemAccess<'a> {
+        let of_item = |action| ItemAccess {
+            condition: Some(&statement.condition),
+            returned: Some(self.returned(statement)),
+            ..ItemAccess::new(action, Keys::Equal(&statement.condition), detail)
+        };
+        match &statement.verb {
+            Verb::Select { columns, .. } => {
+                let index = statement.index.as_deref();
+                let whole = if index.is_some() { Shown::Entries } else { Shown::Items };
+                let shown = columns.as_ref().map_or(whole, Shown::Columns);
+                ItemAccess { index, shown, returned: None, ..of_item(Action::PartiQLSelect) }
+            }
+            Verb::Insert(item) => ItemAccess { keys: Keys::In(item), ..of_item(Action::PartiQLInsert) },
+            Verb::Update(update) => ItemAccess { update: Some(update), ..of_item(Action::PartiQLUpdate) },
+            Verb::Delete => of_item(Action::PartiQLDelete),
+            Verb::Exists => of_item(Action::ConditionCheckItem),
+        }
+    }
 }
 
 /// Checks the list of a batch or a transaction, and the members of each statement.
@@ -92,10 +122,6 @@ fn checks_of_list<const MAX: usize>(list: Option<&Clipped<StatementInput, MAX>>,
     [check_bounds(Some(inputs.len() as i64), name, "length", 1..=MAX as i64)].into_iter().chain(members).collect()
 }
 
-fn access_of(statement: &Statement) -> Access {
-    if matches!(statement.verb, Verb::Select { .. } | Verb::Exists) { Access::Read } else { Access::Write }
-}
-
 pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
     let input: StatementInput = context.input()?;
     let [on_failure, text, parameters] = input.checks("");
@@ -105,7 +131,11 @@ pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
     let statement = input.parse_alone()?;
     let detail = detail?;
 
-    let table = context.table(Some(&statement.table), access_of(&statement)).await?;
+    let mut access = input.access(&statement, detail);
+    if statement.is_read() {
+        access.keys = Keys::Ranges(&statement.condition);
+    }
+    let table = context.table(Some(&statement.table), [access]).await?;
     if statement.is_read() {
         return select::select(context, &table, statement, &input, detail).await;
     }

@@ -9,7 +9,7 @@ use crate::{
     expression::{Condition, Operand, Operator, Path, Step},
     items::single::{Write, WriteKind},
     partiql::{Statement, Verb, keys},
-    program::{ReturnOptions, Written},
+    program::Written,
     schema::Schema,
     value::Document,
 };
@@ -89,15 +89,14 @@ pub(super) fn to_write<'a>(
     schema: &Schema,
     input: &StatementInput,
 ) -> Write<'a> {
-    let Statement { verb, condition: Condition(mut steps), returning, .. } = statement;
+    let wanted = input.returned(&statement);
+    let Statement { verb, condition: Condition(mut steps), .. } = statement;
     let key = Operand::Path(Path::of_attribute(&schema.partition.name));
     let is_missing = Step::Test { operator: Operator::NotExists, operands: vec![key] };
-    let mut item_on_failure = input.return_values_on_condition_check_failure.as_deref() == Some("ALL_OLD");
     let kind = match verb {
         // An `INSERT` is a put that fails if the item exists.
         Verb::Insert(_) => {
             steps = vec![is_missing];
-            item_on_failure = false;
             WriteKind::Put
         }
         // Deleting a missing item succeeds, whatever the clause is.
@@ -108,6 +107,5 @@ pub(super) fn to_write<'a>(
         Verb::Update(update) => WriteKind::Update(update),
         Verb::Exists | Verb::Select { .. } => WriteKind::Check,
     };
-    let wanted = ReturnOptions { values: returning, item_on_failure, units: true };
     Write { subject, kind, condition: Condition(steps), wanted }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 
 use super::{
-    StatementInput, access_of, checks_of_list,
+    StatementInput, checks_of_list,
     single::{Single, to_write},
 };
 use crate::{
@@ -59,7 +59,7 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
         "ExecuteTransaction API does not support both read and write operations in the same request."
     );
     let inserts = Vec::from_iter(statements.iter().map(|statement| matches!(statement.verb, Verb::Insert(_))));
-    let plans = plan(context, statements).await?;
+    let plans = plan(context, statements, inputs, detail).await?;
     let mut transaction = Transaction::default();
 
     if is_read {
@@ -101,10 +101,16 @@ fn with_position(error: ApiError, position: usize) -> ApiError {
 }
 
 /// The item of each statement. `None` if its table does not exist.
-async fn plan(context: &mut Context<'_>, statements: Vec<Statement>) -> Result<Vec<Option<(Arc<Table>, Single)>>> {
+async fn plan(
+    context: &mut Context<'_>,
+    statements: Vec<Statement>,
+    inputs: &[StatementInput],
+    detail: Detail,
+) -> Result<Vec<Option<(Arc<Table>, Single)>>> {
     let mut plans = Vec::new();
     for (position, statement) in statements.into_iter().enumerate() {
-        plans.push(match context.table(Some(&statement.table), access_of(&statement)).await {
+        let found = context.table(Some(&statement.table), [inputs[position].access(&statement, detail)]).await;
+        plans.push(match found {
             Ok(table) => {
                 let single = Single::find(statement, &table.schema, context.call.operation);
                 Some((table, single.map_err(|error| with_position(error, position))?))

@@ -1,6 +1,6 @@
 //! Checks the parameters and the times of `ExportTableToPointInTime`.
 
-use dynamo_admission::Access;
+use dynamo_policy::Action;
 use dynamo_table_layer::archive::transfer::{Export, Work};
 use serde::Deserialize;
 
@@ -48,8 +48,7 @@ pub(super) async fn start(context: &mut Context<'_>) -> Result<KnownTransfer> {
     let input: Input = parse(&context.call.body)?;
     let arn = required(input.table_arn.as_deref(), "tableArn")?;
     let name = table_name(Some(arn))?;
-    context.check_access(Access::Read, name)?;
-    context.report.lock().managed.push(name.to_owned());
+    context.authorize(Action::ExportTableToPointInTime, name).await?;
 
     let prefix = match input.s3_prefix.as_deref().unwrap_or_default().trim_end_matches('/') {
         "" => "AWSDynamoDB/".to_owned(),

@@ -1,6 +1,6 @@
 //! Checks the parameters of `ImportTable`, and creates its hidden table.
 
-use dynamo_admission::Access;
+use dynamo_policy::Action;
 use dynamo_table_layer::{
     archive::{
         mailbox::Restore,
@@ -51,8 +51,7 @@ pub(super) async fn start(context: &mut Context<'_>) -> Result<KnownTransfer> {
     // As on AWS, it is no ARN here.
     let name = required(settings["TableName"].as_str(), "tableName")?;
     check_name(name, "tableName")?;
-    context.check_access(Access::Manage, name)?;
-    context.check_access(Access::Write, name)?;
+    context.authorize_creation(Action::ImportTable, name).await?;
     let mut definition = tables::check_new(parameters.as_bytes())?;
 
     let backend = context.backend;

@@ -97,7 +97,7 @@ impl Order {
             context.report.lock().denied = Some(table.to_owned());
             let action = if is_export { "export to" } else { "import from" };
             let message = format!(
-                "the access key is not authorized to {action} s3://{bucket}/{prefix}: nothing was started; ask the \
+                "the caller is not authorized to {action} s3://{bucket}/{prefix}: nothing was started; ask the \
                  cluster's owner to allow that folder, see docs/using/S3.md"
             );
             return Err(ApiError::new(ErrorKind::AccessDenied, message));

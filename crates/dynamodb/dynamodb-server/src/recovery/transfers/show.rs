@@ -1,6 +1,6 @@
 //! Describes and lists exports and imports.
 
-use dynamo_admission::Access;
+use dynamo_policy::{Action, ResourceKind};
 use dynamo_table_layer::archive::transfer::{Export, Transfer, TransferOutcome, Work};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
@@ -60,7 +60,7 @@ pub(super) async fn find(context: &Context<'_>) -> Result<KnownTransfer> {
     let Some((table, id)) = parts.filter(|(_, id)| id.len() < ID_BYTES_LIMIT) else {
         refuse!("Invalid {kind} ARN");
     };
-    context.check_access(Access::Describe, table)?;
+    context.authorize(context.call.operation.action(), &format!("{table}/{kind}/{id}")).await?;
 
     let is_requested =
         |transfer: &Transfer| transfer.id == id && transfer.table == table && transfer.is_export() == is_export;
@@ -77,6 +77,10 @@ pub(super) async fn list(context: &Context<'_>) -> Result<Json> {
     let limit = max_results.or(page_size).unwrap_or(PAGE_MAX) as usize;
     let only = input.table_arn.as_deref().map(|arn| table_name(Some(arn))).transpose()?;
 
+    context.authorize_other(ResourceKind::Table, only.unwrap_or("*"))?;
+    let (describe, kind) =
+        if is_export { (Action::DescribeExport, "export") } else { (Action::DescribeImport, "import") };
+
     // A token is the ID of the next page's first transfer. The newest come first, so later pages have lower ones.
     let token = |transfer: &Transfer| format!("{:0<TOKEN_DIGITS$}", transfer.id.replace('-', ""));
     let mut all = known_transfers(context.backend, "").await?;
@@ -84,7 +88,7 @@ pub(super) async fn list(context: &Context<'_>) -> Result<Json> {
         transfer.is_export() == is_export
             && only.is_none_or(|name| name == transfer.table)
             && input.next_token.as_ref().is_none_or(|next| token(transfer) <= *next)
-            && context.call.rights.allow(Access::Describe, &transfer.table)
+            && context.may(describe, &format!("{}/{kind}/{}", transfer.table, transfer.id))
     });
 
     let (name, members) =

@@ -31,9 +31,14 @@ pub(super) struct SharedSettings {
 }
 
 impl SharedSettings {
-    /// Those of a definition. Deletion protection and tags belong to each region.
+    /// Those of a definition. Deletion protection, tags and the policy belong to each region.
     pub fn of(definition: &Definition) -> Self {
-        let shared = Definition { deletion_protection_enabled: false, tags: Default::default(), ..definition.clone() };
+        let shared = Definition {
+            deletion_protection_enabled: false,
+            tags: Default::default(),
+            policy: None,
+            ..definition.clone()
+        };
         let whole_us = definition.global.as_ref().map_or(0, |global| global.settings_us);
         let times = definition.extensions.setting_times.clone().unwrap_or(SettingTimes::all_at(whole_us));
         Self { template: template::write(&shared), times, whole_us }
@@ -171,6 +176,7 @@ fn adopt(table: &mut Definition, wanted: &Definition, backend: &dyn Backend) {
         deleting: _,
         deletion_protection_enabled: _,
         tags: _,
+        policy: _,
         retired: _,
         streams: _,
         former_stream_ms: _,

@@ -1,8 +1,10 @@
-//! Tests DynamoTables, DynamoAccessKeys and DynamoTriggers. One real node has the tables and loads the keys.
+//! Tests DynamoTables, DynamoAccessKeys, DynamoRoles and DynamoTriggers. One real node has the tables and the keys.
 //!
 //! That node installs the process's recorder of metrics. So tests of the operator's metrics use one for their thread.
 
+mod grants;
 mod keys;
+mod roles;
 mod tables;
 mod triggers;
 
@@ -49,7 +51,7 @@ impl Engine {
                 "client_listen": client, "peer_listen": peer, "http_listen": http},
             "dynamodb": {"listen": api, "keys_dir": dir.path().join("keys"), "open_client_port": true},
             "storage": {"reserve_mib": 16},
-            "tls": {"mode": "plaintext"},
+            "tls": {"mode": "plaintext", "reload_ms": 100},
         });
         let mut config = config::load(Some(("the test", &document.to_string())), [], &[]).unwrap();
         config.fit(&Machine::here());
@@ -75,17 +77,27 @@ impl Engine {
     }
 
     async fn client_calls(&self, operation: &str, parameters: &Value) -> bool {
-        let url = format!("http://{}/", self.api);
+        self.signed_call(&["--user".into(), "first:only-for-this-test".into()], operation, parameters).await.is_ok()
+    }
+
+    /// `credentials` are arguments of curl.
+    async fn signed_call(&self, credentials: &[String], operation: &str, parameters: &Value) -> Result<String, String> {
+        let target = format!("X-Amz-Target: DynamoDB_20120810.{operation}");
+        let body = parameters.to_string();
+        let mut arguments = vec!["--aws-sigv4", "aws:amz:us-east-1:dynamodb", "-H", &target, "-d", &body];
+        arguments.extend(["-H", "Content-Type: application/x-amz-json-1.0"]);
+        arguments.extend(credentials.iter().map(String::as_str));
+        self.post(&arguments).await
+    }
+
+    /// The body of a success, or that of a failure.
+    async fn post(&self, arguments: &[&str]) -> Result<String, String> {
         let mut curl = Command::new(tools::find("curl", &tools::search_path(), "kubernetes"));
-        curl.args(["-sf", "--max-time", "60", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:dynamodb"]);
-        curl.args([
-            "--user",
-            "first:only-for-this-test",
-            "-H",
-            &format!("X-Amz-Target: DynamoDB_20120810.{operation}"),
-        ]);
-        curl.args(["-H", "Content-Type: application/x-amz-json-1.0", "-d", &parameters.to_string(), &url]);
-        spawn_blocking(move || curl.output().unwrap().status.success()).await.unwrap()
+        curl.args(["-s", "--fail-with-body", "--max-time", "60", "--noproxy", "*"]);
+        curl.args(arguments).arg(format!("http://{}/", self.api));
+        let output = spawn_blocking(move || curl.output().unwrap()).await.unwrap();
+        let body = String::from_utf8(output.stdout).unwrap();
+        if output.status.success() { Ok(body) } else { Err(body) }
     }
 
     /// The response of a call, or the name of its error.
@@ -105,21 +117,40 @@ impl Engine {
         response.unwrap()
     }
 
-    /// Plays the kubelet that updates the mounted keys, until the node has loaded exactly so many of resources.
+    /// Plays the kubelet that updates the mounted Secret.
+    async fn mount(&self, world: &World) {
+        let secret = world.api::<Secret>().get_opt("c-generated-keys").await.unwrap();
+        let mut entries = secret.and_then(|secret| secret.data).unwrap_or_default();
+        entries.retain(|name, _| name.starts_with("declared-"));
+        let (new, keys) = (self.dir.path().join("new"), self.dir.path().join("keys"));
+        for (name, text) in &entries {
+            fs::write(&new, &text.0).unwrap();
+            fs::rename(&new, keys.join(name)).unwrap();
+        }
+        for name in fs::read_dir(&keys).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap()) {
+            if name != "first" && !entries.contains_key(&name) {
+                fs::remove_file(keys.join(name)).unwrap();
+            }
+        }
+    }
+
+    /// Plays the kubelet until this work is done.
+    async fn mounting<T>(&self, world: &World, work: impl Future<Output = T>) -> T {
+        let kubelet = eventually("the test ends", async || {
+            self.mount(world).await;
+            false
+        });
+        tokio::select! {
+            done = Box::pin(work) => done,
+            () = kubelet => unreachable!(),
+        }
+    }
+
+    /// Plays the kubelet until the node has loaded exactly so many keys of resources.
     async fn loads(&self, world: &World, count: usize) -> Vec<String> {
         let mut ids = Vec::new();
         eventually(&format!("the node has {count} keys"), async || {
-            let secret = world.api::<Secret>().get_opt("c-generated-keys").await.unwrap();
-            let entries = secret.and_then(|secret| secret.data).unwrap_or_default();
-            let text: Vec<u8> =
-                entries.into_iter().filter(|(name, _)| name.starts_with("declared-")).flat_map(|it| it.1.0).collect();
-            let new = self.dir.path().join("new");
-            let file = self.dir.path().join("keys/declared");
-            fs::write(&new, &text).unwrap();
-            fs::rename(new, &file).unwrap();
-            if text.is_empty() {
-                fs::remove_file(file).unwrap();
-            }
+            self.mount(world).await;
             let Ok(loaded) = self.client.clone().list_access_keys(ListAccessKeysRequest {}).await else { return false };
             ids = loaded.into_inner().keys.into_iter().map(|key| key.id).filter(|id| id != "first").collect();
             ids.len() == count

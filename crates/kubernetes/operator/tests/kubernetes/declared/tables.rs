@@ -1,4 +1,4 @@
-use dynamo_crd::{DynamoCluster, DynamoTable};
+use dynamo_crd::{DynamoCluster, DynamoTable, declared::Declared};
 use kube::ResourceExt;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ fn index(attribute: &str) -> Value {
         "keySchema": [{"attributeName": attribute, "keyType": "HASH"}]})
 }
 
-fn table(more: &Value) -> Value {
+pub fn table(more: &Value) -> Value {
     let attributes = ["id", "city", "age"].map(|name| json!({"attributeName": name, "attributeType": "S"}));
     let mut spec = json!({"cluster": "c", "tableName": "Users", "attributeDefinitions": attributes,
         "keySchema": [{"attributeName": "id", "keyType": "HASH"}]});

@@ -48,7 +48,7 @@ async fn a_trigger_gets_a_key_for_its_table_alone_and_shows_what_its_command_sto
     world.create(3, json!({"dynamodb": {}})).await;
     engine.loads(&world, 1).await;
     is("Ready", "TableNotFound").await;
-    let key = world.api::<DynamoAccessKey>().get("mail-trigger").await.unwrap().spec;
+    let key = world.api::<DynamoAccessKey>().get("mail-trigger").await.unwrap().spec.rights;
     assert_eq!([key.read, key.write].map(|tables| tables.join(" ")), ["Orders Orders.triggers", "Orders.triggers"]);
     engine.call("CreateTable", table("Orders", &["id"])).await.unwrap();
     is("Ready", "NoStream").await;

@@ -4,6 +4,7 @@ use std::{
     borrow::Borrow,
     collections::BTreeMap,
     fmt::Debug,
+    ops::Deref,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -74,8 +75,30 @@ pub struct World {
     pub cluster: Arc<Cluster>,
     /// That of the operators' clocks.
     pub speed: u32,
+    home: Namespaced,
     _kubelet: Kubelet,
     _certificates: JoinSet<()>,
+}
+
+/// An administrator's client for one namespace. A [`World`] is one for that of its cluster.
+pub struct Namespaced(Client, String);
+
+impl Namespaced {
+    pub fn new(admin: Client, namespace: &str) -> Namespaced {
+        Namespaced(admin, namespace.to_owned())
+    }
+
+    pub fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        Api::namespaced(self.0.clone(), &self.1)
+    }
+}
+
+impl Deref for World {
+    type Target = Namespaced;
+
+    fn deref(&self) -> &Namespaced {
+        &self.home
+    }
 }
 
 /// Without kubelets, the excluded controllers would consider every machine dead.
@@ -203,7 +226,8 @@ impl World {
         }
         let cluster = Cluster::shown(id, (1, dynamo_test_support::ports::reserve().port()), (3, SPEED), tls);
         let kubelet = kubelet(&plane, &cluster).await;
-        World { plane, cluster, speed: SPEED, _kubelet: kubelet, _certificates: certificates }
+        let home = Namespaced::new(plane.admin(), plane.namespace());
+        World { plane, cluster, speed: SPEED, home, _kubelet: kubelet, _certificates: certificates }
     }
 
     pub fn namespace(&self) -> &str {
@@ -236,13 +260,6 @@ impl World {
     /// A client of this user whose requests fail like this.
     pub async fn client(&self, user: &str, group: Option<&str>, faults: &Arc<Faults>) -> Client {
         scoped(self.plane.config(user, group).await, faults)
-    }
-
-    pub fn api<K>(&self) -> Api<K>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-    {
-        Api::namespaced(self.plane.admin(), &self.cluster.id.namespace)
     }
 
     /// Creates the resource. For keys that `more` does not set, see [`resource`].

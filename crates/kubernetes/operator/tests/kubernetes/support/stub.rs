@@ -260,6 +260,13 @@ impl dynamo_db_admin_server::DynamoDbAdmin for Node {
         self.engine()?.list_access_keys(request.into_inner()).await
     }
 
+    async fn check_policy(
+        &self,
+        _: Request<v1::CheckPolicyRequest>,
+    ) -> Result<Response<v1::CheckPolicyResponse>, Status> {
+        Err(Status::unimplemented("the operator does not ask this"))
+    }
+
     async fn suspend(&self, request: Request<v1::SuspendRequest>) -> Result<Response<v1::SuspendResponse>, Status> {
         self.engine()?.suspend(request.into_inner()).await
     }

@@ -1,21 +1,20 @@
 //! Which right includes which.
 
-use dynamo_admission::{Access, Right::*, Rights};
+use dynamo_admission::{Right::*, Rights};
 
 #[test]
 fn each_right_includes_these_and_no_others() {
     let all = [Metrics, Read, Write, List, Backup, Restore, Admin];
-    for (held, included, of_tables) in [
-        (Metrics, &[Metrics][..], [false, false]),
-        (Read, &[Metrics, Read], [false, false]),
-        (Write, &[Metrics, Read, Write], [false, false]),
-        (List, &[Metrics, Read, List], [false, false]),
-        (Backup, &[Metrics, Read, List, Backup], [true, false]),
-        (Restore, &[Metrics, Read, Write, List, Backup, Restore], [true, false]),
-        (Admin, &all, [true, true]),
+    for (held, included) in [
+        (Metrics, &[Metrics][..]),
+        (Read, &[Metrics, Read]),
+        (Write, &[Metrics, Read, Write]),
+        (List, &[Metrics, Read, List]),
+        (Backup, &[Metrics, Read, List, Backup]),
+        (Restore, &[Metrics, Read, Write, List, Backup, Restore]),
+        (Admin, &all),
     ] {
         let rights = Rights { cluster: vec![held], ..Rights::default() };
         assert_eq!(Vec::from_iter(all.into_iter().filter(|right| rights.have(*right))), included);
-        assert_eq!([Access::Read, Access::Manage].map(|access| rights.allow(access, "orders")), of_tables);
     }
 }

@@ -90,7 +90,11 @@ impl Lookup<'_> {
     fn find_for_profile(&self, profile: &AwsProfile) -> Result<Option<Credentials>, Error> {
         let chain = ProfileChain { lookup: self, chosen: profile };
         let mut origin = format!("the profile {}", profile.name);
-        let source = if self.audience == Audience::Cluster {
+        // A cluster knows only its own sessions, and makes them at the address of its tables.
+        let [sts, tables] = ["STS", "DYNAMODB"].map(|service| profile.endpoint(service).map(|endpoint| endpoint.url));
+        let is_role_of_cluster =
+            sts.is_some() && sts == tables && (profile.has("ROLE_ARN") || variable(TOKEN_FILE).is_some());
+        let source = if self.audience == Audience::Cluster && !is_role_of_cluster {
             // The default profile's program is meant for AWS, and may open a browser or ask for a password.
             keys_or_program(profile, profile.chosen_by != ChosenBy::Default)?
         } else if has_role(profile) {

@@ -47,7 +47,7 @@ pub enum Audience {
     ServerWithKeys,
     /// A DynamoDB API that may need no keys.
     AnyServer,
-    /// A cluster of ours. It may need no keys, and knows none that STS has made.
+    /// A cluster of ours. It may need no keys, and knows none that AWS has made.
     Cluster,
 }
 

@@ -3,6 +3,8 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a test may end by a failed write")]
 
+mod policies;
+
 use std::{env, fs, process::Command};
 
 use dynamo_test_cluster::sdk::{client, cluster, endpoints, installed, ok, python_with, run, run_with_s3};

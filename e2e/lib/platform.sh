@@ -100,15 +100,19 @@ policies_end() { # MACHINE
 }
 
 # Starts a pod with boto3 and the label app=NAME, on the control plane's machine. It has the Secret at /etc/dynamo.
-python_runs() { # NAME SECRET PROGRAM [ARGUMENT...]
+python_runs() { # NAME SECRET PROGRAM [ARGUMENT...]. With role=NAME, the pod has that role's ServiceAccount instead.
   k create -f "$e2e/../manifests/examples/dynamodb.yaml" --dry-run=client -o json |
     jq --arg name "$1" --arg secret "$2" --rawfile program "$e2e/lib/$3" --arg image "$("$e2e/images/boto3")" \
-      --arg machine "$DYNAMO_E2E_CLUSTER-control-plane" '
+      --arg machine "$DYNAMO_E2E_CLUSTER-control-plane" --arg role "${role:-}" '
       {apiVersion: "v1", kind: "Pod", metadata: {name: $name, labels: {app: $name}}, spec: .spec.template.spec}
       | .spec += {nodeName: $machine, restartPolicy: "Never", terminationGracePeriodSeconds: 1}
       | .spec.volumes[0].secret = {secretName: $secret, optional: true}
       | .spec.containers[0] += {image: $image, imagePullPolicy: "Never", args: (["-uc", $program] + $ARGS.positional),
           env: [{name: "AWS_EC2_METADATA_DISABLED", value: "true"}], envFrom: [{secretRef: {name: $secret, optional: true}}]}
+      | if $role == "" then . else .spec.serviceAccountName = $role
+        | .spec.containers[0].envFrom = [{configMapRef: {name: "\($role)-role"}}]
+        | .spec.volumes[0] = {name: "dynamo", projected: {sources: [{configMap: {name: "\($role)-role"}},
+            {serviceAccountToken: {audience: "dynamo/shop", path: "token"}}]}} end
       ' --args "${@:4}" | applies
   k wait "pod/$1" --for=condition=Ready --timeout=120s >/dev/null
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# The Twitter example is declared in a folder. An index is added, the key is rotated, and the cluster hibernates.
+# The Twitter example is declared in a folder. An index is added, a key is rotated, and the cluster hibernates.
 # Its trigger outlives its pod, its handler and the hibernation.
 # subject: crates/kubernetes/operator/src/declared crates/kubernetes/operator-planner/src/hibernation.rs e2e/lib/declared_client.py
 # subject: docs/examples/twitter/kubernetes crates/kubectl/src/dynamodb.rs
@@ -29,9 +29,11 @@ writes_of() { (k logs "$1" --tail=1 2>/dev/null || true) | awk '$2 == "writes," 
 has_written() { [ "$(writes_of "$1")" -ge "$2" ]; } # POD WRITES
 goes_on() { wait_for 120 "$1 has 50 more writes acknowledged" has_written "$1" $(($(writes_of "$1") + 50)); }
 
-writer_begins() { # POD
+writer_begins() { # POD. It has a key, where the example has a role.
   declared Job | jq --arg name "$1" '{apiVersion: "v1", kind: "Pod", metadata: {name: $name}, spec: .spec.template.spec}
     | .spec.terminationGracePeriodSeconds = 1 | .spec.containers[0].args = ["-u", "/program/declared_client.py"]
+    | .spec.containers[0].envFrom = [{secretRef: {name: "twitter"}}]
+    | .spec.volumes[0] = {name: "dynamo", secret: {secretName: "twitter"}}
     | (.spec.volumes[] | select(.configMap)).configMap.name = "writer"' | applies
   goes_on "$1"
 }
@@ -72,13 +74,15 @@ variable() { k get secret twitter -o "jsonpath={.data.$1}" | base64 -d; }
 begins "the application comes first, and the cluster last"
 # shellcheck disable=SC2119
 operator_is_there
-for kind in Job Deployment Service ConfigMap DynamoTrigger DynamoAccessKey DynamoTable; do
+for kind in Job Deployment Service ServiceAccount ConfigMap DynamoTrigger DynamoRole DynamoTable; do
   declared $kind | applies
 done
+declared DynamoRole | jq '.kind = "DynamoAccessKey" | del(.spec.serviceAccounts)' | applies
 wait_for 60 "the table waits" reports dynamotable Ready ClusterNotFound
 declared DynamoCluster | applies
 wait_for 300 "three nodes serve, and nothing is left to do" has_nodes shop 3
 wait_for 120 "the table is ready" reports dynamotable Ready Active
+wait_for 120 "the role is ready" reports dynamorole Ready Active
 wait_for 120 "the key is ready" reports dynamoaccesskey Ready Active
 wait_for 240 "the example has ended" tells True k get job twitter -o 'jsonpath={.status.conditions[*].status}'
 is "$(k get job twitter -o 'jsonpath={.status.succeeded}')" 1 "the runs that succeeded"

@@ -45,7 +45,7 @@ has_written() { [ "$(written | wc -l)" -ge "$1" ]; }
 writes_go_on() { wait_for 180 "the application writes" has_written $(($(written | wc -l) + 50)); }
 
 web_begins() { # NAME OF ITS KEYS
-  python_runs web web region_client.py "$1"
+  role=web python_runs web none region_client.py "$1"
   writes_go_on
 }
 
@@ -256,6 +256,6 @@ flux_is_suspended true
 begins "the team uses the plugin"
 wait_for 60 "the team's certificate is accepted" tells siblings kd bucket list
 for variable in AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY; do
-  export "$variable=$(k get secret web -o "go-template={{.data.$variable | base64decode}}")"
+  export "$variable=$(k get secret team -o "go-template={{.data.$variable | base64decode}}")"
 done
 wait_for 60 "with a key, it lists the tables" tells Orders kd table list

@@ -4,7 +4,8 @@ kind: Kustomization
 resources:
   - kubernetes/cluster.yaml
   - kubernetes/table.yaml
-  - kubernetes/key.yaml
+  - kubernetes/account.yaml
+  - kubernetes/role.yaml
   - kubernetes/handler.yaml
   - kubernetes/trigger.yaml
   - kubernetes/job.yaml

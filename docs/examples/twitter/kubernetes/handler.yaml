@@ -1,12 +1,3 @@
-apiVersion: dynamo-k8s.io/v1alpha1
-kind: DynamoAccessKey
-metadata:
-  name: fan-out
-spec:
-  cluster: shop
-  read: [twitter]
-  write: [twitter]
----
 apiVersion: v1
 kind: Service
 metadata:
@@ -28,6 +19,7 @@ spec:
       labels: {app: fan-out}
     spec:
       terminationGracePeriodSeconds: 1
+      serviceAccountName: twitter
       securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
       initContainers:
         - name: sdk
@@ -41,7 +33,7 @@ spec:
           image: python:3.13-slim
           command: [python, -u, /program/handler.py]
           envFrom:
-            - secretRef: {name: fan-out}
+            - configMapRef: {name: twitter-role}
           env:
             - {name: TWITTER_TABLE, value: twitter}
             - {name: HOST, value: 0.0.0.0}
@@ -52,6 +44,10 @@ spec:
             - {name: sdk, mountPath: /sdk}
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       volumes:
-        - {name: dynamo, secret: {secretName: fan-out}}
+        - name: dynamo
+          projected:
+            sources:
+              - configMap: {name: twitter-role}
+              - serviceAccountToken: {audience: dynamo/shop, path: token}
         - {name: program, configMap: {name: twitter-program}}
         - {name: sdk, emptyDir: {}}

@@ -7,6 +7,7 @@ spec:
   template:
     spec:
       restartPolicy: Never
+      serviceAccountName: twitter
       securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
       # A real application has the SDK in its image.
       initContainers:
@@ -21,7 +22,7 @@ spec:
           image: python:3.13-slim
           command: [python, -u, /program/twitter.py]
           envFrom:
-            - secretRef: {name: twitter}
+            - configMapRef: {name: twitter-role}
           env:
             - {name: TWITTER_TABLE, value: twitter}
             - {name: PYTHONPATH, value: /sdk}
@@ -31,6 +32,10 @@ spec:
             - {name: sdk, mountPath: /sdk}
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       volumes:
-        - {name: dynamo, secret: {secretName: twitter}}
+        - name: dynamo
+          projected:
+            sources:
+              - configMap: {name: twitter-role}
+              - serviceAccountToken: {audience: dynamo/shop, path: token}
         - {name: program, configMap: {name: twitter-program}}
         - {name: sdk, emptyDir: {}}

@@ -1,8 +1,9 @@
 apiVersion: dynamo-k8s.io/v1alpha1
-kind: DynamoAccessKey
+kind: DynamoRole
 metadata:
   name: twitter
 spec:
   cluster: shop
+  serviceAccounts: [twitter]
   read: [twitter]
   write: [twitter]

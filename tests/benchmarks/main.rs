@@ -131,6 +131,12 @@ fn small_scans_find_all_items() {
     assert!(positive(&rows[0]["get_us"]) && positive(&rows[0]["consistent_scan_us"]), "{rows:?}");
 }
 
+#[test]
+fn a_session_and_a_key_both_get_their_items() {
+    let rows = like_published("sessions", &mut bench("sessions --rounds 1 --seconds 1"));
+    assert!(positive(&rows[0]["key_us"]) && positive(&rows[0]["session_us"]), "{rows:?}");
+}
+
 const GREY: &str = "grey --warmup 0 --grace 1 --keys 20 --clients 2 --reads 0 --timeout 2 --node-cpu 100";
 
 #[test]

@@ -6,6 +6,7 @@ mod features;
 mod grey;
 mod items;
 mod neighbours;
+mod sessions;
 mod small_scans;
 mod testbed;
 mod witness;
@@ -36,6 +37,8 @@ pub enum Command {
     Grey(Subject<grey::Flags>),
     /// The latency of a quiet table beside a busy one
     Neighbours(Subject<neighbours::Flags>),
+    /// CPU of a GetItem by a tenant's session, beside that of one by a plain key
+    Sessions(Subject<sessions::Flags>),
     /// CPU of a Scan of ten items beside that of a GetItem
     SmallScans(Subject<small_scans::Flags>),
     /// CPU of a put with two indexes and a stream, and of a transaction within one partition key
@@ -78,6 +81,7 @@ impl Command {
             Self::Features(subject) => subject.run("features", features::measure).await,
             Self::Grey(subject) => grey::run(subject).await,
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
+            Self::Sessions(subject) => subject.run("sessions", sessions::measure).await,
             Self::SmallScans(subject) => subject.run("small-scans", small_scans::measure).await,
             Self::Writes(subject) => subject.run("writes", writes::measure).await,
         }

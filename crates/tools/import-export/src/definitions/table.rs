@@ -75,6 +75,8 @@ impl TableDefinition {
         self.name = name.to_owned();
         self.resource = None;
         self.settings["TableName"] = name.into();
+        settings::rename_in_policy(&mut self.settings, name);
+        self.definition.policy = self.settings["ResourcePolicy"].as_str().map(str::to_owned);
         self.format()?;
         Ok(self)
     }

@@ -336,3 +336,16 @@ Resources:
     let chosen = read(&[("t.yaml", &abroad)], &[("AWS::Region", "eu-west-1")]).unwrap().tables.remove(0);
     assert_eq!((chosen.definition.recovery_days, chosen.other_regions.len()), (Some(2), 0));
 }
+
+#[test]
+fn a_table_under_another_name_keeps_the_verdicts_of_its_policy() {
+    let policy = |table: &str| {
+        let arn = format!("arn:aws:dynamodb:*:*:table/{table}");
+        let denial = json!({ "Effect": "Deny", "Principal": "*", "Action": "dynamodb:Scan", "Resource": arn });
+        json!({ "Version": "2012-10-17", "Statement": [denial] }).to_string()
+    };
+    let text = format!("{{KEYS, TableName: first, ResourcePolicy: {}}}", json!(policy("first")));
+    let table = read(&[("file", &text)], &[]).unwrap().tables.remove(0).renamed("second").unwrap();
+    assert_eq!(table.settings["ResourcePolicy"], policy("second"));
+    assert_eq!(table.definition.policy, Some(policy("second")));
+}

@@ -11,7 +11,6 @@ from contextlib import ExitStack
 
 import boto3
 from botocore.exceptions import ClientError
-
 from support import CLUSTER, FILES, NODES, client, create, dynamo, expect, key, outcome, running, until
 
 KEYS, AUTHORITY = FILES / "keys", CLUSTER / "tls/ca.pem"

@@ -63,7 +63,7 @@ impl Section<'_> {
         Ok(self.each(name, line)?.into_iter().flatten().collect())
     }
 
-    /// A value of which the last one counts.
+    /// The last value of a setting that may be repeated.
     pub fn last<T>(&self, name: &str, parse: impl Fn(&str) -> Parsed<T>) -> Parsed<Option<T>> {
         Ok(self.each(name, |value| parse(unquoted(value)))?.pop())
     }

@@ -37,7 +37,7 @@ pub struct Sts<'a> {
 
 /// What has become of a call.
 pub struct Outcome {
-    /// Who has called. `None` if a web identity's token is not valid.
+    /// The caller. `None` if a web identity's token is not valid.
     pub caller: Option<Caller>,
     /// What the audit log says: the role, the session, and the keys of its tags.
     pub detail: String,
@@ -45,7 +45,7 @@ pub struct Outcome {
     pub result: Result<Response, StsError>,
 }
 
-/// Who asks for a session.
+/// The caller that asks for a session.
 struct Applicant<'a> {
     subject: &'a str,
     tags: Tags,
@@ -100,7 +100,8 @@ impl Sts<'_> {
         let identity = &caller.rights.identities[0];
         let refusal = |action: Action, reason: &str| {
             let user = response::arn_of(caller, self.account);
-            let (action, role) = (action.name(), &wanted.role_arn);
+            let action = action.name();
+            let role = &wanted.role_arn;
             StsError::denied(format!(
                 "User: {user} is not authorized to perform: {action} on resource: {role} because {reason}"
             ))

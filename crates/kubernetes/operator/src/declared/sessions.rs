@@ -57,7 +57,8 @@ impl Sessions {
         loaded: &Loaded,
     ) -> Sessions {
         let waiting = reported_error("ClusterNotReady", "waiting until the cluster has started");
-        let (issuer, sealing) = (Err(waiting.clone()), Err(waiting));
+        let issuer = Err(waiting.clone());
+        let sealing = Err(waiting);
         let mut sessions = Sessions { issuer, stale_issuer: None, sealing, rotation: None, notices: Vec::new() };
         let Some(cluster) = cluster else { return sessions };
         let roles = Vec::from_iter(roles.iter().filter(|role| Reach::of(context, &***role).is_ok()));

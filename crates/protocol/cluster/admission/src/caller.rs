@@ -32,7 +32,7 @@ pub struct SessionInfo {
     pub name: Option<String>,
     /// The id of the role, if there is a session.
     pub role_id: String,
-    /// Who has signed in first: the subject of a token, such as a ServiceAccount, or an access key.
+    /// The identity that signed in first: an access key, or a token's subject such as a ServiceAccount.
     pub subject: String,
     /// The session's own tags, without those of its role.
     pub tags: Tags,
@@ -121,7 +121,8 @@ impl Caller {
                 return Ok(());
             }
             (Scope::SomeBucket, Some(action)) if !rights.identities.is_empty() => {
-                let (name, action) = (&self.name, action.name());
+                let name = &self.name;
+                let action = action.name();
                 let message = format!("{name} is not authorized to perform {action} on any bucket: nothing was done");
                 return Err(Denial { is_known: true, message });
             }

@@ -29,7 +29,7 @@ pub enum CallKey {
     ReturnValues,
     /// The parameter of this name.
     ReturnConsumedCapacity,
-    /// The transaction of which the request is a part.
+    /// The transaction that contains the request.
     EnclosingOperation,
     /// Whether a `SELECT` reads all partition keys.
     FullTableScan,

@@ -1,4 +1,4 @@
-//! The policies that nobody writes: those of the lists `read`, `write` and `manage`, and that of a grant.
+//! Builds policies from the lists `read`, `write` and `manage`, and from a grant.
 
 use serde_json::json;
 

@@ -49,7 +49,7 @@ const FILES: &[(&str, &[&str])] = &[
 const SEEDS: &[(&str, &[u64], &[&str])] = &[
     ("archive-faults", &[0], &["archive.commit_without_time", "archive.first_base_locked"]),
     ("archive-faults", &[7_000_534], &["archive.commit_without_time"]),
-    ("copy", &[156], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
+    ("copy", &[310], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
     ("index-faults", &[289_426_156_695_149], &["door.refused_after_pause"]),
     ("index-losses", &[15], &["door.refused_after_pause"]),
     ("long-life", &[1290], &["archive.span_after_loss"]),

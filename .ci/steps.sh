@@ -8,6 +8,10 @@ suite() {
   env "$runner=$PWD/.ci/runner" cargo test --workspace --locked --no-fail-fast "$@"
 }
 
+# For suites whose tests keep a core busy each. With more of them at a time, the idle work of their nodes fills the
+# cores: the suite takes twice as long, and nodes miss their deadlines.
+busy_suite() { RUST_TEST_THREADS=$(nproc) suite "$@"; }
+
 # All optimised steps share this build. The feature only makes the known-bad variants available.
 optimised=(--profile checked --features dynamo-sim/known-bad)
 
@@ -56,9 +60,9 @@ recorded() {
   suite --test recorded
 }
 
-commands() { suite --test commands; }
+commands() { busy_suite --test commands; }
 
-faults() { suite --test faults; }
+faults() { busy_suite --test faults; }
 
 recovery() {
   debian faketime
@@ -122,7 +126,7 @@ clouds() {
 
 released() {
   .ci/released
-  suite --test released
+  busy_suite --test released
 }
 
 promtool() ( # Only the program: installing the package would also start a server.
